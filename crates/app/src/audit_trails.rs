@@ -94,11 +94,6 @@ impl AuditTrails {
     }
 
     /// Searches only recent records, which is cheap enough for the web UI to do on every page load.
-    pub async fn recent(&self, permit: AdminPermit, query: &Query) -> Result<Vec<Record>, AppError> {
-        Ok(self.search_recent(permit, query).await?.records)
-    }
-
-    /// Searches recent records, and also reports whether older records remain or a node did not respond.
     pub async fn search_recent(&self, _: AdminPermit, query: &Query) -> Result<FoundRecords, AppError> {
         self.search_all_nodes(query, &Cursor::default(), Depth::Lately).await
     }

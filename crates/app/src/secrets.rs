@@ -29,10 +29,12 @@ use hyperion_vault_crypto::SecretPayload;
 pub use deletion::{DeletedCursor, DeletedPage, DeletedQuery};
 pub use import::{ImportPermit, SecretImport, VersionImport};
 pub use input::{NewSecret, NewSecretValue, SecretChange};
-pub use map::{MapError, SecretMap};
+pub use map::{KeyChanges, MapError, SecretMap};
 pub use move_copy::MoveCopyPermits;
 pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, batch_too_large};
-pub use rotate::{AttemptError, FailedAttempt, RotationDependencies};
+pub use rotate::{
+    AttemptError, FailedAttempt, LoginTest, RotationDependencies, TargetTester, authorize_target,
+};
 pub use tag::{ExpectedVersion, VersionTag};
 pub use versioned::{FoundVersion, HistoryChange, SecretState, VersionedSecret, VersionsChange};
 

@@ -143,7 +143,8 @@ impl Entry {
     }
 
     /// Returns the JSON encoding of a non-string value, or `None` for a string.
-    pub(crate) fn json(&self) -> Option<&str> {
+    #[must_use]
+    pub fn json(&self) -> Option<&str> {
         self.is_json.then_some(self.text.as_str())
     }
 

@@ -8,32 +8,61 @@
   // Check the content type because a proxy may respond with its own HTML page.
   const isText = (response) => response.headers.get('Content-Type')?.startsWith('text/plain')
 
-  // Copy the value to the clipboard without adding it to the DOM. If that fails, submit the form normally.
-  const textToCopy = (button) => {
-    if ('copy' in button.dataset) return Promise.resolve(find('.open', button.closest('.value, .pairs > div')).textContent)
+  const announce = (text, isVisible = false) => {
+    const announcer = find('#announcer')
+    Object.assign(announcer, { textContent: text, className: isVisible ? 'toast' : 'sr' })
+    setTimeout(() => { if (announcer.textContent === text) Object.assign(announcer, { textContent: '', className: 'sr' }) }, 4000)
+  }
+
+  // Copy the value to the clipboard without adding it to the DOM. If that fails, submit the form to display it.
+  const displayedValue = (button) => find('.open', button.closest('.value, .pairs > div'))
+  const valueToCopy = async (button) => {
+    if ('copy' in button.dataset) {
+      const value = displayedValue(button)
+      return { text: value.textContent, isBase64: value.matches('.base64') }
+    }
     const body = new URLSearchParams(new FormData(button.form, button))
     const address = button.form.getAttribute('action') || location.href
-    return fetch(address, { method: 'POST', headers: { Accept: 'text/plain' }, body }).then((response) =>
-      response.ok && isText(response) ? response.text() : Promise.reject(response.status))
+    const response = await fetch(address, { method: 'POST', headers: { Accept: 'text/plain' }, body })
+    if (!response.ok || !isText(response)) throw new Error(`status ${response.status}`)
+    // `response.text()` would drop a leading byte order mark.
+    const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(await response.arrayBuffer())
+    return { text, isBase64: response.headers.get('X-Value-Encoding') === 'base64' }
   }
-  const confirm = (button) => {
+  // The Clipboard API exists only in secure contexts. Over plain HTTP, the copy command works for a few seconds after a click.
+  const writeToClipboard = async (value) => {
+    if (navigator.clipboard && window.ClipboardItem) {
+      const blob = value.then(({ text }) => new Blob([text], { type: 'text/plain' }))
+      return navigator.clipboard.write([new ClipboardItem({ 'text/plain': blob })])
+    }
+    const { text } = await value
+    let isWritten = false
+    const write = (event) => { event.clipboardData.setData('text/plain', text); event.preventDefault(); isWritten = true }
+    addEventListener('copy', write)
+    document.execCommand('copy')
+    removeEventListener('copy', write)
+    if (!isWritten) throw new Error('the copy command is unavailable')
+  }
+  const confirm = (button, { isBase64 }) => {
     const icon = find('use', button)
     const before = icon.getAttribute('href')
+    if (!before.endsWith('#i-check')) setTimeout(() => icon.setAttribute('href', before), 2000)
     icon.setAttribute('href', before.replace(/#.*/, '#i-check'))
-    find('#announcer').textContent = 'Copied'
-    setTimeout(() => { icon.setAttribute('href', before); find('#announcer').textContent = '' }, 2000)
+    announce(isBase64 ? 'This value is binary, so it was copied as base64.' : 'Copied', isBase64)
+  }
+  const copyManually = (button) => {
+    if (!('copy' in button.dataset)) return button.form.requestSubmit(button)
+    getSelection().selectAllChildren(displayedValue(button))
+    announce('The clipboard is unavailable. The value is selected, so you can copy it manually.', true)
   }
   addEventListener('click', (event) => {
     for (const menu of document.querySelectorAll('details.menu[open]')) if (!menu.contains(event.target)) menu.open = false
     const button = event.target.closest('[data-copy], button[name=copy]')
-    if (!button || button.dataset.failed || !navigator.clipboard || !window.ClipboardItem) return
+    if (!button) return
     event.preventDefault()
     event.stopImmediatePropagation()
-    const text = textToCopy(button).then((text) => new Blob([text], { type: 'text/plain' }))
-    navigator.clipboard.write([new ClipboardItem({ 'text/plain': text })]).then(() => confirm(button), () => {
-      button.dataset.failed = 'true'
-      button.click()
-    })
+    const value = valueToCopy(button)
+    writeToClipboard(value).then(async () => confirm(button, await value), () => copyManually(button))
   }, true)
 
   // Each shortcut activates the control with the matching `accesskey`.
@@ -73,6 +102,12 @@
   })
   addEventListener('htmx:sendError', () => { find('#offline').hidden = false })
   addEventListener('htmx:beforeOnLoad', () => { find('#offline').hidden = true })
+  // During an outage the response is a whole page, which must not replace the user's input.
+  addEventListener('htmx:beforeSwap', ({ detail }) => {
+    if (detail.xhr.status < 500 || !/^\s*<!DOCTYPE/i.test(detail.serverResponse)) return
+    detail.shouldSwap = false
+    find('#offline').hidden = false
+  })
 
   // Polyfill for browsers that do not support `commandfor`.
   if (!('commandForElement' in HTMLButtonElement.prototype)) {
@@ -96,6 +131,9 @@
     if (!file) return
     const field = document.getElementById(event.target.dataset.into)
     const error = document.getElementById(`${field.id}-error`)
+    const extension = file.name.toLowerCase().split('.').pop().replace('yml', 'yaml')
+    const format = document.getElementById(`${field.id}-format`)
+    format.value = [...format.options].some((option) => option.value === extension) ? extension : ''
     readTextFile(file).then((text) => { field.value = text; error.textContent = '' }, () => {
       event.target.value = ''
       error.textContent = `${file.name} is not valid UTF-8. Convert it to UTF-8 and select it again.`
@@ -110,8 +148,8 @@
     document.execCommand('insertText', false, line[1])
   })
 
-  // Check the session before submitting so that input is not lost. This also refreshes the CSRF token, in case the user
-  // signed in again in another tab.
+  // Check the session and the quorum before submitting so that input is not lost. This also refreshes the CSRF token, in
+  // case the user signed in again in another tab.
   const FORM_BYTES_MAX = 2 * 1024 * 1024
   const hasUserInput = (form) => form?.method === 'post' && form.closest('#part') && find('textarea, input:not([type=hidden])', form)
   const showError = (form, ...content) => {
@@ -131,7 +169,7 @@
       showError(form, 'The form was not submitted because it exceeds the 2 MiB limit. Use the CLI for larger files.')
       return false
     }
-    const response = await fetch('/ui/form-token', { method: 'POST' }).catch(() => null)
+    const response = await fetch('/ui/form-token?consistency=linearizable', { method: 'POST' }).catch(() => null)
     const token = response?.ok && isText(response) && await response.text().catch(() => '')
     if (token) {
       form.elements.form_token.value = token

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use hyperion_vault_audit::Record;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -102,6 +103,11 @@ pub(crate) fn grouped(digits: &str) -> String {
 /// Strips the `system:` prefix from an audit actor.
 pub(crate) fn actor(name: &str) -> &str {
     name.strip_prefix("system:").unwrap_or(name)
+}
+
+/// Names the caller of an audited request: its login, such as `userpass/ada`, or else the actor.
+pub(crate) fn caller(record: &Record) -> &str {
+    record.entity.as_ref().map_or(&record.actor, |entity| &entity.login)
 }
 
 /// Returns the label of an audit action, such as `issue token` for `token.issue`.

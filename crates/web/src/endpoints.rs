@@ -7,8 +7,8 @@ use hyperion_vault_pipeline::{Admission, Call, Freshness};
 use crate::failure::HandlerResult;
 use crate::frontend::WebUi;
 use crate::handler::{
-    access, audit, compare, edit, health, policy, relocate, role, secret, secrets, share, sign_in,
-    single_sign_on, start, token,
+    access, audit, compare, edit, folder, health, policy, reads, relocate, role, secret, secrets, share,
+    sign_in, single_sign_on, start, target, token,
 };
 
 /// An endpoint's method, path and pipeline settings.
@@ -57,7 +57,7 @@ endpoints! {
     PageSignOut         POST "/ui/sign-out"            303 Applied      Token   SessionEnd          sign_in::sign_out,
     PageSingleSignOn    GET  "/ui/single-sign-on"      303 Unneeded     Probe   Unknown             single_sign_on::start,
     PageSignedIn        GET  "/ui/signed-in"           200 Latest       Credentials SessionBegin    single_sign_on::callback,
-    PageFormToken       POST "/ui/form-token"          200 Applied      Token   TokenRead           sign_in::form_token,
+    PageFormToken       POST "/ui/form-token"          200 Configurable Token   TokenRead           sign_in::form_token,
     PageSecrets         GET  "/ui/secrets/"            200 Configurable Token   SecretList          secrets::show,
     PageSecretsDo       POST "/ui/secrets/"            200 Applied      Token   SecretRead          secrets::submit,
     PageSecretsIn       GET  "/ui/secrets/{name}/"     200 Configurable Token   SecretList          secrets::show,
@@ -65,7 +65,7 @@ endpoints! {
     PageUsedLast        GET  "/ui/used-last"           200 Applied      Token   SecretList          secrets::recently_used,
     PageSecret          GET  "/ui/secrets/{name}"      200 Configurable Token   SecretVersions      secret::show,
     PageSecretDo        POST "/ui/secrets/{name}"      303 Applied      Token   SecretRead          secret::submit,
-    PageReads           GET  "/ui/reads/{name}"        200 Applied      Token   AuditRead           secret::reads,
+    PageReads           GET  "/ui/reads/{name}"        200 Applied      Token   AuditRead           reads::show,
     PageNew             GET  "/ui/new"                 200 Applied      Token   SecretList          edit::new,
     PageCreate          POST "/ui/new"                 303 Applied      Token   SecretCreate        edit::create,
     PageEdit            GET  "/ui/edit/{name}"         200 Applied      Token   SecretVersions      edit::edit,
@@ -74,6 +74,12 @@ endpoints! {
     PageMove            POST "/ui/move/{name}"         303 Applied      Token   SecretMove          relocate::relocate,
     PageAskCopy         GET  "/ui/copy/{name}"         200 Applied      Token   SecretVersions      relocate::copy_form,
     PageCopy            POST "/ui/copy/{name}"         303 Applied      Token   SecretCopy          relocate::copy,
+    PageAskMoveFolder   GET  "/ui/move-folder/{name}/" 200 Applied      Token   SecretList          folder::move_form,
+    PageMoveFolder      POST "/ui/move-folder/{name}/" 303 Applied      Token   SecretMove          folder::relocate,
+    PageAskDeleteFolder GET  "/ui/delete-folder/{name}/" 200 Applied    Token   SecretList          folder::delete_form,
+    PageDeleteFolder    POST "/ui/delete-folder/{name}/" 303 Applied    Token   SecretDelete        folder::delete,
+    PageTarget          GET  "/ui/target/{name}"       200 Applied      Token   SecretVersions      target::show,
+    PageTargetDo        POST "/ui/target/{name}"       303 Applied      Token   SecretUpdate        target::submit,
     PageCompare         GET  "/ui/compare"             200 Applied      Token   SecretBatchRead     compare::show,
     PageCopyOver        POST "/ui/compare"             303 Applied      Token   SecretCopy          compare::copy_over,
     PageAskShare        GET  "/ui/share"               200 Applied      Token   SecretList          share::show_form,

@@ -48,9 +48,15 @@ fn needs_reference(char: char) -> bool {
     char == '\r' || (is_invisible(char) && !('\u{80}'..='\u{9f}').contains(&char))
 }
 
+/// Returns `None` if `bytes` is not UTF-8 or contains control characters other than tab, CR and LF.
+pub(crate) fn printable_text(bytes: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    text.chars().all(|char| !char.is_control() || matches!(char, '\t' | '\r' | '\n')).then_some(text)
+}
+
 /// Matches control characters other than tab and newline, bidirectional controls and zero-width characters. Joiners are
 /// excluded because some writing systems need them.
-pub(crate) fn is_invisible(char: char) -> bool {
+fn is_invisible(char: char) -> bool {
     matches!(char,
         '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
         || (char.is_control() && !matches!(char, '\t' | '\n'))

@@ -11,6 +11,9 @@ use crate::view::ErrorKind;
 
 pub(crate) type HandlerResult = Result<Response, HandlerError>;
 
+const UNCONFIRMED: &str = "The cluster did not confirm the change, but may still apply it. Check the result in \
+    another tab before you try again.";
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandlerError {
     #[error(transparent)]
@@ -20,6 +23,20 @@ pub(crate) enum HandlerError {
     Csrf,
     #[error("this IP address is not allowed to read secrets")]
     AddressNotAllowed,
+    #[error("the host name is not in VAULT_ALLOWED_HOSTS")]
+    HostNotAllowed,
+}
+
+/// An error to display in the page that caused it, so that the user keeps their input.
+pub(crate) struct Problem {
+    pub(crate) status: StatusCode,
+    pub(crate) message: String,
+}
+
+impl Problem {
+    pub(crate) fn invalid(message: impl Into<String>) -> Problem {
+        Problem { status: StatusCode::BAD_REQUEST, message: message.into() }
+    }
 }
 
 impl From<AppError> for HandlerError {
@@ -44,7 +61,9 @@ impl HandlerError {
     pub(crate) fn status(&self) -> StatusCode {
         match self {
             HandlerError::Request(error) => error.status(),
-            HandlerError::Csrf | HandlerError::AddressNotAllowed => StatusCode::FORBIDDEN,
+            HandlerError::Csrf | HandlerError::AddressNotAllowed | HandlerError::HostNotAllowed => {
+                StatusCode::FORBIDDEN
+            }
         }
     }
 
@@ -53,7 +72,23 @@ impl HandlerError {
             HandlerError::Request(error) => error_kind(error),
             HandlerError::Csrf => ErrorKind::CsrfRejected,
             HandlerError::AddressNotAllowed => ErrorKind::AddressNotAllowed,
+            HandlerError::HostNotAllowed => ErrorKind::HostNotAllowed,
         }
+    }
+
+    /// Like [`HandlerError::into_form_message`], but also accepts denials, version conflicts and outages.
+    pub(crate) fn into_problem(self) -> Result<Problem, HandlerError> {
+        let HandlerError::Request(request @ RequestError::App(error)) = &self else { return Err(self) };
+        let message = match error {
+            AppError::Unconfirmed { .. } => UNCONFIRMED.to_owned(),
+            AppError::Denied { .. } | AppError::OtherVersion { .. } | AppError::Replaced => {
+                sentence(&error.to_string())
+            }
+            error if error.is_unavailability() => sentence(&error.to_string()),
+            _ => return self.into_form_message().map(Problem::invalid),
+        };
+        request.log();
+        Ok(Problem { status: request.status(), message })
     }
 
     /// Returns a message to display in the form if the user can correct the error, or `self` otherwise.
@@ -85,10 +120,10 @@ pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
         AppError::Invalid(_) | AppError::Conflict(_) | AppError::NotForced(_) => {
             ErrorKind::Invalid { reason: reason() }
         }
+        AppError::Unconfirmed { .. } => ErrorKind::Unavailable { reason: UNCONFIRMED.to_owned() },
         AppError::LockedOut { .. }
         | AppError::Behind { .. }
         | AppError::Unavailable { .. }
-        | AppError::Unconfirmed { .. }
         | AppError::Misconfigured { .. } => ErrorKind::Unavailable { reason: reason() },
         AppError::Internal { .. } => ErrorKind::Internal,
     }

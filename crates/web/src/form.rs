@@ -12,6 +12,7 @@ const MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 const FIELDS_MAX: usize = 20_000;
 
 /// Form fields in submission order.
+#[derive(Default)]
 pub(crate) struct Form(Vec<(String, Zeroizing<String>)>);
 
 impl Form {
@@ -36,6 +37,10 @@ impl Form {
     /// Returns the first value of `name`, or an empty string if it is absent.
     pub(crate) fn text(&self, name: &str) -> &str {
         self.button(name).unwrap_or_default()
+    }
+
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
     pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {

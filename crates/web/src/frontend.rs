@@ -19,7 +19,7 @@ use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
-use hyperion_vault_app::secrets::Secrets;
+use hyperion_vault_app::secrets::{Secrets, TargetTester};
 use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
@@ -29,7 +29,7 @@ use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, Requ
 
 use crate::endpoints::{self, Endpoint};
 use crate::failure::{HandlerError, HandlerResult, error_kind};
-use crate::handler::sign_in;
+use crate::handler::{outage, sign_in};
 use crate::html::RenderMode;
 use crate::notice::{self, Notice};
 use crate::response::{self, render_mode, render_view};
@@ -39,6 +39,7 @@ use crate::{mount, router, session};
 /// The web UI frontend and the application services that its handlers call.
 pub struct WebUi {
     pub secrets: Arc<Secrets>,
+    pub target_tester: TargetTester,
     pub kv_mounts: Arc<KvMounts>,
     pub shares: Shares,
     pub roles: Roles,
@@ -52,7 +53,7 @@ pub struct WebUi {
     pub backups: Arc<Backups>,
     /// The local node's audit log.
     pub audit_log: Arc<AuditLog>,
-    pub audit_trails: AuditTrails,
+    pub audit_trails: Arc<AuditTrails>,
     pub audit_heads: AuditHeads,
     pub lockouts: Arc<LockoutGuard>,
     pub readiness: Readiness,
@@ -102,6 +103,14 @@ impl WebUi {
     }
 
     async fn dispatch(&self, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
+        // The error page needs the assets, and the redirects disclose nothing.
+        let is_static = matches!(
+            endpoint,
+            Endpoint::PageAsset | Endpoint::PageRoot | Endpoint::PageFolder | Endpoint::PageStart
+        );
+        if !is_static {
+            session::check_host(call)?;
+        }
         if let Some((path, _)) = mount::split(call.target()) {
             call.select_mount(&self.kv_mounts, &path)?;
         }
@@ -169,6 +178,20 @@ impl Frontend for WebUi {
                 Err(failure) => Err(failure),
             };
             result.or_else(|failure| self.handle_error(&failure, call))
+        })
+    }
+
+    fn unavailable<'a>(
+        &'a self,
+        endpoint: Endpoint,
+        call: &'a mut Call,
+        error: RequestError,
+    ) -> BoxFuture<'a, Result<Response, RequestError>> {
+        Box::pin(async move {
+            match outage::respond(self, endpoint, &error, call).await {
+                Some(Ok(response)) => Ok(error.complete(response)),
+                _ => Err(error),
+            }
         })
     }
 

@@ -10,6 +10,8 @@ use crate::view::{Branch, Folder, Rotation, SecretFilter};
 
 /// Page size, and the largest number of secrets listed without folders.
 pub(crate) const LIST_SECRETS_MAX: usize = 50;
+/// Keeps the tree small. The folder's own page lists all of its subfolders.
+const TREE_SIBLINGS_MAX: usize = 30;
 const DAY: u64 = 86_400;
 const SOON: Seconds = Seconds::new(7 * DAY);
 
@@ -87,9 +89,17 @@ pub(crate) fn folders(secrets: &[Secret], folder: &str) -> Vec<Folder> {
 /// Builds the folder tree, expanded along the path to `open`.
 pub(crate) fn tree(secrets: &[Secret], open: &str) -> Vec<Branch> {
     fn add(branches: &mut Vec<Branch>, secrets: &[Secret], folder: &str, open: &str) {
-        for Folder { path, secrets: count, failing, .. } in folders(secrets, folder) {
-            let is_expanded = open == path || relative_name(open, &path).is_some();
-            branches.push(Branch { path: path.clone(), secrets: count, failing });
+        let siblings = folders(secrets, folder);
+        let is_open = |path: &str| open == path || relative_name(open, path).is_some();
+        let total = siblings.len();
+        let shown =
+            siblings.into_iter().enumerate().filter(|(at, it)| *at < TREE_SIBLINGS_MAX || is_open(&it.path));
+        let shown: Vec<Folder> = shown.map(|(_, sibling)| sibling).collect();
+        let count_shown = shown.len();
+        for (at, Folder { path, secrets: count, failing, .. }) in shown.into_iter().enumerate() {
+            let is_expanded = is_open(&path);
+            let omitted = if at + 1 == count_shown { (total - count_shown) as u64 } else { 0 };
+            branches.push(Branch { path: path.clone(), secrets: count, failing, omitted });
             if is_expanded {
                 add(branches, secrets, &path, open);
             }

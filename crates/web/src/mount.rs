@@ -48,6 +48,12 @@ pub(crate) fn has_page(endpoint: Endpoint) -> bool {
             | E::PageMove
             | E::PageAskCopy
             | E::PageCopy
+            | E::PageAskMoveFolder
+            | E::PageMoveFolder
+            | E::PageAskDeleteFolder
+            | E::PageDeleteFolder
+            | E::PageTarget
+            | E::PageTargetDo
             | E::PageCompare
             | E::PageCopyOver
             | E::PageAskShare

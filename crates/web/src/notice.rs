@@ -40,6 +40,7 @@ notice_kinds! {
     Created "new" "created",
     Saved "saved" "saved",
     Deleted "deleted" "deleted",
+    Destroyed "destroyed" "destroyed",
     Undeleted "back" "restored",
     RolledBack "rolled-back" "rolled back",
     Rotated "rotated" "rotated",
@@ -49,6 +50,7 @@ notice_kinds! {
     Unlocked "let-in" "unlocked",
     /// A node was added to the cluster.
     Added "added" "added",
+    Promoted "promoted" "promoted",
     Removed "removed" "removed",
     SteppedDown "handed-over" "is transferring leadership",
     Rewrapped "rewrapped" "rewrapped",

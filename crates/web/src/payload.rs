@@ -6,9 +6,10 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::secret::SecretFormat;
 use hyperion_vault_crypto::{Plaintext as Bytes, SecretPayload};
-use hyperion_vault_formats::{Entries, OutputFormat, VariableError, Variables, read_map, write};
+use hyperion_vault_formats::{Entries, Entry, OutputFormat, VariableError, Variables, read_map, write};
 use zeroize::Zeroizing;
 
+use crate::display::pluralize;
 use crate::view::{Change, Content, Difference, DifferenceRow, DisplayValue, Plaintext, Value, ValueFormat};
 
 pub(crate) const USERNAME: &str = "username";
@@ -41,37 +42,53 @@ impl Open<'_> {
     }
 }
 
-/// A secret's values by key. An opaque secret has one entry with an empty key.
-type Values = Vec<(String, Zeroizing<Vec<u8>>)>;
-
-pub(crate) fn values(payload: &SecretPayload) -> Result<Values, AppError> {
-    Ok(match payload {
-        SecretPayload::Opaque(value) => vec![(String::new(), copy(value))],
-        SecretPayload::UserPass { username, password } => {
-            vec![(USERNAME.to_owned(), copy(username)), (PASSWORD.to_owned(), copy(password))]
-        }
-        SecretPayload::Map(json) => {
-            let entries = entries(json)?;
-            let values = entries
-                .iter()
-                .map(|(key, entry)| (key.to_owned(), Zeroizing::new(entry.text().as_bytes().to_vec())));
-            values.collect()
-        }
-    })
+/// One value of a secret.
+#[derive(PartialEq, Eq)]
+pub(crate) struct StoredValue {
+    pub(crate) bytes: Zeroizing<Vec<u8>>,
+    /// Whether `bytes` is the JSON text of a value other than a string.
+    pub(crate) is_json: bool,
 }
 
-pub(crate) fn content(payload: &SecretPayload, open: Open<'_>) -> Result<Content, AppError> {
-    let mut values = values(payload)?.into_iter().map(|(key, value)| {
-        let shown =
-            if open.covers(&key) { DisplayValue::Open(Plaintext::new(value)) } else { DisplayValue::Masked };
+/// Returns a secret's values by key. An opaque secret has one value with an empty key, and so has a map whose keys cannot
+/// be displayed.
+pub(crate) fn values(payload: &SecretPayload) -> Vec<(String, StoredValue)> {
+    let plain = |key: &str, value| (key.to_owned(), StoredValue { bytes: copy(value), is_json: false });
+    match payload {
+        SecretPayload::Opaque(value) => vec![plain("", value)],
+        SecretPayload::UserPass { username, password } => {
+            vec![plain(USERNAME, username), plain(PASSWORD, password)]
+        }
+        SecretPayload::Map(json) => {
+            let Ok(entries) = entries(json) else { return vec![plain("", json)] };
+            let value = |entry: &Entry| StoredValue {
+                bytes: Zeroizing::new(entry.json().unwrap_or(entry.text()).as_bytes().to_vec()),
+                is_json: entry.json().is_some(),
+            };
+            entries.iter().map(|(key, entry)| (key.to_owned(), value(entry))).collect()
+        }
+    }
+}
+
+/// Returns the value of `key`.
+pub(crate) fn value_of(payload: &SecretPayload, key: &str) -> Result<StoredValue, AppError> {
+    let found = values(payload).into_iter().find(|(known, _)| known == key);
+    found.map(|(_, value)| value).ok_or(AppError::NotFound("the secret has no such key"))
+}
+
+pub(crate) fn content(payload: &SecretPayload, open: Open<'_>) -> Content {
+    let values = values(payload).into_iter().map(|(key, value)| {
+        let shown = match open.covers(&key) {
+            true => DisplayValue::Open(Plaintext::new(value.bytes)),
+            false => DisplayValue::Masked,
+        };
         Value { key, shown }
     });
-    Ok(match payload {
-        SecretPayload::Opaque(_) => {
-            Content::One(values.next().map_or(DisplayValue::Masked, |value| value.shown))
-        }
-        _ => Content::Multiple(values.collect()),
-    })
+    let mut values: Vec<Value> = values.collect();
+    match values.pop_if(|value| value.key.is_empty()) {
+        Some(only) => Content::One(only.shown),
+        None => Content::Multiple(values),
+    }
 }
 
 /// Returns masked placeholders, which require no decryption.
@@ -84,16 +101,13 @@ pub(crate) fn masked(format: SecretFormat) -> Content {
     }
 }
 
-/// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as `.env` text.
+/// Returns the value of `key`. An empty key selects the opaque value, the password, or the whole map as in a download.
 pub(crate) fn select_value(payload: &SecretPayload, key: &str) -> Result<Zeroizing<Vec<u8>>, AppError> {
     match payload {
         SecretPayload::Opaque(value) => Ok(copy(value)),
         SecretPayload::UserPass { password, .. } if key.is_empty() => Ok(copy(password)),
-        SecretPayload::Map(json) if key.is_empty() => as_env(json),
-        _ => {
-            let found = values(payload)?.into_iter().find(|(known, _)| known == key);
-            found.map(|(_, value)| value).ok_or(AppError::NotFound("the secret has no such key"))
-        }
+        SecretPayload::Map(_) if key.is_empty() => Ok(export_file(payload)?.1),
+        _ => Ok(value_of(payload, key)?.bytes),
     }
 }
 
@@ -117,32 +131,39 @@ pub(crate) fn export_file(payload: &SecretPayload) -> Result<(&'static str, Zero
 
 /// Returns the content of a share link: the opaque value, the password, or the map as `.env` or JSON.
 pub(crate) fn share_payload(payload: &SecretPayload) -> Result<Zeroizing<Vec<u8>>, AppError> {
-    match payload {
-        SecretPayload::Map(_) => Ok(export_file(payload)?.1),
-        _ => select_value(payload, ""),
-    }
+    select_value(payload, "")
 }
 
-/// Formats secrets as a `.env` file. Variables are named after the last path segment, or after the keys of a map.
+/// Formats secrets as a `.env` file. Variables are named after the last path segment, or after the keys of a map. A
+/// comment gives the number of secrets that were `omitted`.
 pub(crate) fn folder_as_env<'a>(
     secrets: impl Iterator<Item = &'a OpenedSecret>,
+    omitted: usize,
 ) -> Result<Zeroizing<Vec<u8>>, AppError> {
     let mut environment = Environment::default();
     for secret in secrets {
         let name = secret.secret.name.as_str();
-        for (key, value) in values(&secret.payload)? {
-            match secret.payload {
-                SecretPayload::Opaque(_) => environment.add(name, Naming::Secret(name), &value)?,
-                SecretPayload::UserPass { .. } => {
-                    environment.add(name, Naming::Secret(&format!("{name}_{key}")), &value)?;
+        match &secret.payload {
+            SecretPayload::Opaque(value) => environment.add(name, Naming::Secret(name), value.expose())?,
+            SecretPayload::UserPass { username, password } => {
+                for (key, value) in [(USERNAME, username), (PASSWORD, password)] {
+                    environment.add(name, Naming::Secret(&format!("{name}_{key}")), value.expose())?;
                 }
-                SecretPayload::Map(_) => {
-                    environment.add(&format!("{name}#{key}"), Naming::Key(&key), &value)?
+            }
+            SecretPayload::Map(json) => {
+                for (key, entry) in entries(json)?.iter() {
+                    environment.add(&format!("{name}#{key}"), Naming::Key(key), entry.text().as_bytes())?;
                 }
             }
         }
     }
-    environment.serialize()
+    let comment = match omitted {
+        0 => String::new(),
+        count => {
+            format!("# Incomplete: {} in this folder could not be read.\n", pluralize(count as u64, "secret"))
+        }
+    };
+    Ok(Zeroizing::new([comment.as_bytes(), &environment.serialize()?].concat()))
 }
 
 /// Formats a map as `.env` text, naming variables as `secret export` does: `my-dash` becomes `MY_DASH`.
@@ -222,11 +243,13 @@ pub(crate) fn difference(
     (from, old_value): (u64, &SecretPayload),
     (to, new_value): (u64, &SecretPayload),
     is_open: bool,
-) -> Result<Difference, AppError> {
-    let shown =
-        |value| if is_open { DisplayValue::Open(Plaintext::new(value)) } else { DisplayValue::Masked };
-    let (mut old, mut rows, mut same) = (values(old_value)?, Vec::new(), 0);
-    for (key, value) in values(new_value)? {
+) -> Difference {
+    let shown = |value: StoredValue| match is_open {
+        true => DisplayValue::Open(Plaintext::new(value.bytes)),
+        false => DisplayValue::Masked,
+    };
+    let (mut old, mut rows, mut same) = (values(old_value), Vec::new(), 0);
+    for (key, value) in values(new_value) {
         let change = match old.iter().position(|(known, _)| *known == key).map(|at| old.remove(at).1) {
             Some(before) if before == value => {
                 same += 1;
@@ -243,7 +266,7 @@ pub(crate) fn difference(
     );
     // An opaque secret has no keys to count as unchanged.
     let same = if matches!(new_value, SecretPayload::Opaque(_)) { 0 } else { same };
-    Ok(Difference { from, to, may_reveal: !is_open && !rows.is_empty(), rows, same })
+    Difference { from, to, may_reveal: !is_open && !rows.is_empty(), rows, same }
 }
 
 fn label(key: String) -> String {
@@ -265,7 +288,7 @@ mod tests {
 
     #[test]
     fn reveals_only_selected_key() {
-        let Content::Multiple(values) = content(&map(r#"{"A":"1","B":2}"#), Open::Key("B")).unwrap() else {
+        let Content::Multiple(values) = content(&map(r#"{"A":"1","B":2}"#), Open::Key("B")) else {
             unreachable!("expected multiple values")
         };
         let open: Vec<_> = values.iter().map(|value| matches!(value.shown, DisplayValue::Open(_))).collect();
@@ -293,18 +316,23 @@ mod tests {
         );
         // A key that cannot be a variable name forces JSON output.
         assert_eq!(file(r#"{"é":"1"}"#), (".json", r#"{"é":"1"}"#.to_owned()));
-        let select_value =
-            select_value(&map(r#"{"A":"1","a-b":"2","A_B":"3"}"#), "").unwrap_err().to_string();
-        assert_eq!(select_value, "both a-b and A_B map to the variable A_B");
+        let colliding = r#"{"a-b":"2","A_B":"3"}"#;
+        assert_eq!(text(&select_value(&map(colliding), "").unwrap()), colliding);
+    }
+
+    #[test]
+    fn diff_distinguishes_types() {
+        let changed = difference((1, &map(r#"{"A":1,"B":null}"#)), (2, &map(r#"{"A":"1","B":""}"#)), false);
+        assert_eq!((changed.rows.len(), changed.same), (2, 0));
     }
 
     #[test]
     fn diff_masks_values_unless_revealed() {
         let (old_value, new_value) =
             (map(r#"{"A":"1","B":"2","C":"3"}"#), map(r#"{"A":"1","B":"x","D":"4"}"#));
-        let masked = difference((1, &old_value), (2, &new_value), false).unwrap();
+        let masked = difference((1, &old_value), (2, &new_value), false);
         let keys: Vec<_> = masked.rows.iter().map(|row| row.key.as_str()).collect();
         assert_eq!((keys.as_slice(), masked.same, masked.may_reveal), (&["B", "D", "C"][..], 1, true));
-        assert!(!masked.is_open() && difference((1, &old_value), (2, &new_value), true).unwrap().is_open());
+        assert!(!masked.is_open() && difference((1, &old_value), (2, &new_value), true).is_open());
     }
 }

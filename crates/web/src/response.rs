@@ -4,18 +4,21 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_DISPOSITION, LOCATION, REFRESH, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_pipeline::respond;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use zeroize::Zeroizing;
 
+use crate::escape::printable_text;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::html::{RenderMode, View};
 use crate::{HEADERS, REVEALED_SECONDS, asset, mount};
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-/// ASCII characters to percent-encode in a path. `/` is preserved.
+/// ASCII characters to percent-encode in a path. `/` is preserved. Browsers read a literal `\` as `/`.
 const PATH_ENCODE_SET: AsciiSet = CONTROLS
     .add(b' ')
     .add(b'"')
@@ -24,6 +27,7 @@ const PATH_ENCODE_SET: AsciiSet = CONTROLS
     .add(b'<')
     .add(b'>')
     .add(b'?')
+    .add(b'\\')
     .add(b'`')
     .add(b'{')
     .add(b'}');
@@ -45,6 +49,16 @@ pub(crate) fn render_view(status: StatusCode, view: &impl View, render_mode: Ren
 /// Returns a plain-text value for use by the UI's JavaScript.
 pub(crate) fn value(bytes: Zeroizing<Vec<u8>>) -> Response {
     with_ui_headers(respond::secret_bytes(StatusCode::OK, TEXT, bytes))
+}
+
+/// Returns a value for the clipboard, which holds only text. A binary value is encoded as base64, as on the page.
+pub(crate) fn copied_value(bytes: Zeroizing<Vec<u8>>) -> Response {
+    if printable_text(&bytes).is_some() {
+        return value(bytes);
+    }
+    let mut response = value(Zeroizing::new(STANDARD.encode(&bytes).into_bytes()));
+    response.headers_mut().insert("x-value-encoding", HeaderValue::from_static("base64"));
+    response
 }
 
 /// Returns a file download.
@@ -123,6 +137,6 @@ mod tests {
 
     #[test]
     fn encodes_names_in_urls() {
-        assert_eq!(resource_url("/ui/secrets/", "a/b c%?ü"), "/ui/secrets/a/b%20c%25%3F%C3%BC");
+        assert_eq!(resource_url("/ui/secrets/", "a/b c%?\\ü"), "/ui/secrets/a/b%20c%25%3F%5C%C3%BC");
     }
 }

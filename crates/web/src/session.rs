@@ -75,16 +75,12 @@ pub(crate) fn removal_cookie(is_secure: bool) -> Zeroizing<String> {
 impl WebUi {
     /// Authenticates the request from its session cookie.
     pub(crate) fn authenticate(&self, call: &mut Call) -> Result<User, HandlerError> {
-        if !call.has_allowed_host() {
-            call.audit.detail("host name not allowed");
-            let message = "host name is not allowed: add it to VAULT_ALLOWED_HOSTS";
-            return Err(AppError::Denied { message }.into());
-        }
+        check_host(call)?;
         let principal = call.principal()?;
         let unknown = AppError::Unauthenticated { detail: "no bearer token", token: TokenProblem::Missing };
         let token = token(&call.headers).ok_or(unknown)?;
         let bearer = self.service_tokens.find(&TokenRef::Token(&token))?;
-        let form_token = TokenFingerprint::of(&Zeroizing::new([FORM_DOMAIN, &*token].concat()));
+        let form_token = form_token_of(&token);
         // The last use of a use-limited token has already removed its row.
         let person =
             bearer.as_ref().and_then(user_name).or_else(|| call.used_token().and_then(token_identity));
@@ -136,7 +132,7 @@ impl User {
     pub(crate) async fn form(&self, call: &mut Call) -> Result<Form, HandlerError> {
         check_origin(call)?;
         let form = Form::read(call).await?;
-        if !self.is_valid_form_token(form.text("form_token")) {
+        if !has_form_token(&form, &self.form_token) {
             call.audit.detail("CSRF token mismatch");
             return Err(HandlerError::Csrf);
         }
@@ -206,13 +202,31 @@ impl User {
     fn set_audit_actor(&self, call: &mut Call) {
         call.audit.actor(self.name());
     }
+}
 
-    /// Verifies a submitted CSRF token in constant time.
-    fn is_valid_form_token(&self, form_token: &str) -> bool {
-        let mut bytes = [0; 32];
-        let decoded = URL_SAFE_NO_PAD.decode_slice(form_token, &mut bytes);
-        decoded == Ok(bytes.len()) && TokenFingerprint::from_bytes(bytes) == self.form_token
+fn form_token_of(session_token: &[u8]) -> TokenFingerprint {
+    TokenFingerprint::of(&Zeroizing::new([FORM_DOMAIN, session_token].concat()))
+}
+
+/// Verifies a form's CSRF token in constant time.
+fn has_form_token(form: &Form, expected: &TokenFingerprint) -> bool {
+    let mut bytes = [0; 32];
+    let decoded = URL_SAFE_NO_PAD.decode_slice(form.text("form_token"), &mut bytes);
+    decoded == Ok(bytes.len()) && TokenFingerprint::from_bytes(bytes) == *expected
+}
+
+/// Whether `form` was rendered for the request's session cookie. The session itself may have ended.
+pub(crate) fn matches_cookie(form: &Form, headers: &HeaderMap) -> bool {
+    token(headers).is_some_and(|token| has_form_token(form, &form_token_of(&token)))
+}
+
+/// Rejects requests for a host name outside `VAULT_ALLOWED_HOSTS`.
+pub(crate) fn check_host(call: &mut Call) -> Result<(), HandlerError> {
+    if call.has_allowed_host() {
+        return Ok(());
     }
+    call.audit.detail("host name not allowed");
+    Err(HandlerError::HostNotAllowed)
 }
 
 /// Rejects cross-origin requests.

@@ -10,6 +10,7 @@ mod difference;
 mod edit;
 mod error;
 mod field;
+mod folder;
 mod frame;
 mod health;
 mod periods;
@@ -19,6 +20,7 @@ mod secret;
 mod secrets;
 mod share;
 mod sign_in;
+mod target;
 mod timeline;
 mod token;
 mod tree;
@@ -30,13 +32,15 @@ pub use access::{
 };
 pub use attention::{Alert, Attention};
 pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
-pub use compare::{Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus};
+pub use compare::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow};
 pub use difference::{Change, Difference, DifferenceRow};
 pub use edit::{
-    Alphabet, Edit, Entry, EnvLine, ExistingSecret, Format, Generated, Generator, ImportEffect, Pair,
+    Alphabet, Edit, EditPermissions, Entry, EnvLine, ExistingSecret, Format, Generated, Generator,
+    ImportEffect, Pair, Settings,
 };
-pub use error::{ErrorKind, ErrorPage, StandaloneErrorPage};
+pub use error::{ErrorKind, ErrorPage, RetryPage, StandaloneErrorPage};
 pub use field::Field;
+pub use folder::FolderChange;
 pub use frame::{Frame, Identity, MountSelector, Sections, Toast, Undo};
 pub use health::{Backups, Health, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations};
 pub use relocate::{Relocate, Relocation};
@@ -51,6 +55,7 @@ pub use secrets::{
 };
 pub use share::{Receive, Received, Share, ShareLink};
 pub use sign_in::{ClientRedirect, SignIn, SignInProblem, SignInWith};
+pub use target::{Target, TargetFields, TestedLogin};
 pub use token::{IssueToken, IssuedToken};
 pub use tree::Branch;
 pub use value::{Content, DisplayValue, Plaintext, Value, ValueFragment};

@@ -12,7 +12,7 @@ use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetRoles};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 
-use super::map::SecretMap;
+use super::map::{KeyChanges, SecretMap};
 use super::next_payload::ValueSource;
 use super::tag::ExpectedVersion;
 use crate::error::AppError;
@@ -209,7 +209,7 @@ impl NewSecret {
     }
 }
 
-fn check_targeted(kind: SecretKind, format: SecretFormat) -> Result<(), AppError> {
+pub(super) fn check_targeted(kind: SecretKind, format: SecretFormat) -> Result<(), AppError> {
     match (kind, format) {
         (SecretKind::Automatic, SecretFormat::UserPass) => Ok(()),
         _ => Err(AppError::Invalid(
@@ -328,8 +328,8 @@ impl SecretChange {
 
     /// Also changes these keys of a map, in the same command as the settings.
     #[must_use]
-    pub fn with_keys(self, patch: SecretMap) -> SecretChange {
-        SecretChange { payload: Some(ValueSource::Patch(patch)), ..self }
+    pub fn with_keys(self, changes: KeyChanges) -> SecretChange {
+        SecretChange { payload: Some(ValueSource::Keys(changes)), ..self }
     }
 
     /// Authorizes the new value as a patch instead of an update.

@@ -59,11 +59,45 @@ impl SecretMap {
         // Preallocate, because a reallocation would leave an unzeroized copy.
         let mut merged = Zeroizing::new(Vec::with_capacity(map.len() + self.0.len() + 2));
         merge(as_text(map)?, as_text(&self.0)?, &mut merged).map_err(|_| invalid_stored_map())?;
-        if merged.len() > VALUE_BYTES_MAX {
-            return Err(AppError::Invalid(format!("the map would have more than {VALUE_BYTES_MAX} bytes")));
-        }
-        Ok(Plaintext::from(std::mem::take(&mut *merged)))
+        into_stored(merged)
     }
+}
+
+/// Changes to the top-level keys of a map. Unlike in a merge patch, an object replaces the previous value and `null` is
+/// stored.
+pub struct KeyChanges {
+    pub set: SecretMap,
+    pub removed: BTreeSet<String>,
+}
+
+impl KeyChanges {
+    /// Applies the changes to `map`. Other keys keep their position and their exact JSON text.
+    pub(super) fn applied_to(&self, map: &Plaintext) -> Result<Plaintext, AppError> {
+        let (old, set): (Entries<'_>, Entries<'_>) = (read(map)?, read(&self.set.0)?);
+        let (known, new): (BTreeMap<_, _>, BTreeMap<_, _>) = (old.iter().collect(), set.iter().collect());
+        let kept = old.iter().filter(|(key, _)| !self.removed.contains(*key) || new.contains_key(key));
+        let kept = kept.map(|(key, value)| (key, new.get(key).copied().unwrap_or(value)));
+        // Preallocate, because a reallocation would leave an unzeroized copy.
+        let mut json = Zeroizing::new(Vec::with_capacity(map.len() + self.set.0.len()));
+        json.push(b'{');
+        for (key, value) in kept.chain(set.iter().filter(|(key, _)| !known.contains_key(key))) {
+            if json.len() > 1 {
+                json.push(b',');
+            }
+            serde_json::to_writer(&mut *json, key).map_err(AppError::internal)?;
+            json.push(b':');
+            json.extend_from_slice(value.get().as_bytes());
+        }
+        json.push(b'}');
+        into_stored(json)
+    }
+}
+
+fn into_stored(mut json: Zeroizing<Vec<u8>>) -> Result<Plaintext, AppError> {
+    if json.len() > VALUE_BYTES_MAX {
+        return Err(AppError::Invalid(format!("the map would have more than {VALUE_BYTES_MAX} bytes")));
+    }
+    Ok(Plaintext::from(std::mem::take(&mut *json)))
 }
 
 /// Returns the value of one key. Strings are unescaped; other values are returned as raw JSON.

@@ -4,9 +4,9 @@ use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::secret::{Secret, SecretFormat, VersionNumber};
 use hyperion_vault_core::state::table::versions;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_crypto::SecretPayload;
+use hyperion_vault_crypto::{Plaintext, SecretPayload};
 
-use super::{NO_SUCH_VERSION, NewSecretValue, SecretMap, Secrets};
+use super::{KeyChanges, NO_SUCH_VERSION, NewSecretValue, SecretMap, Secrets};
 use crate::error::AppError;
 use crate::ports::View;
 
@@ -15,6 +15,7 @@ pub(super) enum ValueSource {
     Given(NewSecretValue),
     /// A merge patch for the current map.
     Patch(SecretMap),
+    Keys(KeyChanges),
     /// The value of an earlier version.
     Earlier(VersionNumber),
 }
@@ -24,7 +25,7 @@ impl ValueSource {
     pub(super) fn check_format(&self, format: SecretFormat) -> Result<(), AppError> {
         let own = match self {
             ValueSource::Given(payload) => payload.format(),
-            ValueSource::Patch(_) => SecretFormat::Map,
+            ValueSource::Patch(_) | ValueSource::Keys(_) => SecretFormat::Map,
             ValueSource::Earlier(_) => return Ok(()),
         };
         if own == format {
@@ -61,6 +62,13 @@ pub(super) fn check_earlier(
 }
 
 impl Secrets {
+    async fn current_map(&self, view: &View, secret: &Secret) -> Result<Plaintext, AppError> {
+        match self.open_current(view, secret.clone()).await?.payload {
+            SecretPayload::Map(map) => Ok(map),
+            _ => Err(AppError::internal("cannot patch a value that is not a map")),
+        }
+    }
+
     pub(super) async fn next_payload(
         &self,
         view: &View,
@@ -73,10 +81,12 @@ impl Secrets {
                 payload.carry_over(Some(&current))
             }
             ValueSource::Given(payload) => payload.carry_over(None),
-            ValueSource::Patch(patch) => match self.open_current(view, secret.clone()).await?.payload {
-                SecretPayload::Map(map) => Ok(SecretPayload::Map(patch.merged_into(&map)?)),
-                _ => Err(AppError::internal("cannot patch a value that is not a map")),
-            },
+            ValueSource::Patch(patch) => {
+                Ok(SecretPayload::Map(patch.merged_into(&self.current_map(view, secret).await?)?))
+            }
+            ValueSource::Keys(changes) => {
+                Ok(SecretPayload::Map(changes.applied_to(&self.current_map(view, secret).await?)?))
+            }
             ValueSource::Earlier(number) => {
                 let earlier = versions::get(&**view, &secret.name, *number)?
                     .ok_or_else(|| AppError::internal("a retained version is missing from storage"))?;

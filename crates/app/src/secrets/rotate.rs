@@ -1,6 +1,7 @@
 //! Rotating automatic secrets.
 
 mod attempt;
+mod login_test;
 mod target;
 mod verification;
 
@@ -15,6 +16,7 @@ use hyperion_vault_crypto::SecretPayload;
 use tokio::time::Instant;
 
 pub use attempt::{AttemptError, FailedAttempt, RotationDependencies};
+pub use login_test::{LoginTest, TargetTester, authorize_target};
 
 use attempt::next_username;
 use hyperion_vault_audit::AuditContext;

@@ -87,6 +87,13 @@ impl Secrets {
         Ok(versions::history(&*view, &secret, self.replica.now(&view)?)?.settings.requires_check_and_set)
     }
 
+    /// Returns how many past versions of `secret` are kept, according to its own settings and those of its mount.
+    pub fn versions_max(&self, secret: &Secret) -> Result<VersionsMax, AppError> {
+        let view = self.replica.view();
+        let history = versions::history(&*view, secret, self.replica.now(&view)?)?;
+        Ok(history.versions_max(secret.kind, &mount_settings(&view, &secret.name)?))
+    }
+
     /// Reads a version, by default the current one. Returns `None` if the secret or version does not exist. With a
     /// permit for [`Operation::ReadSubkeys`], the caller must disclose only the keys.
     pub async fn read_version(

@@ -17,6 +17,7 @@ use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
+use hyperion_vault_app::secrets::TargetTester;
 use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
@@ -259,7 +260,8 @@ impl Components {
         } = self.native_api(lockouts, settings.workers.rewrap.enabled, stop);
         let peers = Arc::new(RaftPeers(Arc::clone(&self.node)));
         WebUi {
-            audit_trails: AuditTrails::new(Arc::clone(&audit_log), peers, settings.node.id),
+            audit_trails: Arc::new(AuditTrails::new(Arc::clone(&audit_log), peers, settings.node.id)),
+            target_tester: TargetTester::new(Arc::clone(&secrets), Arc::clone(&self.target)),
             secrets,
             kv_mounts,
             shares,

@@ -1,15 +1,21 @@
 //! The Audit page: records from all nodes and the anchoring status of each trail.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use axum::http::StatusCode;
-use hyperion_vault_app::audit_trails::{Cursor, FoundRecords};
+use futures::{StreamExt, stream};
+use hyperion_vault_app::audit_trails::{AuditTrails, Cursor, FoundRecords};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::{Action, Outcome, PAGE_RECORDS_MAX, Query, Record};
-use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT};
+use hyperion_vault_core::auth::KvMount;
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount};
+use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 
+use crate::display;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
 use crate::response::{self, render_mode, render_view};
@@ -17,7 +23,6 @@ use crate::session::User;
 use crate::view::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
 
 const SHOWN_RECORDS_MAX: usize = 50;
-const DOWNLOADED_RECORDS_MAX: usize = 10_000;
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
 /// Number of hex digits in an abbreviated hash.
@@ -36,10 +41,16 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         local.and_then(|local| Some(Integrity::Anchored { up_to: local.last, at: local.confirmed_at? }));
     let is_broken = ui.audit_log.stats().breaks > 0;
     let integrity = if is_broken { Some(Integrity::Broken { node: ui.node_id }) } else { anchored };
+    let mut mounts: Vec<Mount> = ui.kv_mounts.enabled()?.iter().map(KvMount::mount).collect();
+    mounts.push(Mount::default());
+    let exists = |mount: &str, name: &str| {
+        let name = mounts.iter().find(|known| known.path() == mount).and_then(|mount| mount.name(name).ok());
+        name.is_some_and(|name| matches!(ui.secrets.state(&name), Ok(Some(_))))
+    };
     let audit = Audit {
         frame: user.frame(call),
         integrity: integrity.unwrap_or(Integrity::Unconfirmed),
-        records: records.iter().map(record).collect(),
+        records: records.iter().map(|found| record(found, exists)).collect(),
         trails,
         unreachable,
         filter,
@@ -48,30 +59,47 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     render_view(StatusCode::OK, &audit, render_mode(&call.headers))
 }
 
-/// Exports the matching records as JSON Lines.
+/// Streams all matching records as JSON Lines. A failure after the first page aborts the response, so that the browser
+/// reports a failed download instead of saving a partial file.
 pub(crate) async fn download(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
-    let (filter, mut cursor) = parse_query(&user, call)?;
-    let query = query(&filter, user.now, PAGE_RECORDS_MAX);
-    let (mut lines, mut count) = (Vec::new(), 0);
-    while count < DOWNLOADED_RECORDS_MAX {
-        let found = ui.audit_trails.search(user.admin()?, &query, &cursor).await?;
-        if let Some(unreachable) = found.unreachable.first() {
-            return Err(AppError::unavailable(
-                "cannot export audit records while a node is unreachable",
-                format!("node {unreachable} is unreachable"),
-            )
-            .into());
+    let (filter, cursor) = parse_query(&user, call)?;
+    let export = Export {
+        trails: Arc::clone(&ui.audit_trails),
+        permit: user.admin()?,
+        query: query(&filter, user.now, PAGE_RECORDS_MAX),
+    };
+    let (first, next) = export.page(&cursor).await?;
+    let rest = stream::try_unfold((export, next), |(export, cursor)| async move {
+        let Some(cursor) = cursor else { return Ok::<_, AppError>(None) };
+        let (lines, next) = export.page(&cursor).await?;
+        Ok(Some((lines, (export, next))))
+    });
+    let body = Body::from_stream(stream::iter([Ok(first)]).chain(rest));
+    Ok(response::file("audit.jsonl", "application/jsonl", body))
+}
+
+struct Export {
+    trails: Arc<AuditTrails>,
+    permit: AdminPermit,
+    query: Query,
+}
+
+impl Export {
+    /// Returns the lines of one page and the cursor of the next.
+    async fn page(&self, cursor: &Cursor) -> Result<(Vec<u8>, Option<Cursor>), AppError> {
+        let found = self.trails.search(self.permit.clone(), &self.query, cursor).await?;
+        if let Some(node) = found.unreachable.first() {
+            let message = "cannot export audit records while a node is unreachable";
+            return Err(AppError::unavailable(message, format!("node {node} is unreachable")));
         }
+        let mut lines = Vec::new();
         for record in &found.records {
             serde_json::to_writer(&mut lines, record).map_err(AppError::internal)?;
             lines.push(b'\n');
         }
-        count += found.records.len();
-        let Some(next) = found.next else { break };
-        cursor = next;
+        Ok((lines, found.next))
     }
-    Ok(response::file("audit.jsonl", "application/jsonl", Body::from(lines)))
 }
 
 fn parse_query(user: &User, call: &mut Call) -> Result<(AuditFilter, Cursor), HandlerError> {
@@ -118,13 +146,20 @@ fn action_category(action: Action) -> &'static str {
         | Action::SecretPatch
         | Action::SecretRollBack
         | Action::SecretUndelete
+        | Action::SecretUndeleteVersions
+        | Action::SecretSetMetadata
         | Action::SecretMove
         | Action::SecretCopy => "change",
         Action::SecretRotate | Action::SecretPrepare | Action::SecretApply | Action::SecretConfirm => {
             "rotate"
         }
-        Action::SecretDelete | Action::SecretPurge | Action::SecretExpire => "delete",
-        Action::SessionBegin | Action::SessionEnd => "sign-in",
+        Action::SecretList | Action::SecretListDeleted | Action::SecretVersions => "list",
+        Action::SecretDelete
+        | Action::SecretDeleteVersions
+        | Action::SecretDestroyVersions
+        | Action::SecretPurge
+        | Action::SecretExpire => "delete",
+        Action::LogIn | Action::SessionBegin | Action::SessionEnd => "sign-in",
         _ => "admin",
     }
 }
@@ -148,7 +183,8 @@ fn outcome(record: &Record) -> AuditOutcome {
     }
 }
 
-fn record(record: &Record) -> AuditRecord {
+/// `exists` reports whether a mount has a secret of that name, to which the row can link.
+fn record(record: &Record, exists: impl Fn(&str, &str) -> bool) -> AuditRecord {
     let batch_summary = || match record.secrets.as_slice() {
         [] => None,
         [one] => Some(one.name.clone()),
@@ -158,15 +194,18 @@ fn record(record: &Record) -> AuditRecord {
     let is_secret = record.action.as_str().starts_with("secret.");
     AuditRecord {
         at: record.time,
-        actor: record.actor.clone(),
+        actor: display::caller(record).to_owned(),
         action: record.action.as_str().to_owned(),
         about: match &record.name {
             Some(name) if mount == CUBBYHOLE_MOUNT => {
                 AuditResource::Other { name: format!("{mount}/{name}") }
             }
-            Some(name) if is_secret => {
-                AuditResource::Secret { name: name.clone(), mount, version: record.version }
-            }
+            Some(name) if is_secret => AuditResource::Secret {
+                exists: exists(&mount, name),
+                name: name.clone(),
+                mount,
+                version: record.version,
+            },
             Some(name) => AuditResource::Other { name: name.clone() },
             None => batch_summary().map_or(AuditResource::Nothing, |name| AuditResource::Other { name }),
         },

@@ -1,4 +1,6 @@
-//! Compares two folders or secrets. Values stay on the server, but comparing them requires read access.
+//! Compares folders or secrets. Values stay on the server, but comparing them requires read access.
+
+mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,307 +10,235 @@ use hyperion_vault_core::limits::BATCH_NAMES_MAX;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_crypto::SecretPayload;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
-use zeroize::Zeroizing;
 
 use super::relocate::SUGGESTED_FOLDERS_MAX;
-use crate::failure::{HandlerError, HandlerResult};
+use crate::failure::{HandlerError, HandlerResult, Problem};
+use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::listing::{LIST_SECRETS_MAX, all_folders, relative_name};
 use crate::notice::{Notice, NoticeKind};
-use crate::payload::values;
 use crate::response::{render_mode, render_view};
 use crate::session::User;
-use crate::view::{Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus, Field, Relocation};
+use crate::view::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Field, Relocation};
 
-/// Limits the work per request: each name present in both folders requires decrypting two secrets.
-const COMMON_NAMES_MAX: usize = 2_000;
-const NAMES_PER_BATCH: usize = BATCH_NAMES_MAX / 2;
+/// These limit the work per request.
+const NAMES_MAX: usize = 10_000;
+const DECRYPTED_SECRETS_MAX: usize = 4_000;
 
-/// A relative name present on both sides, with the full left and right names.
-type CommonName<'a> = (String, &'a SecretName, &'a SecretName);
+/// A row before its values are compared, and the secrets to decrypt for it with the indexes of their sides.
+struct PendingRow {
+    row: ComparisonRow,
+    to_open: Vec<(usize, SecretName)>,
+}
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
-    let [left, right, show, after] = call.query(["left", "right", "show", "after"])?;
-    let folder = |text: Option<String>| text.unwrap_or_default().trim().trim_matches('/').to_owned();
-    let (left, right) = (folder(left), folder(right));
-    let mut secrets = ui.list_visible(&user, "").await?;
-    // A secret that is given by name needs no `list`.
-    for name in [&left, &right].into_iter().filter_map(|name| user.principal.mount.name(name).ok()) {
-        match ui.secrets.find(&user.principal, Operation::Describe, &name) {
-            Ok(found) if !user.may(Operation::List, &name) => secrets.push(found.secret),
-            Ok(_) | Err(AppError::NotFound(_)) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
-    let mut compare = Compare {
-        frame: user.frame(call),
-        folders: all_folders(&secrets, SUGGESTED_FOLDERS_MAX),
-        left: validate_path(&left, &secrets),
-        right: validate_path(&right, &secrets),
-        comparison: None,
-    };
-    let has_both_paths = !left.is_empty() && !right.is_empty();
-    if has_both_paths && compare.left.error.is_none() && compare.right.error.is_none() {
-        let compared = ui.compare_paths(&user, &secrets, (&left, &right), call).await;
-        match compared {
-            Ok(rows) => {
-                let shown =
-                    show.as_deref().and_then(ComparisonFilter::parse).unwrap_or(ComparisonFilter::Unequal);
-                let after = after.as_deref().and_then(parse_number).unwrap_or(0);
-                let may_copy = may_copy(&user, &rows, &right);
-                compare.comparison = Some(comparison(rows, shown, after, may_copy));
-            }
-            Err(failure) => compare.right.error = Some(failure.into_form_message()?),
-        }
-    }
+    let compare = ui.compare(&user, call).await?;
     render_view(StatusCode::OK, &compare, render_mode(&call.headers))
 }
 
 pub(crate) async fn copy_over(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    let [left, right, _, _] = call.query(["left", "right", "show", "after"])?;
-    let parse = |folder: &Option<String>| {
-        let name =
-            format!("{}/{}", folder.as_deref().unwrap_or_default().trim_matches('/'), form.text("copy_over"));
-        user.principal.mount.name(&name).map_err(|_| AppError::NotFound("no such secret"))
-    };
-    let (from, to) = (parse(&left)?, parse(&right)?);
-    ui.relocate(&user, (&from, &to), Relocation::Copy, call).await?;
+    let sides = parse_sides(&Form::parse(call.raw_query())?)?;
+    let names = form.fields().find_map(|(button, name)| {
+        let indexes = if button == "copy_over" { "0_1" } else { button.strip_prefix("copy_")? };
+        let (from, to) = indexes.split_once('_')?;
+        let on_side = |index: &str| full_name(&user, sides.get(index.parse::<usize>().ok()?)?, name);
+        on_side(from).zip(on_side(to))
+    });
+    let (from, to) = names.ok_or(AppError::NotFound("no such secret"))?;
+    if let Err(failure) = ui.relocate(&user, (&from, &to), Relocation::Copy, call).await {
+        let Problem { status, message } = failure.into_problem()?;
+        let sides = sides.into_iter().map(Field::new).collect();
+        let compare = Compare {
+            frame: user.frame(call),
+            sides,
+            problem: Some(message),
+            folders: Vec::new(),
+            comparison: None,
+        };
+        return render_view(status, &compare, render_mode(&call.headers));
+    }
     let address = call.target().to_owned();
     ui.redirect_with_notice(call, &Notice::new(NoticeKind::Copied, to.as_str()), &address)
 }
 
-/// If a folder and a secret have the same name, the folder takes precedence.
-fn is_folder(name: &str, secrets: &[Secret]) -> bool {
-    secrets.iter().any(|secret| relative_name(secret.name.as_str(), name).is_some())
-}
-
-fn validate_path(folder: &str, secrets: &[Secret]) -> Field {
-    let exists = is_folder(folder, secrets) || secrets.iter().any(|secret| secret.name.as_str() == folder);
-    if folder.is_empty() || exists {
-        Field::new(folder)
-    } else {
-        Field::with_error(folder, "Folder or secret not found.")
+/// Returns the paths to compare. Blank fields are dropped, except to keep two.
+fn parse_sides(query: &Form) -> Result<Vec<String>, AppError> {
+    let all = [query.text("left"), query.text("right")].into_iter().chain(query.all("also"));
+    let mut sides: Vec<String> = all.map(|side| side.trim().trim_matches('/').to_owned()).collect();
+    while let Some(blank) = sides.iter().rposition(String::is_empty).filter(|_| sides.len() > 2) {
+        sides.remove(blank);
     }
+    if sides.len() > Compare::SIDES_MAX {
+        return Err(AppError::Invalid(format!("compare at most {} paths at once", Compare::SIDES_MAX)));
+    }
+    Ok(sides)
 }
 
-fn may_copy(user: &User, rows: &[ComparisonRow], right: &str) -> bool {
-    let missing = rows.iter().find(|row| row.compared == DiffStatus::OnlyLeft && row.key.is_empty());
-    let target = missing.and_then(|row| user.principal.mount.name(&format!("{right}/{}", row.name)).ok());
-    target.is_some_and(|target| user.may(Action::Create, &target))
+/// Returns the name of the secret `name` in the folder `side`, or of the secret `side` if `name` is empty.
+fn full_name(user: &User, side: &str, name: &str) -> Option<SecretName> {
+    user.principal.mount.name(&if name.is_empty() { side.to_owned() } else { format!("{side}/{name}") }).ok()
+}
+
+fn comparison(rows: Vec<ComparisonRow>, sides: usize, query: &Form) -> Comparison {
+    let count =
+        |filter: ComparisonFilter| (filter, rows.iter().filter(|row| filter.matches(row)).count() as u64);
+    let counts = ComparisonFilter::all(sides).map(count).collect();
+    let shown = ComparisonFilter::all(sides).find(|filter| filter.code() == query.text("show"));
+    let shown = shown.unwrap_or(ComparisonFilter::Unequal);
+    let after = parse_number(query.text("after")).and_then(|after| usize::try_from(after).ok()).unwrap_or(0);
+    let mut rows: Vec<_> = rows.into_iter().filter(|row| shown.matches(row)).skip(after).collect();
+    let after = (rows.len() > LIST_SECRETS_MAX).then(|| (after + LIST_SECRETS_MAX).to_string());
+    rows.truncate(LIST_SECRETS_MAX);
+    Comparison { shown, counts, rows, after }
 }
 
 impl WebUi {
-    /// Compares both sides. A name present in both is omitted unless the user can read both secrets.
-    async fn compare_paths(
-        &self,
-        user: &User,
-        secrets: &[Secret],
-        (left, right): (&str, &str),
-        call: &mut Call,
-    ) -> Result<Vec<ComparisonRow>, HandlerError> {
-        let (mut rows, common) = match (is_folder(left, secrets), is_folder(right, secrets)) {
-            (true, true) => partition_names(secrets, left, right),
-            (false, false) => {
-                let named =
-                    |name| secrets.iter().map(|secret| &secret.name).find(|known| known.as_str() == name);
-                let both = named(left).zip(named(right)).ok_or(AppError::NotFound("no such secret"))?;
-                if !user.may(Action::Read, both.0) || !user.may(Action::Read, both.1) {
-                    return Err(
-                        AppError::Invalid("you need permission to read both secrets".to_owned()).into()
-                    );
-                }
-                (Vec::new(), vec![(String::new(), both.0, both.1)])
-            }
-            _ => {
-                let reason = "cannot compare a folder with a secret";
-                return Err(AppError::Invalid(reason.to_owned()).into());
-            }
+    async fn compare(&self, user: &User, call: &mut Call) -> Result<Compare, HandlerError> {
+        let query = Form::parse(call.raw_query())?;
+        let sides = parse_sides(&query)?;
+        let listed = self.list_visible(user, "").await?;
+        let mut compare = Compare {
+            frame: user.frame(call),
+            sides: Vec::new(),
+            problem: None,
+            folders: all_folders(&listed, SUGGESTED_FOLDERS_MAX),
+            comparison: None,
         };
-        rows.extend(self.compare_common(user, common, call).await?);
-        rows.sort_by_key(|row| match row.compared {
-            DiffStatus::OnlyLeft => 0,
-            DiffStatus::OnlyRight => 1,
-            DiffStatus::Different => 2,
-            DiffStatus::Same => 3,
-        });
-        Ok(rows)
+        // If a folder and a secret have the same name, the folder takes precedence.
+        let mut names: BTreeSet<&str> = BTreeSet::new();
+        for side in &sides {
+            let mut below =
+                listed.iter().filter_map(|secret| relative_name(secret.name.as_str(), side)).peekable();
+            let mut field = Field::new(side);
+            if below.peek().is_some() {
+                names.extend(below);
+            } else if self.describe(user, side, "")?.is_some() {
+                names.insert("");
+            } else if !side.is_empty() {
+                field.error = Some("Folder or secret not found.".to_owned());
+            }
+            compare.sides.push(field);
+        }
+        if compare.sides.iter().any(|side| side.value.is_empty() || side.error.is_some()) {
+            return Ok(compare);
+        }
+        match self.compare_names(user, &sides, names, call).await {
+            Ok(rows) => compare.comparison = Some(comparison(rows, sides.len(), &query)),
+            Err(failure) => compare.problem = Some(failure.into_form_message()?),
+        }
+        Ok(compare)
     }
 
-    async fn compare_common(
+    /// Looks up a secret by name, which needs no `list` permission.
+    fn describe(&self, user: &User, side: &str, name: &str) -> Result<Option<Secret>, AppError> {
+        let Some(name) = full_name(user, side, name) else { return Ok(None) };
+        match self.secrets.find(&user.principal, Operation::Describe, &name) {
+            Ok(found) => Ok(Some(found.secret)),
+            Err(AppError::NotFound(_)) => Ok(None),
+            Err(other) => Err(other),
+        }
+    }
+
+    async fn compare_names(
         &self,
         user: &User,
-        mut common: Vec<CommonName<'_>>,
+        sides: &[String],
+        names: BTreeSet<&str>,
         call: &mut Call,
     ) -> Result<Vec<ComparisonRow>, HandlerError> {
-        common.retain(|(_, left, right)| user.may(Action::Read, left) && user.may(Action::Read, right));
-        if common.is_empty() {
-            return Ok(Vec::new());
+        if names.len() > 1 && names.contains("") {
+            return Err(AppError::Invalid("cannot compare a folder with a secret".to_owned()).into());
         }
-        if common.len() > COMMON_NAMES_MAX {
-            let reason = format!(
-                "these folders have more than {COMMON_NAMES_MAX} names in common: compare their subfolders instead"
-            );
-            return Err(AppError::Invalid(reason).into());
+        let too_many =
+            || AppError::Invalid("these folders are too large: compare their subfolders instead".to_owned());
+        if names.len() > NAMES_MAX {
+            return Err(too_many().into());
         }
-        user.is_read_address_allowed(call)?;
-        let mut rows = Vec::with_capacity(common.len());
-        for batch in common.chunks(NAMES_PER_BATCH) {
-            self.open_and_compare(user, batch, &mut rows, call).await?;
-            if common.len() > NAMES_PER_BATCH {
+        let pending = names.into_iter().map(|name| self.pending_row(user, sides, name, call));
+        let pending: Vec<PendingRow> = pending.collect::<Result<_, _>>()?;
+        if pending.iter().map(|row| row.to_open.len()).sum::<usize>() > DECRYPTED_SECRETS_MAX {
+            return Err(too_many().into());
+        }
+        let (to_compare, settled): (Vec<_>, Vec<_>) =
+            pending.into_iter().partition(|row| !row.to_open.is_empty());
+        let mut rows: Vec<ComparisonRow> = settled.into_iter().map(|pending| pending.row).collect();
+        let rows_per_batch = BATCH_NAMES_MAX / sides.len();
+        for batch in to_compare.chunks(rows_per_batch) {
+            rows.extend(self.open_and_compare(user, batch, call).await?);
+            if to_compare.len() > rows_per_batch {
                 // Write one audit record per batch. A single batch is covered by the request's own record.
                 call.audit.record_before_change().await.map_err(AppError::from)?;
             }
         }
+        let is_complete = |row: &ComparisonRow| !row.cells.iter().any(Cell::is_missing);
+        rows.sort_by(|one, other| (is_complete(one), &one.name).cmp(&(is_complete(other), &other.name)));
         Ok(rows)
+    }
+
+    /// Determines what the user can know about `name` on each side without decrypting it.
+    fn pending_row(
+        &self,
+        user: &User,
+        sides: &[String],
+        name: &str,
+        call: &Call,
+    ) -> Result<PendingRow, AppError> {
+        let found = sides.iter().map(|side| self.describe(user, side, name));
+        let found: Vec<Option<Secret>> = found.collect::<Result<_, _>>()?;
+        let may_copy = |secret: &Secret| self.may_relocate(user, secret, Relocation::Copy, call);
+        let (mut cells, mut to_open) = (Vec::new(), Vec::new());
+        for (at, (side, secret)) in sides.iter().zip(&found).enumerate() {
+            cells.push(match (secret, full_name(user, side, name)) {
+                (None, None) => Cell::Missing { copy_from: None },
+                (None, Some(name)) if !user.may(Operation::Describe, &name) => Cell::NoAccess,
+                (None, Some(name)) => {
+                    let source = found.iter().position(|secret| secret.as_ref().is_some_and(may_copy));
+                    Cell::Missing { copy_from: source.filter(|_| user.may(Action::Create, &name)) }
+                }
+                (Some(secret), _) if !secret.is_readable(user.now) => Cell::NoValue,
+                (Some(secret), _)
+                    if call.is_read_address_allowed() && user.may(Action::Read, &secret.name) =>
+                {
+                    to_open.push((at, secret.name.clone()));
+                    Cell::Value(0)
+                }
+                (Some(_), _) => Cell::NoAccess,
+            });
+        }
+        if to_open.len() < 2 {
+            to_open.clear();
+        }
+        let linked_side = found.iter().position(Option::is_some).unwrap_or(0);
+        Ok(PendingRow {
+            row: ComparisonRow { name: name.to_owned(), key: String::new(), cells, linked_side },
+            to_open,
+        })
     }
 
     async fn open_and_compare(
         &self,
         user: &User,
-        common: &[CommonName<'_>],
-        rows: &mut Vec<ComparisonRow>,
+        batch: &[PendingRow],
         call: &mut Call,
-    ) -> Result<(), HandlerError> {
+    ) -> Result<Vec<ComparisonRow>, HandlerError> {
+        user.is_read_address_allowed(call)?;
         let names: Vec<SecretName> =
-            common.iter().flat_map(|(_, left, right)| [(*left).clone(), (*right).clone()]).collect();
+            batch.iter().flat_map(|row| &row.to_open).map(|(_, name)| name.clone()).collect();
         call.audit.set_secrets(&names);
         call.audit.detail("compared on the server; no values revealed");
         let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
         let opened = self.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
-        let mut opened = opened.into_iter().map(|opened| opened.map(|opened| opened.payload));
-        for (name, ..) in common {
-            match (opened.next().flatten(), opened.next().flatten()) {
-                (Some(left), Some(right)) => rows.extend(compare_values(name, &left, &right)),
-                (None, None) => rows.push(row(name, "", DiffStatus::Same)),
-                _ => rows.push(row(name, "", DiffStatus::Different)),
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Returns rows for names present in only one folder, and the names present in both.
-fn partition_names<'a>(
-    secrets: &'a [Secret],
-    left: &str,
-    right: &str,
-) -> (Vec<ComparisonRow>, Vec<CommonName<'a>>) {
-    let mut names: BTreeMap<&str, (Option<&SecretName>, Option<&SecretName>)> = BTreeMap::new();
-    for secret in secrets {
-        if let Some(name) = relative_name(secret.name.as_str(), left) {
-            names.entry(name).or_default().0 = Some(&secret.name);
-        }
-        if let Some(name) = relative_name(secret.name.as_str(), right) {
-            names.entry(name).or_default().1 = Some(&secret.name);
-        }
-    }
-    let (mut rows, mut common) = (Vec::new(), Vec::new());
-    for (name, found) in names {
-        match found {
-            (Some(left), Some(right)) => common.push((name.to_owned(), left, right)),
-            (Some(_), None) => rows.push(row(name, "", DiffStatus::OnlyLeft)),
-            _ => rows.push(row(name, "", DiffStatus::OnlyRight)),
-        }
-    }
-    (rows, common)
-}
-
-fn row(name: &str, key: &str, compared: DiffStatus) -> ComparisonRow {
-    ComparisonRow { name: name.to_owned(), key: key.to_owned(), compared }
-}
-
-/// Compares two secrets key by key, ignoring key order. Returns a single row if they have no keys, or if they are equal
-/// in a folder comparison.
-fn compare_values(name: &str, left: &SecretPayload, right: &SecretPayload) -> Vec<ComparisonRow> {
-    if left.format() != right.format() {
-        return vec![row(name, "", DiffStatus::Different)];
-    }
-    let (left, right) = match (values(left), values(right)) {
-        (Ok(left), Ok(right)) => (left, right),
-        // Compare the raw JSON if a map cannot be split into keys, instead of failing the whole folder.
-        _ => {
-            let json = |payload: &SecretPayload| match payload {
-                SecretPayload::Map(json) => Some(Zeroizing::new(json.expose().to_vec())),
-                _ => None,
-            };
-            let is_same = json(left) == json(right);
-            return vec![row(name, "", if is_same { DiffStatus::Same } else { DiffStatus::Different })];
-        }
-    };
-    let (left, right): (BTreeMap<_, _>, BTreeMap<_, _>) =
-        (left.into_iter().collect(), right.into_iter().collect());
-    if left == right && !name.is_empty() {
-        return vec![row(name, "", DiffStatus::Same)];
-    }
-    let keys: BTreeSet<&String> = left.keys().chain(right.keys()).collect();
-    let compared = |key: &String| match (left.get(key), right.get(key)) {
-        (Some(left), Some(right)) if left == right => DiffStatus::Same,
-        (Some(_), Some(_)) => DiffStatus::Different,
-        (Some(_), None) => DiffStatus::OnlyLeft,
-        _ => DiffStatus::OnlyRight,
-    };
-    keys.into_iter().map(|key| row(name, key, compared(key))).collect()
-}
-
-fn comparison(rows: Vec<ComparisonRow>, shown: ComparisonFilter, after: u64, may_copy: bool) -> Comparison {
-    let count = |compared| rows.iter().filter(|row| row.compared == compared).count() as u64;
-    let counts =
-        [DiffStatus::OnlyLeft, DiffStatus::OnlyRight, DiffStatus::Different, DiffStatus::Same].map(count);
-    let [only_left, only_right, different, same] = counts;
-    let matches_filter = |row: &ComparisonRow| match shown {
-        ComparisonFilter::Unequal => row.compared != DiffStatus::Same,
-        ComparisonFilter::OnlyLeft => row.compared == DiffStatus::OnlyLeft,
-        ComparisonFilter::OnlyRight => row.compared == DiffStatus::OnlyRight,
-        ComparisonFilter::Same => row.compared == DiffStatus::Same,
-    };
-    let after = usize::try_from(after).unwrap_or(0);
-    let mut rows: Vec<_> = rows.into_iter().filter(matches_filter).skip(after).collect();
-    let has_more = rows.len() > LIST_SECRETS_MAX;
-    rows.truncate(LIST_SECRETS_MAX);
-    let after = has_more.then(|| (after + LIST_SECRETS_MAX).to_string());
-    Comparison { shown, only_left, only_right, different, same, rows, after, may_copy }
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-
-    fn rows(name: &str, left: &SecretPayload, right: &SecretPayload) -> Vec<(String, DiffStatus)> {
-        compare_values(name, left, right).into_iter().map(|row| (row.key, row.compared)).collect()
-    }
-
-    #[test]
-    fn compares_secrets_by_key() {
-        let map = |json: &str| SecretPayload::Map(json.as_bytes().into());
-        let (left, right) = (map(r#"{"A":"1","B":"2","C":"3"}"#), map(r#"{"D":"4","B":"2","A":"x"}"#));
-        let all = [
-            ("A", DiffStatus::Different),
-            ("B", DiffStatus::Same),
-            ("C", DiffStatus::OnlyLeft),
-            ("D", DiffStatus::OnlyRight),
-        ];
-        assert_eq!(rows("env", &left, &right), all.map(|(key, compared)| (key.to_owned(), compared)));
-        let value = SecretPayload::Opaque(b"1"[..].into());
-        assert_eq!(rows("env", &left, &value), [(String::new(), DiffStatus::Different)]);
-        assert_eq!(rows("", &value, &value), [(String::new(), DiffStatus::Same)]);
-    }
-
-    #[test]
-    fn ignores_key_order() {
-        let map = |json: &str| SecretPayload::Map(json.as_bytes().into());
-        let (left, right) = (map(r#"{"A":"1","B":"2"}"#), map(r#"{"B":"2","A":"1"}"#));
-        assert_eq!(rows("env", &left, &right), [(String::new(), DiffStatus::Same)]);
-        assert_eq!(rows("", &left, &right).len(), 2);
-        // A map with an empty key cannot be displayed key by key.
-        let (left, right) = (map(r#"{"":"1"}"#), map(r#"{"":"2"}"#));
-        assert_eq!(rows("env", &left, &left), [(String::new(), DiffStatus::Same)]);
-        assert_eq!(rows("env", &left, &right), [(String::new(), DiffStatus::Different)]);
+        let mut payloads = opened.into_iter().map(|opened| opened.map(|opened| opened.payload));
+        let compared = batch.iter().flat_map(|PendingRow { row, to_open }| {
+            let opened: BTreeMap<_, _> =
+                to_open.iter().map(|(side, _)| (*side, payloads.next().flatten())).collect();
+            rows::compare(row.clone(), &opened)
+        });
+        Ok(compared.collect())
     }
 }

@@ -2,12 +2,14 @@
 
 mod buttons;
 mod draft;
+mod pairs;
 mod save;
+mod settings;
 
 use axum::http::StatusCode;
-use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::DescribedSecret;
 use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Denied, Operation};
 use hyperion_vault_core::secret::SecretFormat;
@@ -23,20 +25,23 @@ use crate::notice::NoticeKind;
 use crate::payload::values;
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
-use crate::view::{Edit, ExistingSecret, Format};
+use crate::view::{Edit, EditPermissions, Format};
 
 pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let [folder, format] = call.query(["in", "as"])?;
     let folder = folder.filter(|folder| !folder.is_empty()).map(|folder| format!("{folder}/"));
     let format = draft::parse_format(format.as_deref().unwrap_or_default());
-    show(&draft::blank(user.frame(call), &folder.unwrap_or_default(), format), call)
+    let mut edit = draft::blank(user.frame(call), &folder.unwrap_or_default(), format);
+    edit.may.versions_max = keeps_versions(call);
+    show(&edit, call)
 }
 
 pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let mut edit = draft::from_form(user.frame(call), &form, None);
+    edit.may.versions_max = keeps_versions(call);
     if buttons::handle_button(&mut edit, &form, &*ui.entropy) {
         call.audit.set_action(AuditAction::SecretList, 200);
         return show(&edit, call);
@@ -55,9 +60,10 @@ pub(crate) async fn edit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
     let described = editable(ui, &user, &name)?;
-    let keys = keys(ui, &user, &described, call).await?;
-    let may_open = may_open(&user, &name, call);
-    show(&draft::from_secret(user.frame(call), &described, keys, may_open), call)
+    let may = permissions(&user, &name, call);
+    let keys = if may.values { keys(ui, &user, &described, call).await? } else { Vec::new() };
+    let may_open = may_open(&user, &described, call);
+    show(&Edit { may, ..draft::from_secret(user.frame(call), &described, keys, may_open) }, call)
 }
 
 pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -65,23 +71,20 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let name = secret_name(call)?;
     let form = user.form(call).await?;
     let described = editable(ui, &user, &name)?;
-    let edited = ExistingSecret {
-        name: name.to_string(),
-        version: form.text("seen").parse().unwrap_or(0),
-        keys: form.all("had").map(str::to_owned).collect(),
-        changes: 0,
-        has_target: described.secret.target.is_some(),
-        may_open: may_open(&user, &name, call),
-    };
+    let edited = draft::existing(&form, &described, may_open(&user, &described, call));
     let mut edit = draft::from_form(user.frame(call), &form, Some(edited));
     edit.format = editor_format(described.secret.format);
+    edit.may = permissions(&user, &name, call);
     if buttons::handle_button(&mut edit, &form, &*ui.entropy) {
         call.audit.set_action(AuditAction::SecretVersions, 200);
         return show(&edit, call);
     }
     if let Some(label) = form.button("open") {
         call.audit.set_action(AuditAction::SecretRead, 200);
-        let opened = read_secret(ui, &user, &name, None, call).await?;
+        let opened = match read_secret(ui, &user, &name, None, call).await {
+            Ok(opened) => opened,
+            Err(failure) => return render_errors(edit, SaveError::Failed(failure), call),
+        };
         edit.problem = buttons::open(&mut edit, label, &opened).err();
         return show(&edit, call);
     }
@@ -103,15 +106,16 @@ fn show(edit: &Edit, call: &Call) -> HandlerResult {
     render_view(StatusCode::OK, edit, render_mode(&call.headers))
 }
 
-/// Renders the form again with its validation errors.
+/// Renders the form again with its errors, so that the user keeps their input.
 fn render_errors(mut edit: Edit, error: SaveError, call: &Call) -> HandlerResult {
     buttons::count(&mut edit);
-    match error {
-        SaveError::Rejected(problem) => {
-            render_view(StatusCode::BAD_REQUEST, &Edit { problem, ..edit }, render_mode(&call.headers))
+    let (status, problem) = match error {
+        SaveError::Rejected(problem) => (StatusCode::BAD_REQUEST, problem),
+        SaveError::Failed(failure) => {
+            failure.into_problem().map(|problem| (problem.status, Some(problem.message)))?
         }
-        SaveError::Failed(failure) => Err(failure),
-    }
+    };
+    render_view(status, &Edit { problem, ..edit }, render_mode(&call.headers))
 }
 
 fn editable(ui: &WebUi, user: &User, name: &SecretName) -> Result<DescribedSecret, HandlerError> {
@@ -124,9 +128,21 @@ pub(super) fn granted_operation(user: &User, name: &SecretName) -> Option<Operat
     [Operation::Edit, Operation::UpdateMetadata].into_iter().find(|operation| user.may(*operation, name))
 }
 
-/// Whether the user may read the secret from their current IP address.
-fn may_open(user: &User, name: &SecretName, call: &Call) -> bool {
-    call.is_read_address_allowed() && user.may(Action::Read, name)
+fn permissions(user: &User, name: &SecretName, call: &Call) -> EditPermissions {
+    EditPermissions {
+        values: user.may(Operation::Edit, name),
+        settings: user.may(Operation::Update, name),
+        versions_max: keeps_versions(call) && user.may(Operation::UpdateMetadata, name),
+    }
+}
+
+fn keeps_versions(call: &Call) -> bool {
+    call.mount().version() == KvVersion::V2
+}
+
+/// Whether there is a current value that the user may read from their IP address.
+fn may_open(user: &User, described: &DescribedSecret, call: &Call) -> bool {
+    described.is_readable && call.is_read_address_allowed() && user.may(Action::Read, &described.secret.name)
 }
 
 fn editor_format(format: SecretFormat) -> Format {
@@ -137,22 +153,19 @@ fn editor_format(format: SecretFormat) -> Format {
     }
 }
 
-/// Returns the keys of a map secret. Write-only users get an empty list, but can still add keys.
+/// Returns the keys of a map and whether each holds JSON. Write-only users get an empty list, but can still add keys.
 async fn keys(
     ui: &WebUi,
     user: &User,
     described: &DescribedSecret,
     call: &mut Call,
-) -> Result<Vec<String>, HandlerError> {
+) -> Result<Vec<(String, bool)>, HandlerError> {
     let secret = &described.secret;
-    if secret.format != SecretFormat::Map || !described.is_readable || !may_open(user, &secret.name, call) {
+    if secret.format != SecretFormat::Map || !may_open(user, described, call) {
         return Ok(Vec::new());
     }
     call.audit.detail("keys listed; no values revealed");
     let opened = read_secret(ui, user, &secret.name, None, call).await?;
-    let values = values(&opened.payload).map_err(|error| match error {
-        AppError::Invalid(reason) => AppError::Conflict(reason),
-        other => other,
-    })?;
-    Ok(values.into_iter().map(|(key, _)| key).collect())
+    let values = values(&opened.payload).into_iter().filter(|(key, _)| !key.is_empty());
+    Ok(values.map(|(key, value)| (key, value.is_json)).collect())
 }

@@ -1,5 +1,6 @@
 //! The Health page: alerts, nodes, keys, backups, rotations and lockouts.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use axum::body::Body;
@@ -19,11 +20,11 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
-use crate::failure::{HandlerError, HandlerResult, sentence};
+use crate::display;
+use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
-use crate::listing::is_failing;
 use crate::listing::rotation_status;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{self, render_mode, render_view};
@@ -71,14 +72,23 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if form.button("add_node").is_some() {
         return add_node(ui, &user, &form, call).await;
     }
-    let notice = if let Some(name) = form.button("retry") {
-        rotate(ui, &user, name, call).await?
+    let Problem { status, message } = match act(ui, &user, &form, call).await {
+        Ok(notice) => return ui.redirect_with_notice(call, &notice, HEALTH_PATH),
+        Err(failure) => failure.into_problem()?,
+    };
+    let health = Health { problem: Some(message), ..ui.health(&user, call).await? };
+    render_view(status, &health, render_mode(&call.headers))
+}
+
+async fn act(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<Notice, HandlerError> {
+    Ok(if let Some(name) = form.button("retry") {
+        rotate(ui, user, name, call).await?
     } else if let Some(address) = form.button("lift") {
-        lift(ui, &user, address, call).await?
+        lift(ui, user, address, call).await?
     } else if let Some(node) = form.button("promote") {
         call.audit.set_action(AuditAction::ClusterPromoteNode, SEE_OTHER);
         ui.cluster.promote(user.admin()?, parse_node(node, call)?, &mut call.audit).await?;
-        Notice::new(NoticeKind::Saved, &format!("node {node}"))
+        Notice::new(NoticeKind::Promoted, &format!("node {node}"))
     } else if let Some(node) = form.button("remove") {
         call.audit.set_action(AuditAction::ClusterRemoveNode, SEE_OTHER);
         ui.cluster.remove(user.admin()?, parse_node(node, call)?, false, &mut call.audit).await?;
@@ -93,8 +103,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Notice::new(NoticeKind::Rewrapped, "the data keys")
     } else {
         return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
-    };
-    ui.redirect_with_notice(call, &notice, HEALTH_PATH)
+    })
 }
 
 async fn rotate(ui: &WebUi, user: &User, name: &str, call: &mut Call) -> Result<Notice, HandlerError> {
@@ -131,10 +140,11 @@ async fn add_node(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Hand
             HEALTH_PATH,
         );
     };
+    let Problem { status, message } = HandlerError::from(error).into_problem()?;
     let mut health = ui.health(user, call).await?;
     health.new_node_id = Field::new(id);
-    health.new_node_address = Field::with_error(address, HandlerError::from(error).into_form_message()?);
-    render_view(StatusCode::BAD_REQUEST, &health, render_mode(&call.headers))
+    health.new_node_address = Field::with_error(address, message);
+    render_view(status, &health, render_mode(&call.headers))
 }
 
 fn parse_node(text: &str, call: &mut Call) -> Result<NodeId, AppError> {
@@ -161,6 +171,7 @@ impl WebUi {
         let (has_secrets, rotating, failures) = self.rotating_secrets(user).await?;
         let backups = self.last_backup(user).await?;
         let nodes: Vec<Node> = status.members.iter().map(|member| node(member, user.now)).collect();
+        let rotations = rotations(&rotating, &failures);
         let mut alerts = Vec::new();
         if let Err(reason) = self.readiness.check().await {
             alerts.push(Alert::NotReady { reason: sentence(&reason) });
@@ -183,12 +194,13 @@ impl WebUi {
         let lockouts = self.lockouts.list(user.admin()?).into_iter();
         Ok(Health {
             frame: user.frame(call),
+            problem: None,
             alerts,
             may_back_up: true,
             nodes,
             new_node_id: Field::default(),
             new_node_address: Field::default(),
-            rotations: rotations(&rotating),
+            rotations,
             backups,
             keys: keys(
                 self.rewrap_passes.progress(user.admin()?).await?,
@@ -210,7 +222,7 @@ impl WebUi {
         let found = self.audit_trails.search_recent(user.admin()?, &backup).await?;
         let covers_entire_log = found.next.is_none() && found.unreachable.is_empty();
         let last = found.records.into_iter().next();
-        let last = last.map(|record| (record.time, crate::display::actor(&record.actor).to_owned()));
+        let last = last.map(|record| (record.time, display::actor(display::caller(&record)).to_owned()));
         Ok(Backups { last, covers_entire_log })
     }
 
@@ -250,7 +262,7 @@ fn last_contact_at(member: &MemberStatus, now: Timestamp) -> Option<Timestamp> {
 fn node_alert(member: &MemberStatus, now: Timestamp) -> Option<Alert> {
     let node = member.node_id;
     if !member.reachable {
-        let since = last_contact_at(member, now).unwrap_or(now);
+        let since = last_contact_at(member, now);
         return Some(Alert::NodeUnreachable { node, address: member.address.clone(), since });
     }
     let skew_ms = member.clock_skew_ms.filter(|skew| skew.unsigned_abs() > SKEW_MS_MAX)?;
@@ -274,7 +286,13 @@ fn node(member: &MemberStatus, now: Timestamp) -> Node {
     }
 }
 
-fn rotations(rotating: &[Secret]) -> Rotations {
+fn rotations(rotating: &[Secret], failures: &[Alert]) -> Rotations {
+    let mut failing: BTreeMap<String, u64> = BTreeMap::new();
+    for alert in failures {
+        if let Alert::RotationFailing { mount, .. } = alert {
+            *failing.entry(mount.clone()).or_default() += 1;
+        }
+    }
     let next = rotating
         .iter()
         .filter_map(|secret| Some((secret.next_rotation_at?, secret)))
@@ -285,7 +303,7 @@ fn rotations(rotating: &[Secret]) -> Rotations {
         secrets: rotating.len() as u64,
         last: last.map(|secret| (secret.name.to_string(), secret.updated_at)),
         next: next.map(|(at, secret)| (secret.name.to_string(), at)),
-        failing: rotating.iter().filter(|secret| is_failing(secret)).count() as u64,
+        failing: failing.into_iter().collect(),
     }
 }
 

@@ -2,12 +2,14 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_app::secrets::MoveCopyPermits;
+use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Operation;
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_pipeline::Call;
 
 use super::secret_name;
-use crate::failure::{HandlerError, HandlerResult, sentence};
+use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::frontend::WebUi;
 use crate::listing::all_folders;
 use crate::notice::NoticeKind;
@@ -39,7 +41,7 @@ async fn show_form(ui: &WebUi, relocation: Relocation, call: &mut Call) -> Handl
     let name = secret_name(call)?;
     user.may_read(&name, call)?;
     ui.secrets.find(&user.principal, Operation::Read, &name)?;
-    show(ui, &user, &name, relocation, Field::new(name.as_str()), call).await
+    show(ui, &user, &name, relocation, (StatusCode::OK, Field::new(name.as_str())), call).await
 }
 
 async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerResult {
@@ -51,7 +53,7 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
         Ok(to) => ui.relocate(&user, (&from, &to), relocation, call).await.map(|()| to),
         Err(error) => {
             let invalid = Field::with_error(input, sentence(&format!("name {error}")));
-            return show(ui, &user, &from, relocation, invalid, call).await;
+            return show(ui, &user, &from, relocation, (StatusCode::BAD_REQUEST, invalid), call).await;
         }
     };
     match done {
@@ -60,8 +62,8 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
             ui.redirect_to_secret(&user, done, &to, call)
         }
         Err(failure) => {
-            let invalid = Field::with_error(input, failure.into_form_message()?);
-            show(ui, &user, &from, relocation, invalid, call).await
+            let Problem { status, message } = failure.into_problem()?;
+            show(ui, &user, &from, relocation, (status, Field::with_error(input, message)), call).await
         }
     }
 }
@@ -71,10 +73,9 @@ async fn show(
     user: &User,
     name: &SecretName,
     relocation: Relocation,
-    to: Field,
+    (status, to): (StatusCode, Field),
     call: &mut Call,
 ) -> HandlerResult {
-    let status = if to.error.is_some() { StatusCode::BAD_REQUEST } else { StatusCode::OK };
     let relocate = Relocate {
         frame: user.frame(call),
         name: name.to_string(),
@@ -86,6 +87,30 @@ async fn show(
 }
 
 impl WebUi {
+    /// Whether `secret` can be moved or copied to some destination.
+    pub(super) fn may_relocate(
+        &self,
+        user: &User,
+        secret: &Secret,
+        relocation: Relocation,
+        call: &Call,
+    ) -> bool {
+        let name = &secret.name;
+        let is_possible = match relocation {
+            Relocation::Move => user.may(Operation::Delete, name) && secret.pending().is_none(),
+            Relocation::Copy => secret.target.is_none(),
+        };
+        let has_no_deleted_version = || {
+            let versions = self.secrets.versions(name);
+            versions.is_ok_and(|versions| versions.iter().all(|listed| listed.state != VersionState::Deleted))
+        };
+        is_possible
+            && call.is_read_address_allowed()
+            && user.may(Operation::Read, name)
+            && user.principal.can_create_any()
+            && (user.may(Operation::Restore, name) || has_no_deleted_version())
+    }
+
     /// Moves or copies a secret. Requires read access to the source, since the user may be able to read the
     /// destination.
     pub(super) async fn relocate(

@@ -1,22 +1,23 @@
-//! Handlers for a secret's page: reveal, copy, download, delete, roll back and rotate.
+//! Handlers for a secret's page, and for revealing, copying and downloading its value.
+
+mod changes;
 
 use axum::http::StatusCode;
 use axum::http::header::ACCEPT;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::{ExpectedVersion, ListedVersion, OpenedSecret, SecretChange};
-use hyperion_vault_audit::{Action as AuditAction, Outcome, Query, Record};
-use hyperion_vault_core::history::{VersionState, VersionsMax};
-use hyperion_vault_core::name::{Author, SecretName};
+use hyperion_vault_app::secrets::{ListedVersion, OpenedSecret, VersionTag};
+use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::history::VersionState;
+use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation, Role};
-use hyperion_vault_core::secret::{Secret, SecretFormat, SecretId, SecretKind, VersionNumber};
-use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::secret::{Secret, SecretFormat, SecretId, VersionNumber};
+use hyperion_vault_core::target::TargetRoles;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
 use super::secret_name;
 use crate::display;
-use crate::failure::{HandlerError, HandlerResult};
-use crate::form::Form;
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
 use crate::listing::rotation_status;
@@ -25,18 +26,12 @@ use crate::payload::{self, Open, content, masked, value_format};
 use crate::response::{self, render_mode, render_view, secret_url};
 use crate::session::User;
 use crate::view::{
-    self, Content, Deletion, Difference, Lazy, Reader, Reads, Reveal, SecretPermissions, SecretRead,
-    SecretReads, ValueFragment, Version, VersionOrigin,
+    self, Content, Deletion, Difference, Lazy, Reader, Relocation, Reveal, SecretPermissions, ValueFragment,
+    Version, VersionOrigin,
 };
 
 /// Maximum number of policies evaluated for a secret's list of readers.
 const POLICIES_MAX: usize = 200;
-/// Maximum number of audit records searched per name for recent reads.
-const READ_RECORDS_MAX: usize = 500;
-const READERS_MAX: usize = 5;
-/// Maximum number of names followed through renames, including the current name.
-const NAMES_MAX: usize = 4;
-const SEE_OTHER: u16 = 303;
 
 /// The values and version diff to display.
 struct DisplayedValues {
@@ -47,8 +42,8 @@ struct DisplayedValues {
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let name = secret_name(call)?;
-    let [compare] = call.query(["compare"])?;
-    let compare = compare.as_deref().and_then(parse_number).map(VersionNumber::new);
+    let [compare, destroy] = call.query(["compare", "destroy"])?.map(|text| parse_number(&text?));
+    let compare = compare.map(VersionNumber::new);
     let (secret, is_readable) = match ui.secrets.find(&user.principal, Operation::Describe, &name) {
         Ok(found) => (found.secret, found.is_readable),
         Err(missing) => return show_deleted(ui, &user, &name, missing, call).await,
@@ -60,7 +55,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         call.audit.detail("compared or listed on the server; no values revealed");
         match read_secret(ui, &user, &name, None, call).await {
             Ok(current) => {
-                seen.content = content(&current.payload, Open::None)?;
+                seen.content = content(&current.payload, Open::None);
                 seen.difference = difference(ui, &user, &current, compare, false, call).await?;
             }
             // Still display the metadata if the KMS is unavailable.
@@ -68,8 +63,25 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
             Err(other) => return Err(other),
         }
     }
-    let secret = ui.secret_view(&user, &secret, seen, call)?;
+    let mut secret = ui.secret_view(&user, &secret, seen, call)?;
+    let may_destroy = |number: &u64| secret.versions.iter().any(|it| it.number == *number && it.may_destroy);
+    secret.destroying = destroy.filter(may_destroy);
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
+}
+
+/// Displays the secret's page with an error, such as the reason why its database rejected a rotation.
+fn show_problem(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    failure: HandlerError,
+    call: &Call,
+) -> HandlerResult {
+    let Ok(found) = ui.secrets.find(&user.principal, Operation::Describe, name) else { return Err(failure) };
+    let Problem { status, message } = failure.into_problem()?;
+    let seen = DisplayedValues { content: masked(found.secret.format), difference: None };
+    let secret = view::Secret { problem: Some(message), ..ui.secret_view(user, &found.secret, seen, call)? };
+    render_view(status, &secret, render_mode(&call.headers))
 }
 
 async fn show_deleted(
@@ -108,24 +120,23 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if let Some(version) = form.button("reveal_both") {
         return reveal_both(ui, &user, &name, parse_version(version)?, call).await;
     }
-    match form.text("do") {
-        "download" => return download(ui, &user, &name, call).await,
-        "delete" => return delete(ui, &user, &name, &form, call).await,
-        _ => {}
+    if form.text("do") == "download" {
+        return download(ui, &user, &name, call).await;
     }
-    if let Some(version) = form.button("rollback") {
-        return roll_back(ui, &user, &name, parse_version(version)?, &form, call).await;
-    }
-    if let Some(version) = form.button("rotate") {
-        return rotate(ui, &user, &name, parse_version(version)?, call).await;
-    }
-    if let Some(id) = form.button("undelete") {
-        call.audit.set_action(AuditAction::SecretUndelete, SEE_OTHER);
-        let permit = user.principal.authorize(Operation::Restore, &name)?;
-        ui.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
-        return ui.redirect_to_secret(&user, NoticeKind::Undeleted, &name, call);
-    }
-    Err(AppError::Invalid("the form does not specify an action".to_owned()).into())
+    let changed = if form.text("do") == "delete" {
+        changes::delete(ui, &user, &name, &form, call).await
+    } else if let Some(version) = form.button("rollback") {
+        changes::roll_back(ui, &user, &name, parse_version(version)?, &form, call).await
+    } else if let Some(version) = form.button("rotate") {
+        changes::rotate(ui, &user, &name, parse_version(version)?, call).await
+    } else if let Some(version) = form.button("destroy") {
+        changes::destroy(ui, &user, &name, parse_version(version)?, &form, call).await
+    } else if let Some(id) = form.button("undelete") {
+        changes::undelete(ui, &user, &name, id, call).await
+    } else {
+        return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
+    };
+    changed.or_else(|failure| show_problem(ui, &user, &name, failure, call))
 }
 
 /// Authorizes the read, decrypts `version` (the current one if `None`) and adds its number to the audit record.
@@ -156,7 +167,7 @@ async fn copy(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut 
     }
     call.audit.set_action(AuditAction::SecretRead, 200);
     let opened = read_secret(ui, user, name, None, call).await?;
-    Ok(response::value(payload::select_value(&opened.payload, key)?))
+    Ok(response::copied_value(payload::select_value(&opened.payload, key)?))
 }
 
 async fn reveal(
@@ -173,12 +184,12 @@ async fn reveal(
 
 async fn hide(ui: &WebUi, user: &User, name: &SecretName, key: &str, call: &mut Call) -> HandlerResult {
     call.audit.set_action(AuditAction::SecretVersions, 200);
-    let secret = ui.secrets.find(&user.principal, Operation::Describe, name)?.secret;
+    ui.secrets.find(&user.principal, Operation::Describe, name)?;
     if render_mode(&call.headers) == RenderMode::Page {
         return response::redirect(&secret_url(call.mount().path(), name.as_str()));
     }
-    let content = match secret.format {
-        SecretFormat::Opaque => masked(SecretFormat::Opaque),
+    let content = match key {
+        "" => masked(SecretFormat::Opaque),
         _ => Content::Multiple(vec![view::Value { key: key.to_owned(), shown: view::DisplayValue::Masked }]),
     };
     render_view(StatusCode::OK, &ValueFragment { frame: user.frame(call), content }, RenderMode::Fragment)
@@ -192,7 +203,7 @@ fn show_values(
     open: Open<'_>,
     call: &mut Call,
 ) -> HandlerResult {
-    let mut content = content(&opened.payload, open)?;
+    let mut content = content(&opened.payload, open);
     if render_mode(&call.headers) == RenderMode::Fragment {
         if let (Content::Multiple(values), Open::Key(key)) = (&mut content, open) {
             values.retain(|value| value.key == key);
@@ -218,7 +229,7 @@ async fn reveal_both(
     call.audit.set_action(AuditAction::SecretRead, 200);
     let current = read_secret(ui, user, name, None, call).await?;
     let difference = difference(ui, user, &current, Some(version), true, call).await?;
-    let seen = DisplayedValues { content: content(&current.payload, Open::None)?, difference };
+    let seen = DisplayedValues { content: content(&current.payload, Open::None), difference };
     let secret = ui.secret_view(user, &current.secret, seen, call)?;
     render_view(StatusCode::OK, &secret, render_mode(&call.headers))
 }
@@ -234,7 +245,7 @@ async fn difference(
     let Some(from) = from.filter(|from| *from != current.version) else { return Ok(None) };
     let before = read_secret(ui, user, &current.secret.name, Some(from), call).await?;
     let (was, is) = ((from.get(), &before.payload), (current.version.get(), &current.payload));
-    Ok(Some(payload::difference(was, is, is_open)?))
+    Ok(Some(payload::difference(was, is, is_open)))
 }
 
 async fn download(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -> HandlerResult {
@@ -242,123 +253,6 @@ async fn download(ui: &WebUi, user: &User, name: &SecretName, call: &mut Call) -
     let opened = read_secret(ui, user, name, None, call).await?;
     let (extension, bytes) = payload::export_file(&opened.payload)?;
     Ok(response::secret_file(&format!("{}{extension}", display::folder_and_name(name.as_str()).1), bytes))
-}
-
-async fn delete(ui: &WebUi, user: &User, name: &SecretName, form: &Form, call: &mut Call) -> HandlerResult {
-    call.audit.set_action(AuditAction::SecretDelete, SEE_OTHER);
-    call.audit.detail("recoverable");
-    let permit = user.principal.authorize_recoverable_delete(name)?;
-    let id = ui.secrets.find(&user.principal, Operation::DeleteRecoverably, name)?.secret.id;
-    let author = Author::parse(user.name()).ok();
-    let expected = expected_version(form);
-    ui.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
-    let mut notice = Notice::new(NoticeKind::Deleted, name.as_str());
-    if user.may(Operation::Restore, name) {
-        notice = notice.with_undo(&hex::encode(id.as_bytes()));
-    }
-    ui.redirect_with_notice(
-        call,
-        &notice,
-        &secret_url(call.mount().path(), display::folder_and_name(name.as_str()).0),
-    )
-}
-
-async fn roll_back(
-    ui: &WebUi,
-    user: &User,
-    name: &SecretName,
-    to: VersionNumber,
-    form: &Form,
-    call: &mut Call,
-) -> HandlerResult {
-    call.audit.set_action(AuditAction::SecretRollBack, SEE_OTHER);
-    let permit = user.principal.authorize(Action::Update, name)?;
-    let before = ui.secrets.find(&user.principal, Operation::Update, name)?.secret.current;
-    let change = SecretChange::roll_back(to, expected_version(form));
-    ui.secrets.update(permit, change, &mut call.audit).await?;
-    let notice = Notice::new(NoticeKind::RolledBack, name.as_str()).with_undo(&before.get());
-    ui.redirect_with_notice(call, &notice, &secret_url(call.mount().path(), name.as_str()))
-}
-
-async fn rotate(
-    ui: &WebUi,
-    user: &User,
-    name: &SecretName,
-    seen: VersionNumber,
-    call: &mut Call,
-) -> HandlerResult {
-    call.audit.set_action(AuditAction::SecretRotate, SEE_OTHER);
-    let permit = user.principal.authorize(Action::Rotate, name)?;
-    let expected = ExpectedVersion::OneOf(vec![seen.into()]);
-    ui.secrets.rotate(permit, Some(&expected), &mut call.audit).await?;
-    ui.redirect_to_secret(user, NoticeKind::Rotated, name, call)
-}
-
-/// Lists the secret's recent readers from the audit trail. Requires an admin.
-pub(crate) async fn reads(ui: &WebUi, call: &mut Call) -> HandlerResult {
-    let user = ui.authenticate(call)?;
-    let permit = user.admin()?;
-    let name = secret_name(call)?;
-    let (mut last, mut own_records, mut until): (Vec<SecretRead>, _, _) = (Vec::new(), None, None);
-    let mut lookup_name = name.to_string();
-    for _ in 0..NAMES_MAX {
-        let query = Query {
-            name: Some(lookup_name.clone()),
-            mount: Some(call.mount().path().to_owned()),
-            to: until,
-            limit: READ_RECORDS_MAX,
-            ..Query::default()
-        };
-        let records = ui.audit_trails.recent(permit.clone(), &query).await?;
-        own_records.get_or_insert(records.len() as u64);
-        let rename = find_rename(&lookup_name, &records);
-        // Records under this name from before the rename belong to a different secret.
-        let since = rename.map(|(_, at)| at);
-        let former_name = (lookup_name != name.as_str()).then_some(lookup_name.as_str());
-        let secret_records =
-            records.iter().take_while(|record| since.is_none_or(|since| record.time >= since));
-        add_readers(&mut last, secret_records, former_name);
-        let Some((former, at)) = rename else { break };
-        // The upper bound is exclusive, so add 1 ms to include the time of the rename.
-        (lookup_name, until) = (former.to_owned(), Some(Timestamp::from_unix_ms(at.as_unix_ms() + 1)));
-    }
-    let reads = Reads { last, records: own_records.unwrap_or(0) };
-    render_view(
-        StatusCode::OK,
-        &SecretReads { frame: user.frame(call), name: name.to_string(), reads },
-        RenderMode::Fragment,
-    )
-}
-
-/// Returns the previous name and the time of the latest move to `name`.
-fn find_rename<'a>(name: &str, records: &'a [Record]) -> Option<(&'a str, Timestamp)> {
-    records
-        .iter()
-        .filter(|record| record.action == AuditAction::SecretMove && record.outcome == Outcome::Ok)
-        .find_map(|record| match record.secrets.as_slice() {
-            [from, to] if to.name == name && from.name != name => Some((from.name.as_str(), record.time)),
-            _ => None,
-        })
-}
-
-/// Appends each distinct reader in `records`, which are sorted newest first.
-fn add_readers<'a>(
-    last: &mut Vec<SecretRead>,
-    records: impl Iterator<Item = &'a Record>,
-    former_name: Option<&str>,
-) {
-    let reads = [AuditAction::SecretRead, AuditAction::SecretBatchRead];
-    for record in records.filter(|record| reads.contains(&record.action) && record.status == Some(200)) {
-        let reader = display::actor(&record.actor);
-        if last.len() < READERS_MAX && last.iter().all(|read| read.reader != reader) {
-            last.push(SecretRead {
-                reader: reader.to_owned(),
-                at: record.time,
-                from: record.client.map(|client| client.to_string()).unwrap_or_default(),
-                former_name: former_name.map(str::to_owned),
-            });
-        }
-    }
 }
 
 impl WebUi {
@@ -386,10 +280,8 @@ impl WebUi {
         call: &Call,
     ) -> Result<view::Secret, HandlerError> {
         let name = secret.name.visible();
-        let described = self.secrets.describe(secret.clone())?;
-        let versions_max = described.settings.versions_max.unwrap_or(VersionsMax::default_for(secret.kind));
         let mut versions = self.secrets.versions(&secret.name)?;
-        let may = permissions(user, &name, call);
+        let may = self.permissions(user, secret, call);
         if !may.history {
             versions.retain(|listed| listed.metadata.number == secret.current);
         }
@@ -397,14 +289,22 @@ impl WebUi {
             && versions.last().is_some_and(|listed| listed.state == VersionState::Deleted);
         Ok(view::Secret {
             frame: user.frame(call),
+            tag: VersionTag::of(&secret.id, secret.current).to_string(),
+            problem: None,
+            is_readable: secret.is_readable(user.now),
+            destroying: None,
             description: secret.description.as_ref().map(|text| text.as_str().to_owned()).unwrap_or_default(),
             value_format: value_format(secret.format),
             content: seen.content,
             rotation: rotation_status(secret),
             grace: secret.grace_period,
             has_target: secret.target.is_some(),
-            versions: versions.iter().rev().map(|listed| version(secret.kind, listed)).collect(),
-            past_versions_max: versions_max.get().into(),
+            alternates_roles: secret
+                .target
+                .as_ref()
+                .is_some_and(|target| matches!(target.roles, TargetRoles::Alternating(..))),
+            versions: versions.iter().rev().map(|listed| version(user, secret, listed)).collect(),
+            past_versions_max: self.secrets.versions_max(secret)?.get().into(),
             difference: seen.difference,
             may,
             deleted_current: is_current_deleted.then(|| hex::encode(secret.id.as_bytes())),
@@ -413,6 +313,36 @@ impl WebUi {
             deletion: None,
             name: name.to_string(),
         })
+    }
+
+    fn permissions(&self, user: &User, secret: &Secret, call: &Call) -> SecretPermissions {
+        let name = &secret.name.visible();
+        // Without `Hide`, only the current version is deleted, which a database may be using.
+        let can_delete_current = secret.target.is_none() && secret.is_readable(user.now);
+        SecretPermissions {
+            reveal: match (user.may(Action::Read, name), call.is_read_address_allowed()) {
+                (false, _) => Reveal::NotGranted,
+                (true, false) => Reveal::AddressNotAllowed,
+                (true, true) => Reveal::Allowed,
+            },
+            update: user.may(Action::Update, name),
+            rotate: user.may(Action::Rotate, name),
+            edit: super::edit::granted_operation(user, name).is_some(),
+            history: user.may(Operation::ReadMetadata, name),
+            delete: user.may(Operation::Hide, name)
+                || (can_delete_current && user.may(Operation::DeleteCurrent, name)),
+            restore: self.may_restore(user, secret),
+            relocate: self.may_relocate(user, secret, Relocation::Move, call),
+            copy: self.may_relocate(user, secret, Relocation::Copy, call),
+            set_target: super::target::is_offered(user, secret, call),
+        }
+    }
+
+    /// A deleted secret cannot be restored while another one has its name.
+    pub(super) fn may_restore(&self, user: &User, secret: &Secret) -> bool {
+        let name = secret.name.visible();
+        user.may(Operation::Restore, &name)
+            && (!secret.is_deleted() || matches!(self.secrets.state(&name), Ok(None)))
     }
 
     /// Lists who has read access: anonymous clients if allowed, then roles and policies. Returns `None` for non-admins.
@@ -450,33 +380,21 @@ pub(super) fn covers(path: &str, name: &str) -> bool {
     path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix))
 }
 
-fn permissions(user: &User, name: &SecretName, call: &Call) -> SecretPermissions {
-    let may_read = user.may(Action::Read, name);
-    SecretPermissions {
-        reveal: match (may_read, call.is_read_address_allowed()) {
-            (false, _) => Reveal::NotGranted,
-            (true, false) => Reveal::AddressNotAllowed,
-            (true, true) => Reveal::Allowed,
-        },
-        update: user.may(Action::Update, name),
-        rotate: user.may(Action::Rotate, name),
-        edit: super::edit::granted_operation(user, name).is_some(),
-        history: user.may(Operation::ReadMetadata, name),
-        delete: user.may(Operation::DeleteRecoverably, name),
-        restore: user.may(Operation::Restore, name),
-        relocate: may_read && call.is_read_address_allowed() && user.principal.can_create_any(),
-    }
-}
-
-fn version(kind: SecretKind, ListedVersion { metadata, state }: &ListedVersion) -> Version {
+fn version(user: &User, secret: &Secret, ListedVersion { metadata, state }: &ListedVersion) -> Version {
     let author = metadata.author.as_ref().map(ToString::to_string).unwrap_or_default();
+    let is_in_use = secret.target.is_some()
+        && (metadata.number == secret.current || secret.fallbacks().contains(&metadata.number));
     Version {
         number: metadata.number.get(),
-        origin: match kind {
+        origin: match author.as_str() {
             _ if metadata.number == VersionNumber::FIRST => VersionOrigin::Created,
-            SecretKind::Automatic => VersionOrigin::Rotated,
-            SecretKind::Manual => VersionOrigin::Changed,
+            "system:rotation" => VersionOrigin::Rotated,
+            _ => VersionOrigin::Changed,
         },
+        may_destroy: matches!(state, VersionState::InGrace | VersionState::Past | VersionState::Deleted)
+            && !is_in_use
+            && !secret.is_deleted()
+            && user.may(Operation::DestroyVersions, &secret.name),
         created_at: metadata.created_at,
         created_by: if author.is_empty() { "unknown".to_owned() } else { author },
         state: match state {
@@ -489,12 +407,6 @@ fn version(kind: SecretKind, ListedVersion { metadata, state }: &ListedVersion) 
             VersionState::Destroyed => view::VersionState::Destroyed,
         },
     }
-}
-
-/// Returns the version displayed in the form, for check-and-set.
-pub(super) fn expected_version(form: &Form) -> Option<ExpectedVersion> {
-    let seen = parse_number(form.text("seen")).filter(|_| !form.text("seen").is_empty())?;
-    Some(ExpectedVersion::OneOf(vec![VersionNumber::new(seen).into()]))
 }
 
 fn parse_version(text: &str) -> Result<VersionNumber, AppError> {

@@ -1,5 +1,6 @@
 //! Handlers for browsing and searching secrets.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
@@ -16,12 +17,14 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
+use super::folder;
 use super::secret::{parse_id, read_secret};
 use crate::display;
-use crate::failure::{HandlerError, HandlerResult};
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::frontend::WebUi;
 use crate::listing::{
-    LIST_SECRETS_MAX, folders, is_direct_child, is_failing, matches_filter, rotation_status, tree,
+    LIST_SECRETS_MAX, folders, is_direct_child, is_failing, matches_filter, relative_name, rotation_status,
+    tree,
 };
 use crate::notice::{Notice, NoticeKind};
 use crate::payload::{self, Open};
@@ -34,6 +37,8 @@ use crate::view::{
 /// Maximum number of audit records searched for the "Recently used" list.
 const USED_RECORDS_MAX: usize = 200;
 const USED_SECRETS_MAX: usize = 5;
+/// Covers as many deleted secrets as a listing covers live ones.
+const DELETED_PAGES_MAX: usize = 20;
 
 /// Listing parameters parsed from the URL.
 struct ListQuery {
@@ -54,20 +59,23 @@ impl ListQuery {
         all.len() <= LIST_SECRETS_MAX && self.scope == ListScope::Everything
     }
 
-    fn select<'a>(&self, all: &'a [Secret]) -> Vec<&'a Secret> {
-        let is_flat = self.is_flat(all);
-        let is_in_scope = |secret: &&Secret| match &self.scope {
+    /// Whether the page groups the secrets of subfolders. Filters apply to all levels, so they list full paths instead.
+    fn has_folders(&self, all: &[Secret]) -> bool {
+        self.filter == SecretFilter::All && !self.is_flat(all) && !matches!(self.scope, ListScope::Search(_))
+    }
+
+    /// Whether `secret` matches the search, or is anywhere below the folder.
+    fn covers(&self, secret: &Secret) -> bool {
+        match &self.scope {
             ListScope::Search(query) => display::split_at_match(secret.name.as_str(), query).is_some(),
-            _ => is_flat || is_direct_child(secret.name.as_str(), self.folder()),
-        };
-        all.iter().filter(is_in_scope).collect()
+            _ => relative_name(secret.name.as_str(), self.folder()).is_some(),
+        }
     }
 
     /// Counts the secrets for each filter tab. Search results have no tabs.
     fn counts(&self, in_scope: &[&Secret], deleted: usize, now: Timestamp) -> Option<SecretsCounts> {
         let count =
             |filter| in_scope.iter().filter(|secret| matches_filter(secret, filter, now)).count() as u64;
-        // A folder that contains only subfolders needs no tabs.
         let has_any = !in_scope.is_empty() || deleted > 0 || self.filter != SecretFilter::All;
         (has_any && !matches!(self.scope, ListScope::Search(_))).then(|| SecretsCounts {
             shown: self.filter,
@@ -95,7 +103,16 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return undelete(ui, &user, id, call).await;
     }
     if form.text("do") == "download" {
-        return download(ui, &user, call).await;
+        let Problem { status, message } = match download(ui, &user, call).await {
+            Ok(file) => return Ok(file),
+            Err(failure) => failure.into_problem()?,
+        };
+        let secrets = ui.build_listing(&user, parse_query(call)?, None, call).await?;
+        return render_view(
+            status,
+            &Secrets { problem: Some(message), ..secrets },
+            render_mode(&call.headers),
+        );
     }
     let Some(name) = form.button("copy") else {
         return Err(AppError::Invalid("the form does not specify an action".to_owned()).into());
@@ -104,9 +121,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let name = call.mount().name(name).map_err(|_| AppError::NotFound("no such secret"))?;
     let opened = read_secret(ui, &user, &name, None, call).await?;
     if call.headers.get(ACCEPT).is_some_and(|accept| accept == "text/plain") {
-        return Ok(response::value(payload::select_value(&opened.payload, "")?));
+        return Ok(response::copied_value(payload::select_value(&opened.payload, "")?));
     }
-    let content = payload::content(&opened.payload, Open::All)?;
+    let content = payload::content(&opened.payload, Open::All);
     let copied = Copied { name: name.to_string(), content };
     let params = parse_query(call)?;
     let secrets = ui.build_listing(&user, params, Some(copied), call).await?;
@@ -118,10 +135,10 @@ async fn download(ui: &WebUi, user: &User, call: &mut Call) -> HandlerResult {
     call.audit.set_action(AuditAction::SecretBatchRead, 200);
     let folder = call.parameter.clone();
     let secrets = ui.list_visible(user, &format!("{folder}/")).await?;
-    let in_scope = secrets.into_iter().map(|secret| secret.name);
-    let names: Vec<SecretName> = in_scope
-        .filter(|name| is_direct_child(name.as_str(), &folder) && user.may(Action::Read, name))
-        .collect();
+    let all = secrets.into_iter().map(|secret| secret.name);
+    let mut names: Vec<SecretName> = all.filter(|name| is_direct_child(name.as_str(), &folder)).collect();
+    let listed = names.len();
+    names.retain(|name| user.may(Action::Read, name));
     if names.len() > BATCH_NAMES_MAX {
         return Err(AppError::Invalid(format!(
             "cannot download more than {BATCH_NAMES_MAX} secrets at once"
@@ -133,7 +150,7 @@ async fn download(ui: &WebUi, user: &User, call: &mut Call) -> HandlerResult {
     let permits = names.iter().map(|name| user.principal.authorize(Action::Read, name));
     let opened = ui.secrets.read_batch(permits.collect::<Result<_, _>>()?).await?;
     call.audit.versions(opened.iter().map(|opened| Some(opened.as_ref()?.version.get())));
-    let file = payload::folder_as_env(opened.iter().flatten())?;
+    let file = payload::folder_as_env(opened.iter().flatten(), listed - opened.iter().flatten().count())?;
     Ok(response::secret_file(&format!("{}.env", display::folder_and_name(&folder).1), file))
 }
 
@@ -232,9 +249,20 @@ impl WebUi {
     /// Returns recoverable secrets, most recently deleted first.
     pub(crate) async fn list_deleted(&self, user: &User, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let (secrets, principal) = (Arc::clone(&self.secrets), user.principal.clone());
-        let query = DeletedQuery { prefix: prefix.to_owned(), after: None, limit: PAGE_ITEMS_MAX };
-        let deleted = tokio::task::spawn_blocking(move || secrets.list_deleted(&principal, &query));
-        let mut deleted = deleted.await.map_err(AppError::internal)??.secrets;
+        let mut query = DeletedQuery { prefix: prefix.to_owned(), after: None, limit: PAGE_ITEMS_MAX };
+        let deleted = tokio::task::spawn_blocking(move || {
+            let mut deleted = Vec::new();
+            for _ in 0..DELETED_PAGES_MAX {
+                let page = secrets.list_deleted(&principal, &query)?;
+                deleted.extend(page.secrets);
+                query.after = page.next_after;
+                if query.after.is_none() {
+                    break;
+                }
+            }
+            Ok::<_, AppError>(deleted)
+        });
+        let mut deleted = deleted.await.map_err(AppError::internal)??;
         deleted.sort_by_key(|secret| std::cmp::Reverse(secret.hidden.as_ref().map(|hidden| hidden.since)));
         Ok(deleted)
     }
@@ -247,45 +275,49 @@ impl WebUi {
         call: &mut Call,
     ) -> Result<Secrets, HandlerError> {
         let all = self.list_visible(user, "").await?;
-        let in_scope = params.select(&all);
-        let deleted = match &params.scope {
-            ListScope::Search(_) => Vec::new(),
-            _ => self.list_deleted(user, params.folder()).await?,
-        };
-        let is_flat = params.is_flat(&all);
-        let deleted =
-            deleted.iter().filter(|secret| is_flat || is_direct_child(secret.name.as_str(), params.folder()));
-        let deleted: Vec<&Secret> = deleted.collect();
+        let in_scope: Vec<&Secret> = all.iter().filter(|secret| params.covers(secret)).collect();
+        let mut deleted = self.list_deleted(user, params.folder()).await?;
+        deleted.retain(|secret| params.covers(secret));
+        let counts = params.counts(&in_scope, deleted.len(), user.now);
+        let is_direct = |secret: &Secret| is_direct_child(secret.name.as_str(), params.folder());
+        let has_folders = params.has_folders(&all);
+        let folders = if has_folders { folders(&all, params.folder()) } else { Vec::new() };
         let mut shown = in_scope.clone();
-        shown.retain(|secret| matches_filter(secret, params.filter, user.now));
+        shown.retain(|secret| {
+            matches_filter(secret, params.filter, user.now) && (!has_folders || is_direct(secret))
+        });
         shown.sort_by_key(|secret| !is_failing(secret));
-        let lists_deleted = params.filter == SecretFilter::Deleted;
-        let total = if lists_deleted { deleted.len() } else { shown.len() };
+        deleted.retain(|_| params.filter == SecretFilter::Deleted);
+        let total = folders.len() + shown.len() + deleted.len();
         let end = params.after.saturating_add(LIST_SECRETS_MAX);
-        let may_read = in_scope.iter().any(|secret| user.may(Action::Read, &secret.name));
+        // Folders come first, and the secrets fill the rest of the page.
+        let secret_rows = params.after.saturating_sub(folders.len())..end.saturating_sub(folders.len());
+        let is_folder = matches!(params.scope, ListScope::Folder(_));
+        let may_change = |is_move| {
+            is_folder
+                && folder::is_within_limit(in_scope.len())
+                && in_scope.iter().all(|secret| folder::may_change(self, user, secret, is_move, call))
+        };
         let is_short = all.len() <= LIST_SECRETS_MAX;
-        let has_folders = !is_flat && !matches!(params.scope, ListScope::Search(_));
+        let is_start = params.scope == ListScope::Everything && has_folders && params.after == 0;
         Ok(Secrets {
             frame: user.frame(call),
+            problem: None,
             tree: if is_short { Vec::new() } else { tree(&all, params.folder()) },
             visible_count: all.len() as u64,
-            recently_used: if params.scope == ListScope::Everything && !is_short {
-                Lazy::Pending
-            } else {
-                Lazy::Hidden
-            },
-            folders: if has_folders { folders(&all, params.folder()) } else { Vec::new() },
-            counts: params.counts(&in_scope, deleted.len(), user.now),
-            secrets: paginate(shown, params.after).map(|secret| self.row(user, secret, call)).collect(),
-            deleted: if lists_deleted {
-                paginate(deleted, params.after).filter_map(|secret| deleted_row(user, secret)).collect()
-            } else {
-                Vec::new()
-            },
+            recently_used: if is_start { Lazy::Pending } else { Lazy::Hidden },
+            folders: page(folders, params.after..end).collect(),
+            counts,
+            secrets: page(shown, secret_rows).map(|secret| self.row(user, secret, call)).collect(),
+            deleted: page(deleted, params.after..end)
+                .filter_map(|secret| deleted_row(self, user, &secret))
+                .collect(),
             total: total as u64,
             after: (total > end).then(|| end.to_string()),
             copied,
-            may_download: may_read && call.is_read_address_allowed(),
+            may_download: in_scope.iter().any(|secret| is_direct(secret) && can_read(user, secret, call)),
+            may_move: may_change(true),
+            may_delete: may_change(false),
             scope: params.scope,
         })
     }
@@ -300,17 +332,20 @@ impl WebUi {
             changed_at: secret.updated_at,
             changed_by: author.map(ToString::to_string).unwrap_or_default(),
             rotation: rotation_status(secret),
-            may_copy: call.is_read_address_allowed() && user.may(Action::Read, &secret.name),
+            may_copy: can_read(user, secret, call),
         }
     }
 }
 
-/// Returns one page of `list`, starting at offset `after`.
-fn paginate(list: Vec<&Secret>, after: usize) -> impl Iterator<Item = &Secret> {
-    list.into_iter().skip(after).take(LIST_SECRETS_MAX)
+fn can_read(user: &User, secret: &Secret, call: &Call) -> bool {
+    secret.is_readable(user.now) && call.is_read_address_allowed() && user.may(Action::Read, &secret.name)
 }
 
-fn deleted_row(user: &User, secret: &Secret) -> Option<DeletedSecret> {
+fn page<T>(list: Vec<T>, rows: Range<usize>) -> impl Iterator<Item = T> {
+    list.into_iter().take(rows.end).skip(rows.start)
+}
+
+fn deleted_row(ui: &WebUi, user: &User, secret: &Secret) -> Option<DeletedSecret> {
     let hidden = secret.hidden.as_ref()?;
     let name = secret.name.visible();
     Some(DeletedSecret {
@@ -318,7 +353,7 @@ fn deleted_row(user: &User, secret: &Secret) -> Option<DeletedSecret> {
         deleted_at: hidden.since,
         deleted_by: hidden.by.as_ref().map(ToString::to_string).unwrap_or_default(),
         purge_at: hidden.until,
-        may_undelete: user.principal.authorize(Operation::Restore, &name).is_ok(),
+        may_undelete: ui.may_restore(user, secret),
         name: name.to_string(),
     })
 }

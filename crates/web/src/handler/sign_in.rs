@@ -30,10 +30,7 @@ pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
 
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     // There is no CSRF token before sign-in, so rely on the origin check.
-    if !origin::is_same_origin(&call.headers, call.host()) || !call.has_allowed_host() {
-        call.audit.detail("cross-origin form submission");
-        return Err(HandlerError::Csrf);
-    }
+    check_origin(call)?;
     let form = Form::read(call).await?;
     let next = safe_redirect_path(form.text("next")).to_owned();
     // A one-time sign-in link fills the token field, which takes precedence over the selected method.
@@ -63,8 +60,18 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
 pub(crate) async fn sign_out(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     user.form(call).await?;
-    ui.end_session(&user, call).await?;
+    if let Err(failure) = ui.end_session(&user, call).await {
+        return sign_out_locally(ui, failure.status(), call);
+    }
     let mut response = response::redirect("/ui/sign-in")?;
+    response::set_cookie(&mut response, &removal_cookie(ui.is_secure(&call.headers)))?;
+    Ok(response)
+}
+
+/// Removes the cookie of a session that could not be revoked, so that the next user of the browser cannot use it.
+pub(super) fn sign_out_locally(ui: &WebUi, status: StatusCode, call: &Call) -> HandlerResult {
+    let page = ui.sign_in(call.host(), "", Some(SignInProblem::NotRevoked));
+    let mut response = render_view(status, &page, RenderMode::Page)?;
     response::set_cookie(&mut response, &removal_cookie(ui.is_secure(&call.headers)))?;
     Ok(response)
 }

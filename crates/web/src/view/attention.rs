@@ -36,7 +36,8 @@ pub enum Alert {
     NodeUnreachable {
         node: u64,
         address: String,
-        since: Timestamp,
+        /// `None` if it has not responded since this node started.
+        since: Option<Timestamp>,
     },
     /// The cluster cannot lose another voter and still have a quorum.
     QuorumAtRisk,

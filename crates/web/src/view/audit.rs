@@ -67,9 +67,10 @@ pub struct AuditFilter {
 
 impl AuditFilter {
     /// Query values and their labels.
-    pub const ACTIONS: [(&'static str, &'static str); 7] = [
+    pub const ACTIONS: [(&'static str, &'static str); 8] = [
         ("", "any"),
         ("read", "read"),
+        ("list", "list"),
         ("change", "change"),
         ("rotate", "rotate"),
         ("delete", "delete"),
@@ -123,6 +124,8 @@ pub enum AuditResource {
         name: String,
         mount: String,
         version: Option<u64>,
+        /// Whether the secret has a page to link to.
+        exists: bool,
     },
     /// A role, token, node or address.
     Other {

@@ -1,4 +1,4 @@
-//! View model for comparing two folders or secrets.
+//! View model for comparing folders or secrets.
 
 use std::borrow::Cow;
 
@@ -10,85 +10,134 @@ use super::{Field, Frame};
 use crate::html::{Html, RenderError, RenderMode, View};
 use crate::{display, filters};
 
-/// `GET /ui/compare?left=&right=`, with `show` and `after`.
+/// `GET /ui/compare?left=&right=`, with one `also` for each further side, and with `show` and `after`.
 ///
-/// Posting `copy_over=<relative name>` to the same URL copies a secret from the left folder to the right.
+/// Posting `copy_<from>_<to>=<relative name>` to the same URL copies a secret between the sides with these indexes.
+/// `copy_over` is short for `copy_0_1`.
 #[derive(Template)]
 #[template(path = "compare.html", blocks = ["part"])]
 pub struct Compare {
     pub frame: Frame,
-    pub left: Field,
-    pub right: Field,
+    /// The paths of at least two folders or secrets.
+    pub sides: Vec<Field>,
+    pub problem: Option<String>,
     /// Autocomplete suggestions.
     pub folders: Vec<String>,
-    /// `None` until both sides are specified.
+    /// `None` until all sides are valid.
     pub comparison: Option<Comparison>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Comparison {
     pub shown: ComparisonFilter,
-    pub only_left: u64,
-    pub only_right: u64,
-    pub different: u64,
-    pub same: u64,
-    /// Entries missing on one side come first.
+    /// The number of rows that match each filter.
+    pub counts: Vec<(ComparisonFilter, u64)>,
+    /// Entries that are missing somewhere come first.
     pub rows: Vec<ComparisonRow>,
     pub after: Option<String>,
-    /// Whether the user may create secrets in the right-hand folder.
-    pub may_copy: bool,
 }
 
 /// The row filter selected by `?show=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ComparisonFilter {
-    /// Missing or different entries.
+    /// All entries that are not known to be identical.
     Unequal,
-    OnlyLeft,
-    OnlyRight,
+    /// Entries that the side with this index lacks.
+    MissingIn(usize),
+    /// Entries that cannot be read on some side.
+    Unreadable,
     Same,
 }
 
 impl ComparisonFilter {
-    /// Each filter and its query value.
-    pub const ALL: [(ComparisonFilter, &'static str); 4] = [
-        (ComparisonFilter::Unequal, ""),
-        (ComparisonFilter::OnlyLeft, "left"),
-        (ComparisonFilter::OnlyRight, "right"),
-        (ComparisonFilter::Same, "same"),
-    ];
+    /// Returns the filters for a comparison of `sides` sides.
+    pub fn all(sides: usize) -> impl Iterator<Item = ComparisonFilter> {
+        let missing = (0..sides).map(ComparisonFilter::MissingIn);
+        [ComparisonFilter::Unequal]
+            .into_iter()
+            .chain(missing)
+            .chain([ComparisonFilter::Unreadable, ComparisonFilter::Same])
+    }
 
-    #[must_use]
-    pub fn parse(text: &str) -> Option<ComparisonFilter> {
-        ComparisonFilter::ALL.iter().find(|(_, code)| *code == text).map(|(filter, _)| *filter)
+    /// Returns the query value. `left` and `right` select what only that one of two sides has.
+    pub(crate) fn code(self) -> Cow<'static, str> {
+        match self {
+            ComparisonFilter::Unequal => "".into(),
+            ComparisonFilter::MissingIn(0) => "right".into(),
+            ComparisonFilter::MissingIn(1) => "left".into(),
+            ComparisonFilter::MissingIn(side) => format!("missing-{side}").into(),
+            ComparisonFilter::Unreadable => "unreadable".into(),
+            ComparisonFilter::Same => "same".into(),
+        }
+    }
+
+    pub(crate) fn matches(self, row: &ComparisonRow) -> bool {
+        match self {
+            ComparisonFilter::Unequal => !row.is_same(),
+            ComparisonFilter::MissingIn(side) => row.cells.get(side).is_some_and(Cell::is_missing),
+            ComparisonFilter::Unreadable => row.cells.iter().any(Cell::is_unreadable),
+            ComparisonFilter::Same => row.is_same(),
+        }
     }
 }
 
 /// A secret or key that exists on at least one side.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ComparisonRow {
-    /// Relative to the folder. Empty when comparing two secrets.
+    /// Relative to the folder. Empty when comparing secrets.
     pub name: String,
     /// The compared key, or empty if the row covers the whole secret.
     pub key: String,
-    pub compared: DiffStatus,
+    /// One for each side.
+    pub cells: Vec<Cell>,
+    /// The side whose secret the row links to.
+    pub linked_side: usize,
 }
 
+/// The state of an entry on one side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DiffStatus {
-    OnlyLeft,
-    OnlyRight,
-    Different,
-    Same,
+pub enum Cell {
+    /// Equal values in a row have the same number. Numbers start at 0.
+    Value(u8),
+    Missing {
+        /// A side from which the user may copy the secret here.
+        copy_from: Option<usize>,
+    },
+    /// The user may not read the secret, or may not know whether it exists.
+    NoAccess,
+    /// The secret has no current version.
+    NoValue,
+}
+
+impl Cell {
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Cell::Missing { .. })
+    }
+
+    fn is_unreadable(&self) -> bool {
+        matches!(self, Cell::NoAccess | Cell::NoValue)
+    }
+
+    fn letter(&self) -> char {
+        if let Cell::Value(number) = self { char::from(b'A'.saturating_add(*number)) } else { ' ' }
+    }
 }
 
 impl Comparison {
+    fn count(&self, filter: ComparisonFilter) -> u64 {
+        self.counts.iter().find(|(known, _)| *known == filter).map_or(0, |(_, count)| *count)
+    }
+
     fn is_unequal(&self) -> bool {
         self.shown == ComparisonFilter::Unequal
     }
 }
 
 impl ComparisonRow {
+    pub(crate) fn is_same(&self) -> bool {
+        self.cells.iter().all(|cell| *cell == Cell::Value(0))
+    }
+
     fn label(&self) -> Cow<'_, str> {
         match (self.name.as_str(), self.key.as_str()) {
             ("", "") => "value".into(),
@@ -96,23 +145,6 @@ impl ComparisonRow {
             (name, "") => name.into(),
             (name, key) => format!("{name}#{key}").into(),
         }
-    }
-
-    /// Only whole secrets can be copied, not individual keys.
-    fn can_be_copied(&self) -> bool {
-        self.compared == DiffStatus::OnlyLeft && self.key.is_empty()
-    }
-
-    fn exists_on_left(&self) -> bool {
-        self.compared != DiffStatus::OnlyRight
-    }
-
-    fn exists_on_right(&self) -> bool {
-        self.compared != DiffStatus::OnlyLeft
-    }
-
-    fn is_different(&self) -> bool {
-        self.compared == DiffStatus::Different
     }
 }
 
@@ -124,52 +156,54 @@ struct Tab {
 }
 
 impl Compare {
-    /// Returns the column headings: the last path segments, or the full paths if those are equal.
-    fn sides(&self) -> (&str, &str) {
-        let (left, right) = (self.left.value.as_str(), self.right.value.as_str());
-        let (short_left, short_right) = (display::folder_and_name(left).1, display::folder_and_name(right).1);
-        if short_left == short_right { (left, right) } else { (short_left, short_right) }
+    /// Maximum number of sides, which keeps the table readable.
+    pub const SIDES_MAX: usize = 6;
+
+    /// Returns the name of the query parameter for a side.
+    fn parameter(side: &usize) -> &'static str {
+        ["left", "right"].get(*side).copied().unwrap_or("also")
+    }
+
+    /// Returns a column heading: the last path segment, or the full path if that is ambiguous.
+    fn heading(&self, side: &usize) -> &str {
+        fn last_segment(side: &Field) -> &str {
+            display::folder_and_name(&side.value).1
+        }
+        let Some(own) = self.sides.get(*side) else { return "" };
+        let namesakes = self.sides.iter().filter(|other| last_segment(other) == last_segment(own));
+        if namesakes.count() > 1 { &own.value } else { last_segment(own) }
     }
 
     fn tabs(&self, comparison: &Comparison) -> Vec<Tab> {
-        let (left, right) = self.sides();
-        let tabs = ComparisonFilter::ALL.into_iter().map(|(filter, code)| {
-            let (label, count) = match filter {
-                ComparisonFilter::Unequal => (
-                    "Missing or different".to_owned(),
-                    comparison.only_left + comparison.only_right + comparison.different,
-                ),
-                ComparisonFilter::OnlyLeft => (format!("Not in {right}"), comparison.only_left),
-                ComparisonFilter::OnlyRight => (format!("Not in {left}"), comparison.only_right),
-                ComparisonFilter::Same => ("Identical".to_owned(), comparison.same),
+        let tabs = comparison.counts.iter().filter_map(|&(filter, count)| {
+            let is_current = filter == comparison.shown;
+            let label = match filter {
+                ComparisonFilter::Unequal => "Not identical".to_owned(),
+                ComparisonFilter::Same => "Identical".to_owned(),
+                _ if count == 0 && !is_current => return None,
+                ComparisonFilter::MissingIn(side) => format!("Not in {}", self.heading(&side)),
+                ComparisonFilter::Unreadable => "Not compared".to_owned(),
             };
-            Tab { address: self.address(code, ""), label, count, is_current: filter == comparison.shown }
+            Some(Tab { address: self.address(filter, ""), label, count, is_current })
         });
         tabs.collect()
     }
 
-    fn address(&self, show: &str, after: &str) -> String {
-        query_string(&[
-            ("left", &self.left.value),
-            ("right", &self.right.value),
-            ("show", show),
-            ("after", after),
-        ])
+    fn address(&self, filter: ComparisonFilter, after: &str) -> String {
+        let sides =
+            self.sides.iter().enumerate().map(|(at, side)| (Compare::parameter(&at), side.value.as_str()));
+        let show = filter.code();
+        query_string(&sides.chain([("show", &*show), ("after", after)]).collect::<Vec<_>>())
     }
 
     fn next_page_url(&self, comparison: &Comparison, after: &str) -> String {
-        let show = ComparisonFilter::ALL.iter().find(|(filter, _)| *filter == comparison.shown);
-        self.address(show.map_or("", |(_, code)| code), after)
+        self.address(comparison.shown, after)
     }
 
     /// Returns the full name of the row's secret.
     fn secret_name(&self, row: &ComparisonRow) -> String {
-        let side = if row.exists_on_left() { &self.left.value } else { &self.right.value };
-        if row.name.is_empty() { side.clone() } else { format!("{side}/{}", row.name) }
-    }
-
-    fn swapped_url(&self) -> String {
-        query_string(&[("left", &self.right.value), ("right", &self.left.value)])
+        let side = self.sides.get(row.linked_side).map_or("", |side| &side.value);
+        if row.name.is_empty() { side.to_owned() } else { format!("{side}/{}", row.name) }
     }
 }
 

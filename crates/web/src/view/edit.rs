@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use askama::Template;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_formats::InputFormat;
 
 use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
@@ -15,10 +16,10 @@ use crate::{display, filters};
 /// `GET /ui/new?in=<folder>`, with `as=<format>`, and `GET /ui/edit/<name>`.
 ///
 /// The form posts these fields to the same URL:
-/// - `seen` (the version being edited), and one `had` for each key in that version;
-/// - `name`, `format`, `description`, `interval`, `versions_max`, `grace` and `env`;
+/// - `seen` (the version being edited), one `had` for each key in that version, and a `was_…` field for each setting;
+/// - `name`, `format`, `description`, `interval`, `versions_max`, `grace`, `env` and `env_format`;
 /// - `length`, `alphabet`, `generate_for` and `generated` for the generator;
-/// - `value`, `username` and `password`, and one `pair_key` and `pair_value` per pair.
+/// - `value`, `username` and `password`, and one `pair_key`, `pair_value` and `pair_type` per pair.
 ///
 /// Each value has a companion `…_kept` field, which is non-empty for [`Entry::Unchanged`].
 ///
@@ -31,6 +32,7 @@ pub struct Edit {
     pub frame: Frame,
     /// `None` for a new secret.
     pub edited: Option<ExistingSecret>,
+    pub may: EditPermissions,
     /// Form-level error message.
     pub problem: Option<String>,
     pub name: Field,
@@ -39,10 +41,12 @@ pub struct Edit {
     pub username: Entry,
     pub password: Entry,
     pub pairs: Vec<Pair>,
-    /// Pasted `.env` text.
+    /// The text of a file to import.
     pub env: Option<Plaintext>,
+    /// `None` detects the format from the text.
+    pub env_format: Option<InputFormat>,
     pub env_error: Option<String>,
-    /// Preview of the `.env` import.
+    /// Preview of the import.
     pub env_lines: Vec<EnvLine>,
     pub generator: Generator,
     pub description: Field,
@@ -52,12 +56,34 @@ pub struct Edit {
     pub grace: Seconds,
 }
 
+/// The parts of the form that the user may change. The others are omitted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EditPermissions {
+    pub values: bool,
+    /// The description, rotation interval and grace period.
+    pub settings: bool,
+    pub versions_max: bool,
+}
+
+/// A secret's settings, as the form represents them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Settings {
+    pub description: String,
+    pub interval: Seconds,
+    pub versions_max: String,
+    pub grace: Seconds,
+}
+
 /// The existing secret being edited.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExistingSecret {
     pub name: String,
     /// The current version when the editor was opened.
     pub version: u64,
+    /// Identifies that version, even if the secret is deleted and its name reused.
+    pub tag: String,
+    /// The settings when the editor was opened. Only fields that differ from these are saved.
+    pub settings: Settings,
     /// The map keys in that version.
     pub keys: Vec<String>,
     /// Number of values changed in the form.
@@ -106,19 +132,27 @@ impl Entry {
 pub struct Pair {
     pub key: Field,
     pub value: Entry,
+    /// Whether the value is JSON text instead of a string.
+    pub is_json: bool,
 }
 
 impl Pair {
+    fn is_input(&self) -> bool {
+        matches!(self.value, Entry::Input { .. })
+    }
+
     fn value_label(&self) -> String {
         if self.key.value.is_empty() { "Value".to_owned() } else { format!("Value of {}", self.key.value) }
     }
 }
 
-/// A row of the `.env` import preview.
+/// A row of the import preview.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnvLine {
     pub key: String,
     pub effect: ImportEffect,
+    /// Ways in which other programs may read the value differently.
+    pub warnings: Vec<&'static str>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -163,6 +197,15 @@ impl Alphabet {
 }
 
 impl Edit {
+    /// Each import format with its form value and label.
+    pub const IMPORT_FORMATS: [(Option<InputFormat>, &'static str, &'static str); 5] = [
+        (None, "", "Detect automatically"),
+        (Some(InputFormat::Env), "env", ".env"),
+        (Some(InputFormat::Json), "json", "JSON"),
+        (Some(InputFormat::Yaml), "yaml", "YAML"),
+        (Some(InputFormat::Properties), "properties", "Java properties"),
+    ];
+
     fn crumbs(&self) -> Vec<Crumb<'_>> {
         self.edited.as_ref().map_or_else(Vec::new, |edited| tree::crumbs(&edited.name))
     }
@@ -190,7 +233,7 @@ impl Edit {
 
     /// Whether to render the fields for `format`. A new secret has all of them, and CSS shows the selected set.
     fn shows_format(&self, format: Format) -> bool {
-        self.edited.is_none() || self.format == format
+        self.may.values && (self.edited.is_none() || self.format == format)
     }
 
     /// Whether the credentials belong to a rotation target and can only change by rotation.
@@ -207,7 +250,7 @@ impl Edit {
         self.edited.is_none() || self.interval > Seconds::ZERO
     }
 
-    /// Counts the `.env` lines that would add or replace a value.
+    /// Counts the imported keys that would add or replace a value.
     fn import_count(&self) -> usize {
         self.env_lines
             .iter()
@@ -220,7 +263,10 @@ impl Edit {
     }
 
     fn intervals(&self) -> Vec<Period> {
-        periods::choice(periods::INTERVALS, self.interval, "never")
+        let mut intervals = periods::choice(periods::INTERVALS, self.interval, "never");
+        // An automatic secret cannot be made manual.
+        intervals.retain(|period| self.edited.is_none() || period.seconds > 0);
+        intervals
     }
 }
 

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use askama::Template;
 
-use super::Frame;
 use super::frame::{self, Framed, Section};
+use super::{Frame, Plaintext};
 use crate::filters;
 use crate::html::{self, Html, RenderError, RenderMode, View};
 
@@ -28,6 +28,14 @@ pub struct StandaloneErrorPage {
     pub request_id: String,
 }
 
+/// Holds a form that the cluster could not accept, and submits it again to the same URL.
+#[derive(Template)]
+#[template(path = "retry.html")]
+pub struct RetryPage {
+    /// The submitted fields, including the CSRF token and the button.
+    pub fields: Vec<(String, Plaintext)>,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ErrorKind {
     /// The resource does not exist or is hidden from the user.
@@ -35,6 +43,8 @@ pub enum ErrorKind {
     NotAllowed,
     /// The client's IP address is not allowed to read secrets.
     AddressNotAllowed,
+    /// The request names a host outside `VAULT_ALLOWED_HOSTS`.
+    HostNotAllowed,
     /// A check-and-set precondition failed or is missing.
     Changed,
     /// The request failed the origin or CSRF token check.
@@ -56,6 +66,7 @@ impl ErrorKind {
             ErrorKind::NotFound => "Not found",
             ErrorKind::NotAllowed => "Permission denied",
             ErrorKind::AddressNotAllowed => "IP address not allowed",
+            ErrorKind::HostNotAllowed => "Host name not allowed",
             ErrorKind::Changed => "Version conflict",
             ErrorKind::CsrfRejected => "The form could not be verified",
             ErrorKind::Invalid { .. } => "Invalid request",
@@ -71,6 +82,10 @@ impl ErrorKind {
             ErrorKind::AddressNotAllowed => {
                 "Your IP address is not on the allowlist for reading secrets. \
                  Connect from an allowed network or contact your administrator."
+            }
+            ErrorKind::HostNotAllowed => {
+                "The vault is not served under this host name. Use its configured address, or ask your \
+                 administrator to add this name to VAULT_ALLOWED_HOSTS."
             }
             ErrorKind::Changed => "No changes were made. Review the current version and try again.",
             ErrorKind::CsrfRejected => "No changes were made. Reload the page and try again.",
@@ -93,6 +108,12 @@ impl Framed for ErrorPage {
 impl View for ErrorPage {
     fn render(&self, render_mode: RenderMode) -> Result<Html, RenderError> {
         frame::render(self, self.as_part(), render_mode)
+    }
+}
+
+impl View for RetryPage {
+    fn render(&self, _: RenderMode) -> Result<Html, RenderError> {
+        html::html(self)
     }
 }
 

@@ -18,6 +18,8 @@ use crate::html::{Html, RenderError, RenderMode, View};
 #[template(path = "health.html", blocks = ["part"])]
 pub struct Health {
     pub frame: Frame,
+    /// Why the last action failed.
+    pub problem: Option<String>,
     /// In display order.
     pub alerts: Vec<Alert>,
     pub may_back_up: bool,
@@ -59,7 +61,8 @@ pub struct Rotations {
     pub secrets: u64,
     pub last: Option<(String, Timestamp)>,
     pub next: Option<(String, Timestamp)>,
-    pub failing: u64,
+    /// The number of failing secrets in each mount that has any.
+    pub failing: Vec<(String, u64)>,
 }
 
 /// Backup status, derived from the audit trails.
@@ -127,6 +130,11 @@ impl Node {
 impl Health {
     fn heading(&self) -> String {
         attention::heading(self.alerts.len())
+    }
+
+    /// Whether leadership can be transferred.
+    fn has_follower(&self) -> bool {
+        self.nodes.iter().any(|node| node.state == NodeState::Follower)
     }
 
     fn is_adding(&self) -> bool {

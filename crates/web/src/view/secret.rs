@@ -12,20 +12,28 @@ use super::{Change, Content, Difference, Frame, Lazy, Rotation, ValueFormat};
 use crate::html::{self, Html, RenderError, RenderMode, View};
 use crate::{display, filters};
 
-/// `GET /ui/secrets/<name>`, with `compare=<version>`.
+/// `GET /ui/secrets/<name>`, with `compare=<version>`, or `destroy=<version>` to open its confirmation.
 ///
-/// Forms post to the same URL, with `seen=<version>` for check-and-set:
+/// Forms post to the same URL, with `seen=<tag>` for check-and-set:
 /// - `reveal=<key>` and `hide=<key>` show or mask a value. An htmx request receives [`super::ValueFragment`].
 /// - `copy=<key>` returns the raw value if the request accepts only `text/plain`. An empty key selects the opaque
-///   value, the password, or the whole map as `.env` text.
+///   value, the password, or the whole map as in a download.
 /// - `reveal_both=<version>` shows the diff with its values.
-/// - `rollback=<version>`, `rotate=<version>` and `undelete=<id>` modify the secret.
+/// - `rollback=<version>`, `rotate=<version>`, `destroy=<version>` and `undelete=<id>` modify the secret.
 /// - `do=download` downloads the secret, and `do=delete` deletes it recoverably.
 #[derive(Template)]
 #[template(path = "secret.html", blocks = ["part"])]
 pub struct Secret {
     pub frame: Frame,
     pub name: String,
+    /// Identifies the current version.
+    pub tag: String,
+    /// Why the last action failed.
+    pub problem: Option<String>,
+    /// Whether there is a current version to read.
+    pub is_readable: bool,
+    /// The version whose destruction awaits confirmation.
+    pub destroying: Option<u64>,
     pub description: String,
     pub value_format: ValueFormat,
     pub content: Content,
@@ -34,6 +42,8 @@ pub struct Secret {
     pub grace: Seconds,
     /// Whether rotation also updates a database.
     pub has_target: bool,
+    /// Whether each rotation switches to the other of two database roles.
+    pub alternates_roles: bool,
     /// Sorted newest first.
     pub versions: Vec<Version>,
     /// How many past versions are kept.
@@ -59,8 +69,10 @@ pub struct SecretPermissions {
     pub history: bool,
     pub delete: bool,
     pub restore: bool,
-    /// Whether to offer moving and copying.
+    /// Whether to offer moving.
     pub relocate: bool,
+    pub copy: bool,
+    pub set_target: bool,
 }
 
 /// Whether the user may reveal the secret's value.
@@ -81,6 +93,7 @@ pub struct Version {
     /// The actor name used in the audit log.
     pub created_by: String,
     pub state: VersionState,
+    pub may_destroy: bool,
 }
 
 /// The operation that created a version.
@@ -89,8 +102,6 @@ pub enum VersionOrigin {
     Created,
     Changed,
     Rotated,
-    RolledBack { to: u64 },
-    CopiedFrom { name: String },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,8 +135,8 @@ pub enum Reader {
 pub struct Reads {
     /// Each reader's latest read, newest first.
     pub last: Vec<SecretRead>,
-    /// Number of audit records found for the secret.
-    pub records: u64,
+    /// Whether a node was unreachable.
+    pub is_partial: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -148,13 +159,11 @@ pub struct Deletion {
 }
 
 impl Version {
-    fn origin_label(&self) -> Cow<'static, str> {
-        match &self.origin {
-            VersionOrigin::Created => "Created".into(),
-            VersionOrigin::Changed => "Changed".into(),
-            VersionOrigin::Rotated => "Rotated".into(),
-            VersionOrigin::RolledBack { to } => format!("Rolled back to version {to}").into(),
-            VersionOrigin::CopiedFrom { name } => format!("Copied from {name}").into(),
+    fn origin_label(&self) -> &'static str {
+        match self.origin {
+            VersionOrigin::Created => "Created",
+            VersionOrigin::Changed => "Changed",
+            VersionOrigin::Rotated => "Rotated",
         }
     }
 
@@ -175,10 +184,6 @@ impl SecretPermissions {
     fn read(&self) -> bool {
         self.reveal == Reveal::Allowed
     }
-
-    fn has_menu_actions(&self) -> bool {
-        self.relocate || self.delete || self.read()
-    }
 }
 
 impl Secret {
@@ -196,11 +201,18 @@ impl Secret {
 
     fn timeline(&self) -> Option<Timeline> {
         let next = if let Rotation::Next { at, .. } = self.rotation { Some(at) } else { None };
-        Timeline::new(&self.versions, next, self.frame.now)
+        // A database does not honor the grace period, so omit the previous version.
+        let count = if self.has_target { 1 } else { self.versions.len() };
+        Timeline::new(self.versions.get(..count)?, next, self.frame.now)
     }
 
     fn can_be_revealed(&self) -> bool {
-        self.may.read() && self.deletion.is_none() && self.deleted_current.is_none()
+        self.may.read() && self.is_readable
+    }
+
+    fn has_menu_actions(&self) -> bool {
+        let may = self.may;
+        may.relocate || may.copy || may.set_target || may.delete || self.can_be_revealed()
     }
 
     fn is_automatic(&self) -> bool {
@@ -216,7 +228,7 @@ impl Secret {
     }
 
     fn can_be_rotated(&self) -> bool {
-        self.may.rotate && self.is_automatic() && self.deletion.is_none()
+        self.may.rotate && self.is_automatic() && self.is_readable
     }
 }
 

@@ -21,13 +21,15 @@ use crate::{display, filters};
 pub struct Secrets {
     pub frame: Frame,
     pub scope: ListScope,
+    /// Why the download failed.
+    pub problem: Option<String>,
     /// The folder tree. Empty if there are at most 50 secrets.
     pub tree: Vec<Branch>,
     /// Total number of secrets visible to the user.
     pub visible_count: u64,
     /// The user's recently read secrets, displayed only at the root.
     pub recently_used: Lazy<Vec<SecretRow>>,
-    /// Direct subfolders of the current folder.
+    /// Direct subfolders of the current folder. They are paginated together with the secrets.
     pub folders: Vec<Folder>,
     /// `None` if there are no filter tabs, as in search results.
     pub counts: Option<SecretsCounts>,
@@ -41,6 +43,8 @@ pub struct Secrets {
     pub after: Option<String>,
     pub copied: Option<Copied>,
     pub may_download: bool,
+    pub may_move: bool,
+    pub may_delete: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,7 +84,7 @@ impl SecretFilter {
     }
 }
 
-/// The selected filter and the number of secrets matching each filter.
+/// The selected filter and the number of secrets matching each filter, including those in subfolders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SecretsCounts {
     pub shown: SecretFilter,
@@ -261,7 +265,7 @@ impl Secrets {
     }
 
     fn shown(&self) -> usize {
-        self.secrets.len() + self.deleted.len()
+        self.folders.len() + self.secrets.len() + self.deleted.len()
     }
 
     fn next_page_url(&self, after: &str) -> String {

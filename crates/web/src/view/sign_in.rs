@@ -53,6 +53,8 @@ pub enum SignInProblem {
     Ended,
     /// Authentication is temporarily unavailable.
     Unavailable,
+    /// The browser is signed out, but the cluster could not revoke the session.
+    NotRevoked,
 }
 
 impl SignIn {

@@ -134,6 +134,7 @@ mod tests {
             created_at: day(origin),
             created_by: String::new(),
             state,
+            may_destroy: false,
         }
     }
 

@@ -11,6 +11,8 @@ pub struct Branch {
     pub secrets: u64,
     /// Number of secrets with a failing rotation, including those in subfolders.
     pub failing: u64,
+    /// On the last folder of a level, the number of its siblings that the tree omits.
+    pub omitted: u64,
 }
 
 /// A branch and the nested `<ul>` elements to open or close after it.
@@ -19,6 +21,13 @@ pub(crate) struct TreeRow<'a> {
     pub(crate) name: &'a str,
     pub(crate) opens: bool,
     pub(crate) closes: usize,
+}
+
+impl TreeRow<'_> {
+    /// The parent folder's path with a trailing slash, or an empty string at the root.
+    pub(crate) fn parent(&self) -> &str {
+        display::folder_and_name(&self.branch.path).0
+    }
 }
 
 pub(crate) fn rows(branches: &[Branch]) -> Vec<TreeRow<'_>> {
@@ -62,8 +71,10 @@ mod tests {
     use super::*;
 
     fn shape(paths: &[&str]) -> Vec<(bool, usize)> {
-        let branches: Vec<_> =
-            paths.iter().map(|path| Branch { path: (*path).to_owned(), secrets: 1, failing: 0 }).collect();
+        let branches: Vec<_> = paths
+            .iter()
+            .map(|path| Branch { path: (*path).to_owned(), secrets: 1, failing: 0, omitted: 0 })
+            .collect();
         rows(&branches).iter().map(|row| (row.opens, row.closes)).collect()
     }
 

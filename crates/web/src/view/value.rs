@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
 use super::Frame;
-use crate::escape::is_invisible;
+use crate::escape::printable_text;
 use crate::filters;
 use crate::html::{self, Html, RenderError, RenderMode, View};
 
@@ -20,10 +20,9 @@ impl Plaintext {
         Plaintext(bytes)
     }
 
-    /// Returns `None` if the value is not UTF-8 or contains control characters other than tab, CR and LF.
+    /// Returns `None` for a binary value.
     pub(crate) fn text(&self) -> Option<&str> {
-        let text = std::str::from_utf8(&self.0).ok()?;
-        (!text.chars().any(|char| char != '\r' && char.is_control() && is_invisible(char))).then_some(text)
+        printable_text(&self.0)
     }
 
     pub(crate) fn base64(&self) -> Base64Display<'_, 'static, GeneralPurpose> {

@@ -13,6 +13,13 @@ addEventListener('load', async () => {
     const wide = [...document.body.querySelectorAll('*')].filter((element) => element.getBoundingClientRect().right > innerWidth)
     problems.push(`horizontal overflow: ${width} exceeds ${innerWidth} pixels: ${wide.map((element) => element.cloneNode().outerHTML).join(' ')}`)
   }
+  for (const menu of document.querySelectorAll('details.menu')) {
+    menu.open = true
+    const { left, right } = menu.lastElementChild.getBoundingClientRect()
+    const isOutside = left < 0 || right > innerWidth || document.documentElement.scrollWidth > width
+    if (isOutside) problems.push(`menu opens off screen: ${menu.textContent}`)
+    menu.open = false
+  }
   const response = await fetch('/found' + location.pathname, { method: 'POST', body: JSON.stringify({ elements, problems }) })
   const next = await response.text()
   if (next) location.replace(next)

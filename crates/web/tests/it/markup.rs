@@ -11,6 +11,7 @@ const PAGE_BYTES_MAX: usize = 50_000;
 
 /// Valid link and form targets. `…` matches a resource name.
 const ADDRESSES: &[&str] = &[
+    "/ui/",
     "/ui/access",
     "/ui/attention",
     "/ui/audit",
@@ -18,9 +19,11 @@ const ADDRESSES: &[&str] = &[
     "/ui/backup",
     "/ui/compare",
     "/ui/copy/…",
+    "/ui/delete-folder/…",
     "/ui/edit/…",
     "/ui/health",
     "/ui/move/…",
+    "/ui/move-folder/…",
     "/ui/new",
     "/ui/new-policy",
     "/ui/new-role",
@@ -34,6 +37,7 @@ const ADDRESSES: &[&str] = &[
     "/ui/sign-in",
     "/ui/sign-out",
     "/ui/single-sign-on",
+    "/ui/target/…",
     "/ui/used-last",
 ];
 

@@ -1,7 +1,7 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Alphabet, Compare, Comparison, ComparisonFilter, ComparisonRow, DiffStatus, Edit, Entry, EnvLine,
-    ExistingSecret, Field, Format, Frame, Generated, Generator, ImportEffect, Pair,
+    Alphabet, Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Edit, EditPermissions, Entry,
+    EnvLine, ExistingSecret, Field, Format, Frame, Generated, Generator, ImportEffect, Pair, Settings,
 };
 
 use super::{DAY, Sample, Text, frame, plain, sample, strings, toast};
@@ -25,6 +25,8 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
     let edited = ExistingSecret {
         name: text("orders-api/prod/orders-db"),
         version: 3,
+        tag: text("3-7f3a"),
+        settings: Settings::default(),
         keys: Vec::new(),
         changes: 0,
         has_target: true,
@@ -32,6 +34,12 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
     };
     let with_target =
         Edit { edited: Some(edited), format: Format::Login, interval: Seconds::new(DAY), ..new(text) };
+    let same = Comparison {
+        rows: Vec::new(),
+        after: None,
+        counts: vec![(ComparisonFilter::Same, 9)],
+        ..comparison(text)
+    };
     vec![
         sample("04-new", new(text)),
         sample("04-new-refused", login),
@@ -39,10 +47,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample("04-edit-target", with_target),
         sample("05-compare", compare(text, Some(comparison(text)))),
         sample("05-compare-nothing-asked", compare(text, None)),
-        sample(
-            "05-compare-same",
-            compare(text, Some(Comparison { rows: Vec::new(), after: None, ..comparison(text) })),
-        ),
+        sample("05-compare-same", compare(text, Some(same))),
     ]
 }
 
@@ -50,14 +55,16 @@ fn new(text: Text) -> Edit {
     Edit {
         frame: frame(text),
         edited: None,
+        may: EditPermissions { values: true, settings: true, versions_max: true },
         problem: None,
         name: Field::new(text("orders-api/prod/")),
         format: Format::One,
         value: Entry::blank(),
         username: Entry::blank(),
         password: Entry::blank(),
-        pairs: vec![Pair { key: Field::default(), value: Entry::blank() }],
+        pairs: vec![Pair { key: Field::default(), value: Entry::blank(), is_json: false }],
         env: None,
+        env_format: None,
         env_error: None,
         env_lines: Vec::new(),
         generator: Generator {
@@ -74,13 +81,17 @@ fn new(text: Text) -> Edit {
 }
 
 fn edit(text: Text) -> Edit {
-    let kept =
-        |key: &str| Pair { key: Field::new(text(key)), value: Entry::Unchanged { reference: text(key) } };
+    let kept = |key: &str| Pair {
+        key: Field::new(text(key)),
+        value: Entry::Unchanged { reference: text(key) },
+        is_json: false,
+    };
     let typed = |key: &str, value: &str| Pair {
         key: Field::new(text(key)),
         value: Entry::Input { text: plain(text, value), error: None },
+        is_json: true,
     };
-    let line = |key: &str, effect| EnvLine { key: text(key), effect };
+    let line = |key: &str, effect| EnvLine { key: text(key), effect, warnings: vec!["ends with whitespace"] };
     let twice = Field::with_error(text("SENTRY_DSN"), text("Duplicate key."));
     let generated =
         Generated { value: plain(text, "tJ0v-mDq3_Wk8RzX1pYcB7hNfLs5GuEa9iToQ2xVd4K"), entropy_bits: 258 };
@@ -88,6 +99,12 @@ fn edit(text: Text) -> Edit {
         edited: Some(ExistingSecret {
             name: text("orders-api/prod/env"),
             version: 8,
+            tag: text("8-7f3a"),
+            settings: Settings {
+                description: text("Orders"),
+                versions_max: text("10"),
+                ..Settings::default()
+            },
             keys: strings(text, &["DATABASE_URL"]),
             changes: 2,
             has_target: false,
@@ -100,7 +117,7 @@ fn edit(text: Text) -> Edit {
             typed("DATABASE_POOL_SIZE", "24"),
             kept(LONG_KEY),
             kept("SENTRY_DSN"),
-            Pair { key: twice, value: Entry::blank() },
+            Pair { key: twice, value: Entry::blank(), is_json: false },
         ],
         env: Some(plain(text, ENV)),
         env_error: Some(text("Line 5: expected = after the key. Nothing was imported.")),
@@ -119,48 +136,43 @@ fn edit(text: Text) -> Edit {
 fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
     Compare {
         frame: Frame { toast: toast(text, "PRICE_GUARD_TOKEN copied to prod"), ..frame(text) },
-        left: Field::new(text("orders-api/staging")),
-        right: if comparison.is_some() {
-            Field::new(text("orders-api/prod"))
-        } else {
-            Field::with_error(text("orders-api/pord"), text("There is no such folder."))
-        },
+        sides: vec![
+            Field::new(text("orders-api/dev")),
+            Field::new(text("orders-api/staging")),
+            if comparison.is_some() {
+                Field::new(text("orders-api/prod"))
+            } else {
+                Field::with_error(text("orders-api/pord"), text("There is no such folder."))
+            },
+        ],
+        problem: None,
         folders: strings(text, &["orders-api/dev", "orders-api/staging", "orders-api/prod"]),
         comparison,
     }
 }
 
 fn comparison(text: Text) -> Comparison {
-    let row = |(name, compared): (&str, DiffStatus)| {
+    let row = |(name, cells): (&str, [Cell; 3])| {
         let (name, key) = name.split_once('#').unwrap_or((name, ""));
-        ComparisonRow {
-            name: text(name),
-            key: if key.is_empty() { String::new() } else { text(key) },
-            compared,
-        }
+        ComparisonRow { name: text(name), key: text(key), cells: cells.into(), linked_side: 0 }
     };
+    let [a, b, c] = [0, 1, 2].map(Cell::Value);
+    let (missing, copyable) = (Cell::Missing { copy_from: None }, Cell::Missing { copy_from: Some(0) });
     let rows = [
-        ("QUEUE_PREFETCH", DiffStatus::OnlyLeft),
+        ("QUEUE_PREFETCH", [a, a, copyable]),
         (
             "RETURNS_PORTAL_FALLBACK_CARRIER_ACCOUNT_OAUTH_CLIENT_SECRET_FOR_EU_CENTRAL_1",
-            DiffStatus::OnlyLeft,
+            [a, copyable, copyable],
         ),
-        ("LEGACY_IMPORT_PASSWORD", DiffStatus::OnlyRight),
-        ("tls/orders.internal.pem", DiffStatus::OnlyRight),
-        ("ANALYTICS_WRITE_KEY", DiffStatus::Different),
-        ("orders-db", DiffStatus::Different),
-        ("env#DATABASE_URL", DiffStatus::Different),
-        ("env#SENTRY_DSN", DiffStatus::OnlyLeft),
-        ("smtp-relay", DiffStatus::Same),
+        ("env#SENTRY_DSN", [a, missing, b]),
+        ("env#DATABASE_URL", [a, b, c]),
+        ("orders-db", [a, a, Cell::NoAccess]),
+        ("tls/orders.internal.pem", [a, Cell::NoValue, b]),
     ];
     Comparison {
         shown: ComparisonFilter::Unequal,
-        only_left: 2,
-        only_right: 2,
-        different: 2,
-        same: 46,
+        counts: ComparisonFilter::all(3).zip([6, 0, 2, 2, 2, 46]).collect(),
         rows: rows.into_iter().map(row).collect(),
-        after: Some(text("smtp-relay")),
-        may_copy: true,
+        after: Some(text("50")),
     }
 }

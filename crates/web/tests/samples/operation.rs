@@ -1,3 +1,4 @@
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_web::view::{
     Alert, Attention, Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Backups, Field, Health,
     Integrity, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations, Trail,
@@ -79,8 +80,12 @@ fn audit(text: Text, count: usize) -> Audit {
 }
 
 fn record(text: Text, number: u64) -> AuditRecord {
-    let secret =
-        |name: &str, version| AuditResource::Secret { mount: "secret".to_owned(), name: text(name), version };
+    let secret = |name: &str, version: Option<u64>| AuditResource::Secret {
+        mount: BUILT_IN_MOUNT.into(),
+        name: text(name),
+        version,
+        exists: version.is_some(),
+    };
     let refused = |reason: &str| AuditOutcome::Rejected { reason: text(reason) };
     let (actor, action, about, outcome, from) = match number % 8 {
         0 => (
@@ -150,7 +155,7 @@ fn record(text: Text, number: u64) -> AuditRecord {
 fn alerts(text: Text) -> Vec<Alert> {
     let reason = || text("KMS returned “access denied”");
     let is_failing = Alert::RotationFailing {
-        mount: "secret".to_owned(),
+        mount: BUILT_IN_MOUNT.into(),
         secret: text("orders-api/prod/orders-db-reporting"),
         reason: text("The database at reporting-db.internal:5432 is unreachable"),
         since: ago(3 * HOUR + 30 * MINUTE),
@@ -160,7 +165,11 @@ fn alerts(text: Text) -> Vec<Alert> {
         is_failing,
         Alert::NotReady { reason: reason() },
         Alert::AuditBroken { node: 3 },
-        Alert::NodeUnreachable { node: 2, address: text("vault-2.internal:8201"), since: ago(5 * MINUTE) },
+        Alert::NodeUnreachable {
+            node: 2,
+            address: text("vault-2.internal:8201"),
+            since: Some(ago(5 * MINUTE)),
+        },
         Alert::QuorumAtRisk,
         Alert::TokenlessReads,
         Alert::TokenExpiring {
@@ -194,6 +203,7 @@ fn health(text: Text) -> Health {
     alerts.retain(|alert| matches!(alert, Alert::RotationFailing { .. } | Alert::TokenExpiring { .. }));
     Health {
         frame: frame(text),
+        problem: None,
         alerts,
         may_back_up: true,
         nodes: vec![
@@ -207,7 +217,7 @@ fn health(text: Text) -> Health {
             secrets: 631,
             last: Some((text("orders-api/prod/orders-db"), ago(2 * HOUR))),
             next: Some((text("storefront/prod/cache-auth"), ahead(14 * MINUTE))),
-            failing: 1,
+            failing: vec![(text("secret"), 1)],
         },
         backups: Backups { last: Some((ago(6 * HOUR), text("backup-nightly"))), covers_entire_log: true },
         keys: KmsStatus {

@@ -1,8 +1,10 @@
+use hyperion_vault_core::target::{SslMode, TargetKind};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
     Change, Content, Deletion, Difference, DifferenceRow, DisplayValue, Field, Frame, Lazy, Plaintext,
     Reader, Reads, Relocate, Relocation, Reveal, Rotation, Secret, SecretPermissions, SecretRead,
-    SecretReads, Value, ValueFormat, ValueFragment, Version, VersionOrigin, VersionState,
+    SecretReads, Target, TargetFields, TestedLogin, Value, ValueFormat, ValueFragment, Version,
+    VersionOrigin, VersionState,
 };
 
 use super::{
@@ -20,6 +22,8 @@ const EVERYTHING: SecretPermissions = SecretPermissions {
     delete: true,
     restore: true,
     relocate: true,
+    copy: true,
+    set_target: true,
 };
 const NOTHING: SecretPermissions = SecretPermissions {
     reveal: Reveal::NotGranted,
@@ -30,6 +34,8 @@ const NOTHING: SecretPermissions = SecretPermissions {
     delete: false,
     restore: false,
     relocate: false,
+    copy: false,
+    set_target: false,
 };
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
@@ -63,7 +69,10 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample("03-secret-failing", Secret { rotation: failing, has_target: true, ..login(text) }),
         sample("03-secret-login", login(text)),
         sample("03-secret-pairs", pairs(text)),
-        sample("03-secret-deleted", Secret { deletion: Some(deletion), ..signing_key(text) }),
+        sample(
+            "03-secret-deleted",
+            Secret { deletion: Some(deletion), is_readable: false, ..signing_key(text) },
+        ),
         sample(
             "03-secret-not-granted",
             Secret {
@@ -81,6 +90,8 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
                 ..signing_key(text)
             },
         ),
+        sample("03-secret-destroy", Secret { destroying: Some(12), ..signing_key(text) }),
+        sample("03-target", target(text)),
         sample("03-secret-move", relocate(Relocation::Move)),
         sample("03-secret-copy", relocate(Relocation::Copy)),
         sample("03-fragment-value", ValueFragment { frame: frame(text), content: open() }),
@@ -97,18 +108,24 @@ fn signing_key(text: Text) -> Secret {
         origin,
         created_at: ago(days * DAY),
         created_by: text(by),
+        may_destroy: state == VersionState::Past,
         state,
     };
     let long = "fulfilment-release-automation-for-all-carriers-in-the-eu-central-region-and-beyond";
     Secret {
         frame: frame(text),
         name: text("orders-api/prod/webhook-signing-key"),
+        tag: text("14-7f3a"),
+        problem: None,
+        is_readable: true,
+        destroying: None,
         description: text("Signs the callbacks that shops get about their orders."),
         value_format: ValueFormat::One,
         content: Content::One(DisplayValue::Masked),
         rotation: Rotation::Next { last_at: ago(DAY), at: ahead(6 * DAY) },
         grace: Seconds::new(2 * DAY),
         has_target: false,
+        alternates_roles: false,
         versions: vec![
             version(14, VersionOrigin::Rotated, 1, "system:rotation", VersionState::Current),
             version(
@@ -118,15 +135,9 @@ fn signing_key(text: Text) -> Secret {
                 "system:rotation",
                 VersionState::InGrace { until: ahead(DAY) },
             ),
-            version(12, VersionOrigin::RolledBack { to: 10 }, 9, "platform-oncall", VersionState::Past),
+            version(12, VersionOrigin::Changed, 9, "platform-oncall", VersionState::Past),
             version(11, VersionOrigin::Changed, 9, long, VersionState::Past),
-            version(
-                10,
-                VersionOrigin::CopiedFrom { name: text("orders-api/staging/webhook-signing-key") },
-                14,
-                "system:rotation",
-                VersionState::Destroyed,
-            ),
+            version(10, VersionOrigin::Rotated, 14, "system:rotation", VersionState::Destroyed),
         ],
         past_versions_max: 5,
         difference: None,
@@ -148,6 +159,33 @@ fn signing_key(text: Text) -> Secret {
     }
 }
 
+fn target(text: Text) -> Target {
+    let login = |secret: &str, failure: Option<&str>| TestedLogin {
+        secret: text(secret),
+        failure: failure.map(text),
+    };
+    Target {
+        frame: frame(text),
+        name: text("orders-api/prod/orders-db"),
+        seen: text("9f2c41d0"),
+        problem: None,
+        fields: TargetFields {
+            kind: TargetKind::Postgres,
+            hosts: Field::new(text("db-1.internal:5432, db-2.internal:5432")),
+            database: Field::new(text("orders")),
+            sslmode: SslMode::VerifyFull,
+            role: Field::new(text("orders_a")),
+            other_role: Field::new(text("orders_b")),
+            login_secret: Field::new(text("shared/rotator")),
+        },
+        password: plain(text, "made-up"),
+        logins: vec![
+            login("orders-api/prod/orders-db", None),
+            login("shared/rotator", Some("the database rejected the login")),
+        ],
+    }
+}
+
 fn reads(text: Text) -> Reads {
     let read = |reader: &str, seconds, from: &str| SecretRead {
         reader: text(reader),
@@ -161,7 +199,7 @@ fn reads(text: Text) -> Reads {
             read("webhook-dispatcher", 660, "10.4.2.5"),
             read("platform-oncall", 9 * DAY, "10.9.0.14"),
         ],
-        records: 212,
+        is_partial: true,
     }
 }
 
@@ -196,6 +234,7 @@ fn pairs(text: Text) -> Secret {
         origin,
         created_at: ago(days * DAY),
         created_by: text(by),
+        may_destroy: state == VersionState::Past,
         state,
     };
     Secret {

@@ -1,10 +1,12 @@
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_web::view::{
-    Branch, Content, Copied, DeletedSecret, DisplayValue, Folder, Lazy, ListScope, RecentlyUsed, Rotation,
-    SecretFilter, SecretRow, Secrets, SecretsCounts, ValueFormat,
+    Branch, Content, Copied, DeletedSecret, DisplayValue, Field, Folder, FolderChange, Lazy, ListScope,
+    RecentlyUsed, Rotation, SecretFilter, SecretRow, Secrets, SecretsCounts, ValueFormat,
 };
 
-use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, toast};
+use super::{
+    DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, strings, toast,
+};
 
 /// Realistic secret names. The suffix `!` marks a failing rotation and `~` a scheduled one.
 const NAMES: &str = "orders-db-reporting! address-lookup~ ANALYTICS_WRITE_KEY basket-db~ cache-auth~ CARRIER_API_KEY \
@@ -46,6 +48,8 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample("02-secrets-search-none", search("no-such", Vec::new())),
         sample("02-secrets-deleted", deleted(text)),
         sample("02-secrets-copied", copied(text)),
+        sample("02-folder-move", folder_change(text, Some(Field::new(prod())))),
+        sample("02-folder-delete", folder_change(text, None)),
         sample(
             "02-fragment-used-last",
             RecentlyUsed { frame: frame(text), recently_used: rows(text, "shared/", 3) },
@@ -57,6 +61,7 @@ fn empty_list(text: Text) -> Secrets {
     Secrets {
         frame: frame(text),
         scope: ListScope::Everything,
+        problem: None,
         tree: Vec::new(),
         visible_count: 0,
         recently_used: Lazy::Hidden,
@@ -68,6 +73,8 @@ fn empty_list(text: Text) -> Secrets {
         after: None,
         copied: None,
         may_download: true,
+        may_move: true,
+        may_delete: true,
     }
 }
 
@@ -115,6 +122,20 @@ fn deleted(text: Text) -> Secrets {
     Secrets { after: None, ..folder }
 }
 
+fn folder_change(text: Text, to: Option<Field>) -> FolderChange {
+    FolderChange {
+        frame: frame(text),
+        path: text("orders-api/prod"),
+        to,
+        seen: text("9f2c41d0"),
+        problem: None,
+        is_possible: true,
+        names: strings(text, &["env", "rotator", "tls/orders.internal.pem", LONG]),
+        total: 54,
+        dependents: strings(text, &["reporting/db"]),
+    }
+}
+
 fn copied(text: Text) -> Secrets {
     let content = Content::One(DisplayValue::Open(plain(text, "kV7-made-up-0uRr2Lw9_pTz4XhQ8sNc1YbJ6")));
     let copied = Some(Copied { name: text("orders-api/prod/SENTRY_DSN"), content });
@@ -150,6 +171,7 @@ fn tree(text: Text) -> Vec<Branch> {
         path: text(path),
         secrets,
         failing: u64::from(matches!(path, "orders-api" | "orders-api/prod")),
+        omitted: if path == "webhooks" { 220 } else { 0 },
     };
     branches.into_iter().map(branch).collect()
 }

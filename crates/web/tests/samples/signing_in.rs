@@ -1,9 +1,9 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    ClientRedirect, ErrorKind, ErrorPage, SignIn, SignInProblem, SignInWith, StandaloneErrorPage,
+    ClientRedirect, ErrorKind, ErrorPage, RetryPage, SignIn, SignInProblem, SignInWith, StandaloneErrorPage,
 };
 
-use super::{HOUR, MINUTE, NOW, Sample, Text, ahead, frame, sample};
+use super::{HOUR, MINUTE, NOW, Sample, Text, ahead, frame, plain, sample};
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let reason = || text("the cluster has no leader now. Try again in a few seconds");
@@ -50,6 +50,15 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
                 frame: frame(text),
                 kind: ErrorKind::Unavailable { reason: reason() },
                 request_id: text("4be0d1"),
+            },
+        ),
+        sample(
+            "10-retry",
+            RetryPage {
+                fields: vec![
+                    ("form_token".into(), plain(text, "g0Hn")),
+                    (text("value"), plain(text, "a\nb")),
+                ],
             },
         ),
         sample(

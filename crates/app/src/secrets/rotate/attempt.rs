@@ -241,7 +241,7 @@ impl Secrets {
     }
 
     /// Returns the database credentials: the target's login secret if set, otherwise the secret's current version.
-    async fn login(
+    pub(super) async fn login(
         &self,
         view: &View,
         started: &Secret,

@@ -41,6 +41,11 @@ impl Prepared {
 }
 
 impl Secrets {
+    pub(super) fn require_targets_enabled(&self) -> Result<(), AppError> {
+        let message = "database rotation is disabled: VAULT_ROTATION_ENABLED is false";
+        if self.changes_targets { Ok(()) } else { Err(AppError::Conflict(message.to_owned())) }
+    }
+
     /// Prepares a pending version, or expedites an existing one, and waits for the leader to promote it.
     pub(super) async fn rotate_with_target(
         &self,
@@ -48,10 +53,7 @@ impl Secrets {
         expected_version: Option<&ExpectedVersion>,
         audit: &mut AuditContext,
     ) -> Result<OpenedSecret, AppError> {
-        if !self.changes_targets {
-            let message = "database rotation is disabled: VAULT_ROTATION_ENABLED is false";
-            return Err(AppError::Conflict(message.to_owned()));
-        }
+        self.require_targets_enabled()?;
         let name = permit.name_for(Action::Rotate)?;
         let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
         while Instant::now() < deadline {

@@ -224,6 +224,7 @@ pub(super) const CASES: &[Case] = &[
         requests: &[
             "DELETE /v1/secrets/app/db?version=1",
             r#"POST /v1/secret/destroy/app/db {"versions":[1]}"#,
+            "POST /ui/secrets/app/db destroy=1&seen=2",
         ],
         state: State::Map,
         effect: Effect::Changes,

@@ -74,7 +74,7 @@ async fn save_never_discards_pending_input() {
     let (status, _) = admin.send("/ui/new", &new("s/env", &format!("{pair}&env=A%3D1%0D%0A"))).await;
     assert_eq!((status, &read_secret(&vault, "s/env").await["data"]), (303, &json!({"B": "2", "A": "1"})));
     for (env, message) in
-        [("A%3D1%0D%0Awhat", "Line 2: "), ("%23+none", "no KEY=value lines"), ("B%3D3", "for B.")]
+        [("A%3D1%0D%0Awhat", "Line 2: "), ("%23+none", "contains no keys"), ("B%3D3", "for B.")]
     {
         let (status, page) = admin.send("/ui/new", &new("s/other", &format!("{pair}&env={env}"))).await;
         assert!(status == 400 && page.contains(message), "{env}: {status}");

@@ -4,14 +4,15 @@ use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::generator::Generator as Rule;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::generate_from_alphabet;
-use hyperion_vault_formats::{Entries, InputFormat, read};
+use hyperion_vault_formats::{Entries, read};
 use hyperion_vault_pipeline::query::parse_number;
 
 use super::draft::{blank_pair, to_plaintext};
+use super::pairs;
 use super::save::conflict_message;
 use crate::failure::sentence;
 use crate::form::Form;
-use crate::payload::select_value;
+use crate::payload::value_of;
 use crate::view::{Alphabet, Edit, Entry, EnvLine, Field, Format, Generated, ImportEffect, Pair, Plaintext};
 
 /// Applies the submitted button's action. Returns `false` if the caller must handle the button.
@@ -36,6 +37,9 @@ pub(super) fn handle_button(edit: &mut Edit, form: &Form, entropy: &dyn Entropy)
         if let Some(generated) = edit.generator.generated.take() {
             let label = edit.generator.target_field.clone();
             set_entry(edit, &label, Entry::Input { text: generated.value, error: None });
+            if let Some(pair) = find_pair(edit, &label) {
+                pair.is_json = false;
+            }
         }
     } else {
         return false;
@@ -51,9 +55,16 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
     if opened.version.get() != seen {
         return Err(conflict_message(opened.version.get()));
     }
-    let value = select_value(&opened.payload, reference).map_err(|error| sentence(&error.to_string()))?;
+    let key = if label == "value" { "" } else { reference };
+    let value = value_of(&opened.payload, key).map_err(|error| sentence(&error.to_string()))?;
+    let text = std::str::from_utf8(&value.bytes).ok();
+    if let (Some(pair), Some(text)) = (find_pair(edit, label), text) {
+        pairs::load(pair, text, value.is_json);
+        count(edit);
+        return Ok(());
+    }
     // A textarea cannot preserve CR or NUL.
-    let text = std::str::from_utf8(&value).ok().filter(|text| !text.contains(['\r', '\0'])).ok_or(
+    let text = text.filter(|text| !text.contains(['\r', '\0'])).ok_or(
         "This value cannot be edited in the browser because it contains binary data or carriage returns. Download it \
          and replace it.",
     )?;
@@ -62,7 +73,7 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
     Ok(())
 }
 
-/// Imports pending `.env` text before saving. Fails if it is invalid or conflicts with a typed value, or if a generated
+/// Imports pending text before saving. Fails if it is invalid or conflicts with a typed value, or if a generated
 /// value is unused.
 pub(super) fn prepare_save(edit: &mut Edit) -> Result<(), Option<String>> {
     let has_text = edit.env.as_ref().is_some_and(|env| !env.as_input().trim().is_empty());
@@ -77,7 +88,7 @@ pub(super) fn prepare_save(edit: &mut Edit) -> Result<(), Option<String>> {
         if !typed.is_empty() {
             let keys = typed.join(", ");
             edit.env_error = Some(format!(
-                "Not saved: the .env text conflicts with the value entered for {keys}. Import or remove these lines."
+                "Not saved: the text to import conflicts with the value entered for {keys}. Import or remove these lines."
             ));
             return Err(None);
         }
@@ -143,28 +154,32 @@ fn find_entry<'a>(edit: &'a Edit, label: &str) -> Option<&'a Entry> {
     }
 }
 
+fn find_pair<'a>(edit: &'a mut Edit, label: &str) -> Option<&'a mut Pair> {
+    edit.pairs.get_mut(label.parse::<usize>().ok()?)
+}
+
 fn set_entry(edit: &mut Edit, label: &str, entry: Entry) {
     match label {
         "value" => edit.value = entry,
         "username" => edit.username = entry,
         "password" => edit.password = entry,
-        "new" => edit.pairs.push(Pair { key: Field::default(), value: entry }),
+        "new" => edit.pairs.push(Pair { key: Field::default(), value: entry, is_json: false }),
         number => {
-            if let Some(pair) = number.parse().ok().and_then(|at: usize| edit.pairs.get_mut(at)) {
+            if let Some(pair) = find_pair(edit, number) {
                 pair.value = entry;
             }
         }
     }
 }
 
-/// Parses the pasted `.env` text. One invalid line rejects the whole input.
+/// Parses the pasted text. One invalid line rejects the whole input.
 fn env(edit: &Edit) -> Result<Entries, String> {
     let text = edit.env.as_ref().map(Plaintext::as_input).unwrap_or_default();
-    let entries = read(text.as_bytes(), Some(InputFormat::Env)).map_err(|error| {
+    let entries = read(text.as_bytes(), edit.env_format).map_err(|error| {
         let whole = if error.line.is_none() && error.key.is_none() { "the text " } else { "" };
         format!("{} Nothing was imported.", sentence(&format!("{whole}{error}")))
     })?;
-    if entries.is_empty() { Err("The text contains no KEY=value lines.".to_owned()) } else { Ok(entries) }
+    if entries.is_empty() { Err("The text contains no keys.".to_owned()) } else { Ok(entries) }
 }
 
 fn preview(edit: &mut Edit) {
@@ -176,16 +191,31 @@ fn preview(edit: &mut Edit) {
             return;
         }
     };
-    let effect = |key: &str, text: &str| match edit.pairs.iter().find(|pair| pair.key.value == key) {
+    let effect = |imported: Pair| match edit.pairs.iter().find(|pair| pair.key.value == imported.key.value) {
         None => ImportEffect::New,
-        Some(Pair { value: Entry::Input { text: existing, .. }, .. }) if existing.as_input() == text => {
-            ImportEffect::Same
-        }
+        Some(pair) if has_same_input(pair, &imported) => ImportEffect::Same,
         Some(_) => ImportEffect::Changed,
     };
-    let lines =
-        entries.iter().map(|(key, entry)| EnvLine { key: key.to_owned(), effect: effect(key, entry.text()) });
+    let lines = entries.iter().map(|(key, entry)| EnvLine {
+        key: key.to_owned(),
+        effect: effect(imported_pair(key, entry)),
+        warnings: entry.warnings().iter().map(|warning| warning.as_str()).collect(),
+    });
     edit.env_lines = lines.collect();
+}
+
+fn imported_pair(key: &str, entry: &hyperion_vault_formats::Entry) -> Pair {
+    let mut pair = Pair { key: Field::new(key), ..blank_pair() };
+    pairs::load(&mut pair, entry.json().unwrap_or(entry.text()), entry.json().is_some());
+    pair
+}
+
+fn has_same_input(one: &Pair, other: &Pair) -> bool {
+    let (Entry::Input { text, .. }, Entry::Input { text: other_text, .. }) = (&one.value, &other.value)
+    else {
+        return false;
+    };
+    one.is_json == other.is_json && text.as_input() == other_text.as_input()
 }
 
 fn take(edit: &mut Edit) {
@@ -193,10 +223,10 @@ fn take(edit: &mut Edit) {
     let is_blank = |entry: &Entry| matches!(entry, Entry::Input { text, .. } if text.as_input().is_empty());
     edit.pairs.retain(|pair| !pair.key.value.is_empty() || !is_blank(&pair.value));
     for (key, entry) in entries.iter() {
-        let value = Entry::Input { text: to_plaintext(entry.text()), error: None };
+        let imported = imported_pair(key, entry);
         match edit.pairs.iter_mut().find(|pair| pair.key.value == key) {
-            Some(pair) => pair.value = value,
-            None => edit.pairs.push(Pair { key: Field::new(key), value }),
+            Some(pair) => *pair = imported,
+            None => edit.pairs.push(imported),
         }
     }
     (edit.env, edit.env_lines) = (None, Vec::new());
@@ -289,15 +319,18 @@ mod tests {
     #[test]
     fn save_imports_pending_env_text() {
         let mut edit = edit();
-        edit.pairs =
-            vec![Pair { key: Field::new("B"), value: Entry::Unchanged { reference: "B".to_owned() } }];
+        edit.pairs = vec![Pair {
+            key: Field::new("B"),
+            value: Entry::Unchanged { reference: "B".to_owned() },
+            is_json: false,
+        }];
         edit.env = Some(to_plaintext("A=1\nB=2\n"));
         assert_eq!(prepare_save(&mut edit), Ok(()));
         assert_eq!(keys(&edit), ["B", "A"]);
         assert!(edit.pairs.iter().all(|pair| has_input(&pair.value)) && edit.env.is_none());
         // Rejected input produces an error and stays in the form.
         for (pasted, message) in
-            [("A=1\nwhat\n", "Line 2: "), ("# none\n", "no KEY=value lines"), ("A=3", "value entered for A.")]
+            [("A=1\nwhat\n", "Line 2: "), ("# none\n", "no keys"), ("A=3", "value entered for A.")]
         {
             edit.env = Some(to_plaintext(pasted));
             assert_eq!(prepare_save(&mut edit), Err(None));

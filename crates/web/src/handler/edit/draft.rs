@@ -1,14 +1,16 @@
 //! Builds the editor's state from defaults, a stored secret or a submitted form.
 
-use hyperion_vault_app::secrets::DescribedSecret;
-use hyperion_vault_core::history::VersionsMax;
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::secrets::{DescribedSecret, VersionTag};
 use hyperion_vault_core::time::Seconds;
 use zeroize::Zeroizing;
 
-use super::editor_format;
+use super::{editor_format, settings};
 use crate::form::Form;
 use crate::view::{
-    Alphabet, Edit, Entry, ExistingSecret, Field, Format, Frame, Generated, Generator, Pair, Plaintext,
+    Alphabet, Edit, EditPermissions, Entry, ExistingSecret, Field, Format, Frame, Generated, Generator, Pair,
+    Plaintext, Settings,
 };
 
 const LENGTH: &str = "32";
@@ -21,6 +23,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
     Edit {
         frame,
         edited: None,
+        may: EditPermissions { values: true, settings: true, versions_max: true },
         problem: None,
         name: Field::new(folder),
         format,
@@ -29,6 +32,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
         password: Entry::blank(),
         pairs: vec![blank_pair()],
         env: None,
+        env_format: None,
         env_error: None,
         env_lines: Vec::new(),
         generator: Generator {
@@ -45,53 +49,70 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
 }
 
 pub(super) fn blank_pair() -> Pair {
-    Pair { key: Field::default(), value: Entry::blank() }
+    Pair { key: Field::default(), value: Entry::blank(), is_json: false }
 }
 
+/// `keys` are the keys of a map, each with whether its value is JSON.
 pub(super) fn from_secret(
     frame: Frame,
     described: &DescribedSecret,
-    keys: Vec<String>,
+    keys: Vec<(String, bool)>,
     may_open: bool,
 ) -> Edit {
     let secret = &described.secret;
     let kept = |reference: &str| Entry::Unchanged { reference: reference.to_owned() };
-    let pair = |key: &String| Pair { key: Field::new(key.as_str()), value: kept(key) };
-    let versions_max = described.settings.versions_max.map(VersionsMax::get);
-    Edit {
+    let pair =
+        |(key, is_json): &(String, bool)| Pair { key: Field::new(key), value: kept(key), is_json: *is_json };
+    let stored = settings::stored(described);
+    let mut edit = Edit {
         value: kept("value"),
         username: kept("username"),
         password: kept("password"),
         pairs: keys.iter().map(pair).collect(),
-        description: Field::new(secret.description.as_ref().map(|text| text.as_str()).unwrap_or_default()),
-        interval: secret.rotation_interval.unwrap_or_default(),
-        versions_max: Field::new(versions_max.map(|number| number.to_string()).unwrap_or_default()),
-        grace: secret.grace_period,
         edited: Some(ExistingSecret {
             name: secret.name.to_string(),
             version: secret.current.get(),
-            keys,
+            tag: VersionTag::of(&secret.id, secret.current).to_string(),
+            settings: stored.clone(),
+            keys: keys.into_iter().map(|(key, _)| key).collect(),
             changes: 0,
             has_target: secret.target.is_some(),
             may_open,
         }),
         ..blank(frame, secret.name.as_str(), editor_format(secret.format))
+    };
+    settings::fill(&mut edit, stored);
+    edit
+}
+
+/// Reads the state in which the editor was opened from the form's hidden fields.
+pub(super) fn existing(form: &Form, described: &DescribedSecret, may_open: bool) -> ExistingSecret {
+    let tag = form.text("seen");
+    ExistingSecret {
+        name: described.secret.name.to_string(),
+        version: tag.split('-').next().and_then(|version| version.parse().ok()).unwrap_or(0),
+        tag: tag.to_owned(),
+        settings: settings::from_form(form, "was_", settings::stored(described)),
+        keys: form.all("had").map(str::to_owned).collect(),
+        changes: 0,
+        has_target: described.secret.target.is_some(),
+        may_open,
     }
 }
 
 pub(super) fn from_form(frame: Frame, form: &Form, edited: Option<ExistingSecret>) -> Edit {
-    let pairs = form.all("pair_key").zip(form.all("pair_value").zip(form.all("pair_value_kept")));
+    let before = edited.as_ref().map_or_else(Settings::default, |edited| edited.settings.clone());
+    let env_format = Edit::IMPORT_FORMATS.iter().find(|(_, code, _)| *code == form.text("env_format"));
     let generated = Some(form.text("generated")).filter(|value| !value.is_empty());
     let alphabet = Alphabet::ALL.iter().find(|(_, code, _)| *code == form.text("alphabet"));
     let blank = blank(frame, form.text("name"), parse_format(form.text("format")));
-    Edit {
+    let mut edit = Edit {
         edited,
         value: entry(form.text("value"), form.text("value_kept")),
         username: entry(form.text("username"), form.text("username_kept")),
         password: entry(form.text("password"), form.text("password_kept")),
-        pairs: pairs
-            .map(|(key, (value, kept))| Pair { key: Field::new(key.trim()), value: entry(value, kept) })
-            .collect(),
+        pairs: pairs(form),
+        env_format: env_format.and_then(|(format, ..)| *format),
         env: Some(form.text("env")).filter(|env| !env.is_empty()).map(to_plaintext),
         generator: Generator {
             target_field: form.text("generate_for").to_owned(),
@@ -99,12 +120,23 @@ pub(super) fn from_form(frame: Frame, form: &Form, edited: Option<ExistingSecret
             alphabet: alphabet.map_or(Alphabet::UrlSafe, |(alphabet, ..)| *alphabet),
             generated: generated.map(|value| Generated { value: to_plaintext(value), entropy_bits: 0 }),
         },
-        description: Field::new(form.text("description")),
-        interval: form.seconds("interval"),
-        versions_max: Field::new(form.text("versions_max").trim()),
-        grace: form.seconds("grace"),
         ..blank
-    }
+    };
+    settings::fill(&mut edit, settings::from_form(form, "", before));
+    edit
+}
+
+fn pairs(form: &Form) -> Vec<Pair> {
+    let stored_keys: BTreeSet<&str> = form.all("had").collect();
+    let values = form.all("pair_value").zip(form.all("pair_value_kept"));
+    let types = form.all("pair_type").chain(std::iter::repeat(""));
+    let pairs = form.all("pair_key").zip(values).zip(types).map(|((key, (value, kept)), value_type)| Pair {
+        // Trimming a stored key would rename it.
+        key: Field::new(if stored_keys.contains(key) { key } else { key.trim() }),
+        value: entry(value, kept),
+        is_json: value_type == "json",
+    });
+    pairs.collect()
 }
 
 fn entry(value: &str, kept: &str) -> Entry {

@@ -1,29 +1,26 @@
 //! Validates the editor form and creates or updates the secret. Errors are attached to their fields.
 
-use std::collections::BTreeSet;
-
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{
-    DescribedSecret, ExpectedVersion, NewSecret, NewSecretValue, SecretChange, SecretMap,
+    DescribedSecret, ExpectedVersion, KeyChanges, NewSecret, NewSecretValue, SecretChange, VersionTag,
 };
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::history::VersionsMax;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
-use hyperion_vault_core::secret::{SecretKind, VersionNumber};
+use hyperion_vault_core::secret::SecretKind;
 use hyperion_vault_core::state::command::Setting;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext as Bytes;
 use hyperion_vault_pipeline::query::parse_number;
 use hyperion_vault_pipeline::{Call, RequestError};
-use zeroize::Zeroizing;
 
 use super::super::secret::read_secret;
+use super::{pairs, settings};
 use crate::failure::{HandlerError, sentence};
 use crate::frontend::WebUi;
-use crate::payload::select_value;
 use crate::session::User;
-use crate::view::{Edit, Entry, Field, Format};
+use crate::view::{Edit, Entry, Field, Format, Settings};
 
 pub(super) enum SaveError {
     /// Validation failed. Holds a form-level message, or `None` if the error is attached to a field.
@@ -32,16 +29,12 @@ pub(super) enum SaveError {
 }
 
 impl<E: Into<HandlerError>> From<E> for SaveError {
-    /// Converts user-correctable errors to form messages.
     fn from(error: E) -> SaveError {
         match error.into() {
             HandlerError::Request(RequestError::App(AppError::OtherVersion { current })) => {
                 SaveError::Rejected(Some(conflict_message(current)))
             }
-            other => match other.into_form_message() {
-                Ok(problem) => SaveError::Rejected(Some(problem)),
-                Err(other) => SaveError::Failed(other),
-            },
+            other => SaveError::Failed(other),
         }
     }
 }
@@ -102,16 +95,11 @@ fn new_secret(edit: &mut Edit) -> Result<NewSecret, SaveError> {
             NewSecretValue::parse(None, username, password)?
         }
         Format::Pairs => {
-            check_keys(edit)?;
-            let pairs = edit.pairs.iter().filter(|pair| !pair.key.value.is_empty());
-            let pairs: Vec<_> =
-                pairs.map(|pair| (pair.key.value.as_str(), Some(input_text(&pair.value)))).collect();
-            if pairs.is_empty() {
-                return Err(SaveError::Rejected(Some(
-                    "Add a key-value pair or import a .env file.".to_owned(),
-                )));
+            if !pairs::validate(&mut edit.pairs) {
+                return Err(SaveError::Rejected(None));
             }
-            Some(NewSecretValue::Map(parse_map(&pairs)?))
+            let empty = || SaveError::Rejected(Some("Add a key-value pair or import a file.".to_owned()));
+            Some(NewSecretValue::Map(pairs::changes(&edit.pairs, &[], None)?.ok_or_else(empty)?.set))
         }
     };
     let interval = is_automatic.then_some(edit.interval);
@@ -129,10 +117,11 @@ pub(super) async fn update(
     call: &mut Call,
 ) -> Result<bool, SaveError> {
     let name = &described.secret.name;
-    let seen = VersionNumber::new(edit.edited.as_ref().map_or(0, |edited| edited.version));
-    let expected = ExpectedVersion::OneOf(vec![seen.into()]);
+    let seen = edit.edited.as_ref().and_then(|edited| VersionTag::parse(&edited.tag));
+    let expected = ExpectedVersion::OneOf(seen.into_iter().collect());
+    let stored = settings::stored(described);
     let patch = match edit.format {
-        Format::Pairs => patch(ui, user, name, edit, call).await?,
+        Format::Pairs => key_changes(ui, user, name, edit, call).await?,
         _ => None,
     };
     let (payload, patch) = match edit.format {
@@ -145,11 +134,12 @@ pub(super) async fn update(
             if !described.is_readable
                 && edit.edited.as_ref().is_some_and(|edited| edited.keys.is_empty()) =>
         {
-            (patch.map(NewSecretValue::Map), None)
+            (patch.map(|changes| NewSecretValue::Map(changes.set)), None)
         }
         Format::Pairs => (None, patch),
     };
-    let mut change = change(described, payload, edit, expected)?;
+    settings::rebase(edit, &stored).map_err(|conflict| SaveError::Rejected(Some(conflict)))?;
+    let mut change = change(&stored, payload, edit, expected)?;
     if let Some(patch) = patch {
         call.audit.set_action(AuditAction::SecretPatch, 303);
         change = change.with_keys(patch);
@@ -168,100 +158,46 @@ pub(super) async fn update(
 
 /// Combines `payload` with the settings that differ from the stored ones.
 fn change(
-    described: &DescribedSecret,
+    stored: &Settings,
     payload: Option<NewSecretValue>,
     edit: &mut Edit,
     expected: ExpectedVersion,
 ) -> Result<SecretChange, SaveError> {
-    let (secret, keeps) = (&described.secret, described.settings.versions_max);
-    let description = secret.description.as_ref().map(|text| text.as_str()).unwrap_or_default();
-    let description = Some(edit.description.value.as_str()).filter(|text| *text != description);
-    let stored_interval = secret.rotation_interval.unwrap_or_default();
-    let interval = Some(edit.interval).filter(|interval| *interval != stored_interval);
+    let description = Some(edit.description.value.as_str()).filter(|text| *text != stored.description);
+    let interval = Some(edit.interval).filter(|interval| *interval != stored.interval);
     if interval == Some(Seconds::ZERO) {
         let reason =
             "Automatic rotation cannot be disabled. Create a new secret to manage the value manually.";
         return Err(SaveError::Rejected(Some(reason.to_owned())));
     }
-    let grace = Some(edit.grace).filter(|grace| *grace != secret.grace_period);
+    let grace = Some(edit.grace).filter(|grace| *grace != stored.grace);
     let versions_max = versions_max(&mut edit.versions_max)?;
-    let keeping = (versions_max != keeps).then(|| versions_max.map_or(Setting::Clear, Setting::Set));
+    let keeping = (edit.versions_max.value != stored.versions_max)
+        .then(|| versions_max.map_or(Setting::Clear, Setting::Set));
     let change = SecretChange::parse(payload, description, interval, grace, Some(expected))?;
     Ok(change.keeping(keeping, None))
 }
 
-/// Builds a merge patch from the form's key-value pairs. Returns `None` if nothing changed.
-async fn patch(
+/// Returns the changes to the keys of a map, or `None` if there are none.
+async fn key_changes(
     ui: &WebUi,
     user: &User,
     name: &SecretName,
     edit: &mut Edit,
     call: &mut Call,
-) -> Result<Option<SecretMap>, SaveError> {
-    check_keys(edit)?;
-    let original_keys = edit.edited.as_ref().map(|edited| edited.keys.clone()).unwrap_or_default();
-    let mut left: BTreeSet<&str> = original_keys.iter().map(String::as_str).collect();
-    let mut changes: Vec<(&str, Option<Zeroizing<String>>)> = Vec::new();
-    for pair in edit.pairs.iter().filter(|pair| !pair.key.value.is_empty()) {
-        let key = pair.key.value.as_str();
-        left.remove(key);
-        match &pair.value {
-            Entry::Unchanged { reference } if reference == key => {}
-            // The key was renamed without a new value, so read the stored one.
-            Entry::Unchanged { reference } => {
-                let current = read_secret(ui, user, name, None, call).await?;
-                let text = String::from_utf8_lossy(&select_value(&current.payload, reference)?).into_owned();
-                changes.push((key, Some(Zeroizing::new(text))));
-            }
-            Entry::Input { text, .. } => {
-                changes.push((key, Some(Zeroizing::new(text.as_input().to_owned()))))
-            }
-        }
+) -> Result<Option<KeyChanges>, SaveError> {
+    if !pairs::validate(&mut edit.pairs) {
+        return Err(SaveError::Rejected(None));
     }
-    changes.extend(left.into_iter().map(|key| (key, None)));
-    if changes.is_empty() {
-        return Ok(None);
+    let Some(edited) = &edit.edited else { return Ok(None) };
+    let current = match pairs::has_renamed_key(&edit.pairs) {
+        true => Some(read_secret(ui, user, name, None, call).await?),
+        false => None,
+    };
+    if let Some(newer) = current.as_ref().filter(|current| current.version.get() != edited.version) {
+        return Err(SaveError::Rejected(Some(conflict_message(newer.version.get()))));
     }
-    let changes: Vec<_> =
-        changes.iter().map(|(key, text)| (*key, text.as_ref().map(|text| text.as_str()))).collect();
-    Ok(Some(parse_map(&changes)?))
-}
-
-/// Checks that keys are unique and that every value has a key.
-fn check_keys(edit: &mut Edit) -> Result<(), SaveError> {
-    let mut known = BTreeSet::new();
-    let mut has_errors = false;
-    for pair in &mut edit.pairs {
-        let is_empty = matches!(&pair.value, Entry::Input { text, .. } if text.as_input().is_empty());
-        let error = match pair.key.value.as_str() {
-            "" if !is_empty => Some("Enter a key."),
-            "" => None,
-            key if !known.insert(key.to_owned()) => Some("Duplicate key."),
-            _ => None,
-        };
-        has_errors |= error.is_some();
-        pair.key.error = error.map(str::to_owned);
-    }
-    if has_errors { Err(SaveError::Rejected(None)) } else { Ok(()) }
-}
-
-/// Builds a JSON map of strings. `None` becomes `null`, which removes the key in a patch.
-fn parse_map(pairs: &[(&str, Option<&str>)]) -> Result<SecretMap, AppError> {
-    // Reserve the worst case of six bytes per escaped byte: reallocating would leave plaintext in freed memory.
-    let length: usize = pairs.iter().map(|(key, text)| 6 * (key.len() + text.map_or(0, str::len)) + 12).sum();
-    let mut json = Zeroizing::new(Vec::with_capacity(length + 2));
-    json.push(b'{');
-    for (key, text) in pairs {
-        if json.len() > 1 {
-            json.push(b',');
-        }
-        serde_json::to_writer(&mut *json, key).map_err(AppError::internal)?;
-        json.push(b':');
-        serde_json::to_writer(&mut *json, text).map_err(AppError::internal)?;
-    }
-    json.push(b'}');
-    let json = std::str::from_utf8(&json).map_err(AppError::internal)?;
-    SecretMap::parse(json).map_err(|error| AppError::Invalid(format!("invalid key-value pairs: {error}")))
+    Ok(pairs::changes(&edit.pairs, &edited.keys, current.as_ref().map(|current| &current.payload))?)
 }
 
 fn versions_max(field: &mut Field) -> Result<Option<VersionsMax>, SaveError> {
@@ -292,16 +228,4 @@ fn entry_error(entry: &mut Entry, reason: &str) -> SaveError {
         *error = Some(reason.to_owned());
     }
     SaveError::Rejected(None)
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn escapes_pairs_as_json() {
-        let map = parse_map(&[("A", Some("x\"\n\u{1}ü")), ("B", None)]).unwrap();
-        assert_eq!(map.json().expose(), "{\"A\":\"x\\\"\\n\\u0001ü\",\"B\":null}".as_bytes());
-    }
 }

@@ -1,0 +1,105 @@
+//! Compares the decrypted values of one secret across the sides.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_crypto::SecretPayload;
+
+use crate::payload::{StoredValue, values};
+use crate::view::{Cell, ComparisonRow};
+
+/// Fills in the cells of the `opened` sides, where `None` is a secret that has just lost its value.
+///
+/// Returns one row per key, ignoring key order, if all sides were opened and have the same format. Secrets that are equal
+/// in a folder comparison stay one row.
+pub(super) fn compare(
+    mut row: ComparisonRow,
+    opened: &BTreeMap<usize, Option<SecretPayload>>,
+) -> Vec<ComparisonRow> {
+    let by_key =
+        |payload: &SecretPayload| values(payload).into_iter().collect::<BTreeMap<String, StoredValue>>();
+    let contents =
+        opened.values().map(|payload| payload.as_ref().map(|payload| (payload.format(), by_key(payload))));
+    let contents: Vec<_> = contents.collect();
+    for (side, number) in opened.keys().zip(number_equal_values(contents.iter().map(Option::as_ref))) {
+        if let Some(cell) = row.cells.get_mut(*side) {
+            *cell = number.map_or(Cell::NoValue, Cell::Value);
+        }
+    }
+    let contents: Vec<_> = contents.into_iter().flatten().collect();
+    let keys: BTreeSet<&String> = contents.iter().flat_map(|(_, values)| values.keys()).collect();
+    let has_keys = contents.len() == row.cells.len()
+        && contents.windows(2).all(|pair| matches!(pair, [one, other] if one.0 == other.0))
+        && keys.first().is_some_and(|key| !key.is_empty());
+    if !has_keys || (row.is_same() && !row.name.is_empty()) {
+        return vec![row];
+    }
+    let key_row = |key: &String| {
+        let numbers = number_equal_values(contents.iter().map(|(_, values)| values.get(key)));
+        let cells =
+            numbers.into_iter().map(|number| number.map_or(Cell::Missing { copy_from: None }, Cell::Value));
+        ComparisonRow { key: key.clone(), cells: cells.collect(), ..row.clone() }
+    };
+    keys.into_iter().map(key_row).collect()
+}
+
+/// Gives equal values the same number, in order of first appearance.
+fn number_equal_values<T: PartialEq>(values: impl Iterator<Item = Option<T>>) -> Vec<Option<u8>> {
+    let mut distinct: Vec<T> = Vec::new();
+    let mut number = |value: T| {
+        let at = distinct.iter().position(|known| *known == value).unwrap_or(distinct.len());
+        if at == distinct.len() {
+            distinct.push(value);
+        }
+        u8::try_from(at).unwrap_or(u8::MAX)
+    };
+    values.map(|value| value.map(&mut number)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn map(json: &str) -> SecretPayload {
+        SecretPayload::Map(json.as_bytes().into())
+    }
+
+    /// Formats each row as its key and one character per side.
+    fn rows<const N: usize>(name: &str, sides: [Option<SecretPayload>; N]) -> Vec<String> {
+        let row = ComparisonRow {
+            name: name.to_owned(),
+            key: String::new(),
+            cells: vec![Cell::NoAccess; N],
+            linked_side: 0,
+        };
+        let opened = sides.into_iter().enumerate().filter(|(_, payload)| payload.is_some()).collect();
+        let cell = |cell: &Cell| match cell {
+            Cell::Value(number) => char::from(b'0' + number),
+            Cell::Missing { .. } => '-',
+            Cell::NoAccess | Cell::NoValue => '?',
+        };
+        let text =
+            |row: ComparisonRow| format!("{}:{}", row.key, row.cells.iter().map(cell).collect::<String>());
+        compare(row, &opened).into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn compares_maps_by_key_and_type() {
+        let sides = [r#"{"A":"1","B":"2","C":"3"}"#, r#"{"B":"2","A":1}"#, r#"{"A":"1","B":"2"}"#];
+        assert_eq!(rows("env", sides.map(|json| Some(map(json)))), ["A:010", "B:000", "C:0--"]);
+    }
+
+    #[test]
+    fn ignores_key_order() {
+        let sides = || [r#"{"A":"1","B":"2"}"#, r#"{"B":"2","A":"1"}"#].map(|json| Some(map(json)));
+        assert_eq!(rows("env", sides()), [":00"]);
+        assert_eq!(rows("", sides()), ["A:00", "B:00"]);
+    }
+
+    #[test]
+    fn compares_whole_values_without_common_keys() {
+        let opaque = SecretPayload::Opaque(b"{}"[..].into());
+        assert_eq!(rows("env", [Some(map("{}")), Some(opaque)]), [":01"]);
+        assert_eq!(rows("env", [Some(map(r#"{"":"1"}"#)), Some(map(r#"{"":"2"}"#))]), [":01"]);
+        assert_eq!(rows("env", [Some(map(r#"{"A":"1"}"#)), None, Some(map(r#"{"A":"1"}"#))]), [":0?0"]);
+    }
+}

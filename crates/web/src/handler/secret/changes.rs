@@ -1,0 +1,114 @@
+//! The changes offered on a secret's page: delete, undelete, roll back, rotate and destroy a version.
+
+use hyperion_vault_app::secrets::{ExpectedVersion, SecretChange, VersionTag};
+use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::name::{Author, SecretName};
+use hyperion_vault_core::policy::{Action, Operation};
+use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_pipeline::Call;
+
+use super::parse_id;
+use crate::display;
+use crate::failure::HandlerResult;
+use crate::form::Form;
+use crate::frontend::WebUi;
+use crate::notice::{Notice, NoticeKind};
+use crate::response::secret_url;
+use crate::session::User;
+
+const SEE_OTHER: u16 = 303;
+
+pub(super) async fn delete(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    form: &Form,
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretDelete, SEE_OTHER);
+    call.audit.detail("recoverable");
+    let permit = user.principal.authorize_recoverable_delete(name)?;
+    let id = ui.secrets.find(&user.principal, Operation::DeleteRecoverably, name)?.secret.id;
+    let author = Author::parse(user.name()).ok();
+    let expected = expected_version(form);
+    ui.secrets.delete_recoverably(permit, expected.as_ref(), author, &mut call.audit).await?;
+    let mut notice = Notice::new(NoticeKind::Deleted, name.as_str());
+    if user.may(Operation::Restore, name) {
+        notice = notice.with_undo(&hex::encode(id.as_bytes()));
+    }
+    ui.redirect_with_notice(
+        call,
+        &notice,
+        &secret_url(call.mount().path(), display::folder_and_name(name.as_str()).0),
+    )
+}
+
+pub(super) async fn roll_back(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    to: VersionNumber,
+    form: &Form,
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretRollBack, SEE_OTHER);
+    let permit = user.principal.authorize(Action::Update, name)?;
+    let before = ui.secrets.find(&user.principal, Operation::Update, name)?.secret.current;
+    let change = SecretChange::roll_back(to, expected_version(form));
+    ui.secrets.update(permit, change, &mut call.audit).await?;
+    let mut notice = Notice::new(NoticeKind::RolledBack, name.as_str());
+    // The replaced version may have been deleted, or may not be retained.
+    let versions = ui.secrets.versions(name)?;
+    if versions.iter().any(|listed| listed.metadata.number == before && listed.state.is_readable()) {
+        notice = notice.with_undo(&before.get());
+    }
+    ui.redirect_with_notice(call, &notice, &secret_url(call.mount().path(), name.as_str()))
+}
+
+pub(super) async fn rotate(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    seen: VersionNumber,
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretRotate, SEE_OTHER);
+    let permit = user.principal.authorize(Action::Rotate, name)?;
+    let expected = ExpectedVersion::OneOf(vec![seen.into()]);
+    ui.secrets.rotate(permit, Some(&expected), &mut call.audit).await?;
+    ui.redirect_to_secret(user, NoticeKind::Rotated, name, call)
+}
+
+pub(super) async fn undelete(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    id: &str,
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretUndelete, SEE_OTHER);
+    let permit = user.principal.authorize(Operation::Restore, name)?;
+    ui.secrets.undelete(permit, Some(parse_id(id)?), &mut call.audit).await?;
+    ui.redirect_to_secret(user, NoticeKind::Undeleted, name, call)
+}
+
+pub(super) async fn destroy(
+    ui: &WebUi,
+    user: &User,
+    name: &SecretName,
+    number: VersionNumber,
+    form: &Form,
+    call: &mut Call,
+) -> HandlerResult {
+    call.audit.set_action(AuditAction::SecretDestroyVersions, SEE_OTHER);
+    call.audit.version(number.get());
+    let permit = user.principal.authorize(Operation::DestroyVersions, name)?;
+    ui.secrets.destroy_version(permit, number, expected_version(form).as_ref(), &mut call.audit).await?;
+    let notice = Notice::new(NoticeKind::Destroyed, &format!("Version {}", number.get()));
+    ui.redirect_with_notice(call, &notice, &secret_url(call.mount().path(), name.as_str()))
+}
+
+/// Returns the version displayed in the form, for check-and-set.
+fn expected_version(form: &Form) -> Option<ExpectedVersion> {
+    Some(ExpectedVersion::OneOf(vec![VersionTag::parse(form.text("seen"))?]))
+}
