@@ -1,12 +1,19 @@
 //! End-to-end tests of the web UI, using Chromium and the server binary.
 
 mod browser;
+mod clipboard;
+mod compare;
 mod csrf;
+mod editor;
+mod folders;
 mod forms;
 mod input;
 mod issuer;
 mod login;
 mod screenshots;
+mod statements;
+mod tab;
+mod target;
 
 use browser::Browser;
 use reqwest::Method;
@@ -158,10 +165,16 @@ fn visit_admin_pages(browser: &mut Browser, base: &str) {
     browser.press("Enter");
     browser.wait_for_text("db copied");
     browser.open(&format!("{base}/ui/compare?left=shop&right=lab"));
-    browser.wait_for_text("not in lab");
+    browser.wait_for_text("Not in lab");
     assert_accessible(browser);
-    browser.click("Copy to lab");
+    browser.click("Copy from shop");
     browser.wait_for_text("No differences");
+    // Regression test: the address stayed that of the comparison, so the secret's forms were posted there.
+    browser.click("Identical");
+    browser.click("db");
+    browser.wait_for("location.pathname === '/ui/secrets/shop/db' && document.readyState === 'complete'");
+    browser.click("Reveal");
+    browser.wait_for("document.querySelector('.open')?.textContent === 'second'");
 }
 
 async fn read_secret(vault: &Vault, name: &str) -> Value {

@@ -8,7 +8,7 @@ use crate::vault::{ADMIN, expect};
 
 impl Cluster {
     /// Signs in to the web UI and returns the session cookie.
-    async fn session(&self, id: u64) -> String {
+    pub(super) async fn session(&self, id: u64) -> String {
         let request = self.request(id, Method::POST, "/ui/sign-in").header("sec-fetch-site", "same-origin");
         let request = request.header("content-type", "application/x-www-form-urlencoded");
         let response = request.body(format!("with=token&token={ADMIN}")).send().await.unwrap();

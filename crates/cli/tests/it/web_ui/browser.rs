@@ -12,10 +12,14 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// Passes the pipes as file descriptors 3 and 4. `timeout` kills the browser if a test hangs.
-const LAUNCH: &str = "exec timeout 100 chromium --headless=new --no-sandbox --disable-gpu --disable-dev-shm-usage \
+/// Passes the pipes as file descriptors 3 and 4. `timeout` kills the browser if a test hangs, but leaves time for
+/// a long crawl.
+const LAUNCH: &str = "exec timeout 600 chromium --headless=new --no-sandbox --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-default-apps --disable-sync \
+    --no-proxy-server --host-resolver-rules='MAP vault.test 127.0.0.1' \
     --remote-debugging-pipe --user-data-dir=\"$1/profile\" about:blank 3<\"$1/in\" 4>\"$1/out\"";
+/// A name for the loopback address. Unlike the address itself, it is not a secure context over plain HTTP.
+pub(super) const INSECURE_HOST: &str = "vault.test";
 /// Long enough for a page to load on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -25,6 +29,7 @@ pub(super) struct Browser {
     responses: BufReader<File>,
     last_id: u64,
     session: Option<String>,
+    events: Vec<Value>,
     _home: TempDir,
 }
 
@@ -40,17 +45,26 @@ impl Browser {
         // Opening a FIFO blocks until its other end is open, so use the same order as the shell.
         let commands = OpenOptions::new().write(true).open(&pipes[0]).unwrap();
         let responses = BufReader::new(File::open(&pipes[1]).unwrap());
-        let mut browser = Browser { child, commands, responses, last_id: 0, session: None, _home: home };
+        let mut browser = Browser {
+            child,
+            commands,
+            responses,
+            last_id: 0,
+            session: None,
+            events: Vec::new(),
+            _home: home,
+        };
         let target = browser.call("Target.createTarget", json!({"url": "about:blank"}))["targetId"].clone();
         let attached = browser.call("Target.attachToTarget", json!({"targetId": target, "flatten": true}));
         browser.session = Some(attached["sessionId"].as_str().unwrap().to_owned());
         let size = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600});
         browser.call("Emulation.setDeviceMetricsOverride", size);
+        browser.call("Emulation.setFocusEmulationEnabled", json!({"enabled": true}));
         browser
     }
 
-    /// Sends a command and waits for its response, ignoring events.
-    fn call(&mut self, method: &str, parameters: Value) -> Value {
+    /// Sends a command and waits for its response.
+    pub(super) fn call(&mut self, method: &str, parameters: Value) -> Value {
         match self.send_request(method, parameters) {
             Ok(result) => result,
             Err(error) => panic!("{method}: {error}"),
@@ -76,7 +90,13 @@ impl Browser {
                     Err(response["error"].clone())
                 };
             }
+            self.events.push(response);
         }
+    }
+
+    /// Returns the events that arrived before the last response.
+    pub(super) fn take_events(&mut self) -> Vec<Value> {
+        std::mem::take(&mut self.events)
     }
 
     pub(super) fn open(&mut self, url: &str) {
@@ -90,7 +110,8 @@ impl Browser {
 
     /// Evaluates a JavaScript expression. Returns null if a navigation interrupts it.
     pub(super) fn eval(&mut self, expression: &str) -> Value {
-        let parameters = json!({"expression": expression, "returnByValue": true, "awaitPromise": true});
+        // Clipboard access requires a user gesture.
+        let parameters = json!({"expression": expression, "returnByValue": true, "awaitPromise": true, "userGesture": true});
         let Ok(response) = self.send_request("Runtime.evaluate", parameters) else { return Value::Null };
         response["result"]["value"].clone()
     }
@@ -137,6 +158,10 @@ impl Browser {
         let selector = json!(selector);
         self.wait_for(&format!("(() => {{ const it = document.querySelector({selector}); it?.focus(); it?.select?.(); return !!it }})()"));
         self.call("Input.insertText", json!({"text": text}));
+    }
+
+    pub(super) fn paste(&mut self) {
+        self.call("Input.dispatchKeyEvent", json!({"type": "rawKeyDown", "commands": ["paste"]}));
     }
 
     pub(super) fn press(&mut self, key: &str) {
