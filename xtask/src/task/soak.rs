@@ -72,6 +72,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "--no-capture", "cluster::"],
     },
     Soak {
+        name: "crawl",
+        description: "no control of the web UI fails in 400 random clicks by each of three users",
+        needs: NEEDS,
+        step: TESTS.with_env(&[("VAULT_TEST_LONG", "1"), ("VAULT_TEST_ROUNDS", "400")]),
+        args: &["--package", "hyperion-vault", "web_ui::crawl"],
+    },
+    Soak {
         name: "rotation",
         description: "300 simultaneous rotations do not overload the database",
         needs: NEEDS,

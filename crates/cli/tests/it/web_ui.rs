@@ -3,6 +3,7 @@
 mod browser;
 mod clipboard;
 mod compare;
+mod crawl;
 mod csrf;
 mod editor;
 mod folders;
