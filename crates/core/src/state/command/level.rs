@@ -36,10 +36,12 @@ impl Command {
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
     }
 
-    /// Other commands can only name a secret in a mount that one of these created.
+    /// Imports came with mounts. Other commands can only name a secret in a mount that one of these created.
     fn needs_mounts(&self) -> bool {
         match self {
             Command::CreateSecret(command) => command.name.mount().is_some(),
+            Command::StageCopy(command) => command.is_import.is_some(),
+            Command::FinishCopy(command) => command.import.is_some(),
             Command::PutAuthSetting(command) => command.setting.needs_mounts(&command.mount),
             Command::StageRecords(command) => command.records.iter().any(|record| match record {
                 ContentRecord::Secret(secret) => secret.name.mount().is_some(),
