@@ -89,5 +89,5 @@ def test_elapsed_time_is_no_difference() -> None:
 
 
 def test_every_rule_belongs_to_a_documented_difference() -> None:
-    readme = Path(__file__).with_name("README.md").read_text()
-    assert [rule.name for rule in RULES if f"\n| {rule.entry} |" not in readme] == []
+    document = (Path(__file__).parents[2] / "docs/vault-api.md").read_text()
+    assert [rule.name for rule in RULES if f"\n| {rule.entry} |" not in document] == []
