@@ -10,6 +10,7 @@
 //!
 //! Response bodies are read into memory that is wiped on drop. Connection buffers are not wiped.
 
+mod access;
 mod config;
 mod consistency;
 mod endpoints;

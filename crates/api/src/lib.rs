@@ -2,6 +2,7 @@
 //!
 //! Requests are parsed with [`json::parse`], which rejects unknown fields and never echoes input in errors.
 
+pub mod access;
 pub mod audit;
 pub mod backup;
 #[cfg(feature = "client")]

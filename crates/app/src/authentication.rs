@@ -28,9 +28,10 @@ pub use lockouts::LockoutGuard;
 pub use token_uses::TokenUses;
 pub use used_token::UsedToken;
 
+pub(crate) use service_acls::ServiceAcls;
+
 use hyperion_vault_audit::AuditContext;
 use role_acls::RoleAcls;
-use service_acls::ServiceAcls;
 
 use crate::error::{AppError, TokenProblem};
 use crate::grants::GrantVerifier;
@@ -222,7 +223,12 @@ impl Authenticator {
         if resolved.as_ref().is_some_and(|resolved| resolved.entity.is_disabled) {
             return Err(TokenError::Disabled(Box::new(principal(Arc::new(Acl::compile(&[], &[]))))));
         }
-        let acl = self.service_acls.of(&token.grant, resolved.as_ref(), view, &self.grants)?;
+        let acl = self.service_acls.of(
+            (&token.grant.policies, &token.grant.roles),
+            resolved.as_ref(),
+            view,
+            &self.grants,
+        )?;
         Ok(Some(principal(acl.ok_or(TokenError::Refused("altered policy or role row"))?)))
     }
 
@@ -243,7 +249,7 @@ impl Authenticator {
             Bearer::Service(token) => {
                 let resolved = self.enabled_entity(&view, token.grant.entity)?;
                 self.service_acls
-                    .of(&token.grant, resolved.as_ref(), &view, &self.grants)?
+                    .of((&token.grant.policies, &token.grant.roles), resolved.as_ref(), &view, &self.grants)?
                     .ok_or_else(altered)
             }
         }

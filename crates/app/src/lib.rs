@@ -2,6 +2,7 @@
 //!
 //! Start with `secrets.rs`, then read `replica.rs`, which handles every state change, and `authentication.rs`.
 
+pub mod access_review;
 pub mod audit_heads;
 pub mod audit_trails;
 pub mod auth_settings;
@@ -20,17 +21,20 @@ pub mod logging_keys;
 pub mod logins;
 pub mod mounts;
 mod one_time;
+pub mod people;
 pub mod policies;
 pub mod ports;
 pub mod readiness;
 pub mod recovery;
 pub mod recovery_key;
 pub mod replica;
+pub mod revision;
 pub mod rewrap;
 pub mod roles;
 pub mod sealing;
 pub mod secrets;
 pub mod service_tokens;
+pub mod setup;
 pub mod shares;
 pub mod tokenless_reads;
 pub mod tokens;

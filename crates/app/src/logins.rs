@@ -35,7 +35,7 @@ pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignO
 pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
 pub use settings::{MountedAuthMethod, SettingInput};
 pub use token_input::TokenSettingsInput;
-pub use userpass::UserInput;
+pub use userpass::{UserInput, VerifiedUser};
 
 pub(crate) use issue::LOGIN_TTL_DEFAULT;
 pub(crate) use renewal::current_login_source;

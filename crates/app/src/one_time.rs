@@ -52,6 +52,7 @@ pub struct OneTimeInfo {
     pub created_at: Timestamp,
     pub ttl: Seconds,
     pub path: String,
+    pub created_by: String,
     pub wrapped_accessor: Option<Accessor>,
 }
 
@@ -62,6 +63,7 @@ impl OneTimeInfo {
             created_at: row.created_at,
             ttl: row.expires_at.since(row.created_at),
             path: row.path.to_string(),
+            created_by: row.created_by.to_string(),
             wrapped_accessor: row.wrapped_accessor,
         }
     }
@@ -130,10 +132,12 @@ impl OneTimeStore {
         Ok(found.map_err(AppError::internal)??.filter(|row| self.kind.can_retrieve(row, now)))
     }
 
-    pub(crate) async fn accessors(&self) -> Result<Vec<Accessor>, AppError> {
+    pub(crate) async fn list(&self) -> Result<Vec<OneTimeInfo>, AppError> {
         let view = self.replica.view();
         let (kind, now) = (self.kind, self.replica.now(&view)?);
-        let scan = move || one_time::accessors(&*view, |row| kind.can_retrieve(row, now));
+        let scan = move || {
+            one_time::filter_map(&*view, |row| kind.can_retrieve(row, now).then(|| OneTimeInfo::of(row)))
+        };
         Ok(tokio::task::spawn_blocking(scan).await.map_err(AppError::internal)??)
     }
 

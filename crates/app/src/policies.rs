@@ -8,15 +8,17 @@ use hyperion_vault_core::policy::{Permit, Policy, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::command::{DeletePolicy, PutPolicy};
 use hyperion_vault_core::state::table::policies;
-use hyperion_vault_core::state::{Command, IDENTITY_SINCE, Refusal};
+use hyperion_vault_core::state::{Command, Effect, IDENTITY_SINCE, Refusal};
 
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
+use crate::ports::View;
 use crate::replica::{ChangeError, Replica};
-use crate::tokenless_reads;
+use crate::{revision, tokenless_reads};
 
 /// Page size for scanning policies.
 const PAGE_POLICIES: usize = 1_000;
+const CHANGED: &str = "someone else has changed or deleted the policy since you opened it";
 
 pub struct Policies {
     replica: Arc<Replica>,
@@ -49,11 +51,14 @@ impl Policies {
     /// # Errors
     /// [`AppError::Internal`] if the row was altered. Its text is withheld, because saving an edit would sign it.
     pub fn read(&self, permit: &Permit<call::ReadPolicy>) -> Result<Option<String>, AppError> {
-        let name = &permit.target().name;
+        self.text(&self.replica.view(), &permit.target().name)
+    }
+
+    fn text(&self, view: &View, name: &PolicyName) -> Result<Option<String>, AppError> {
         if name.is_root() {
             return Ok(Some(String::new()));
         }
-        let stored = self.grants.verified(policies::get(&*self.replica.view(), name)?)?;
+        let stored = self.grants.verified(policies::get(&**view, name)?)?;
         let text = stored.map(|policy| policy.text);
         Ok(text.or_else(|| name.is_default().then(|| Policy::built_in_default().text().to_owned())))
     }
@@ -63,11 +68,11 @@ impl Policies {
     ///
     /// # Errors
     /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported, or if a new policy's
-    /// name is ambiguous in a URL.
+    /// name is ambiguous in a URL. [`AppError::Conflict`] unless the current text has the `expected` [`revision`].
     pub async fn write(
         &self,
         permit: &Permit<call::WritePolicy>,
-        text: &str,
+        (text, expected): (&str, Option<&str>),
         reads_without_token: bool,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
@@ -82,7 +87,23 @@ impl Policies {
         }
         let mut put = PutPolicy { name, text: policy.text().to_owned(), mac: GrantMac::from_bytes([0; 32]) };
         put.mac = self.grants.mac(&put.mac_input())?;
-        self.change(Command::PutPolicy(put), audit).await?;
+        let check = |view: &View| {
+            let current = self.text(view, &permit.target().name)?.map(|text| revision::of(text.as_bytes()));
+            match (expected, current.as_deref().unwrap_or(revision::ABSENT)) {
+                (Some(revision::ABSENT), current) if current != revision::ABSENT => {
+                    Err(AppError::Conflict("a policy with this name already exists".to_owned()))
+                }
+                (Some(expected), current) if expected != current => {
+                    Err(AppError::Conflict(CHANGED.to_owned()))
+                }
+                _ => Ok(()),
+            }
+        };
+        let (command, _lock) = (Command::PutPolicy(put), self.replica.lock_grants().await);
+        changed(match expected {
+            Some(_) => self.replica.change_if(command, check, audit).await,
+            None => self.replica.change(command, audit).await,
+        })?;
         if reads_without_token {
             tracing::warn!(policy = permit.target().name.as_str(), "{}", tokenless_reads::WARNING);
         }
@@ -99,21 +120,21 @@ impl Policies {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let name = permit.target().name.clone();
-        match self.change(Command::DeletePolicy(DeletePolicy { name }), audit).await {
+        let _lock = self.replica.lock_grants().await;
+        match changed(self.replica.change(Command::DeletePolicy(DeletePolicy { name }), audit).await) {
             Err(AppError::NotFound(_)) => Ok(()),
             other => other,
         }
     }
+}
 
-    async fn change(&self, command: Command, audit: &mut AuditContext) -> Result<(), AppError> {
-        let _lock = self.replica.lock_grants().await;
-        match self.replica.change(command, audit).await {
-            Ok(_) => Ok(()),
-            Err(ChangeError::Refused(Refusal::PolicyNotFound)) => Err(AppError::NotFound("no such policy")),
-            Err(ChangeError::Refused(refusal @ Refusal::PolicyBuiltIn)) => {
-                Err(AppError::Invalid(refusal.to_string()))
-            }
-            Err(other) => Err(other.into()),
+fn changed(result: Result<Effect, ChangeError>) -> Result<(), AppError> {
+    match result {
+        Ok(_) => Ok(()),
+        Err(ChangeError::Refused(Refusal::PolicyNotFound)) => Err(AppError::NotFound("no such policy")),
+        Err(ChangeError::Refused(refusal @ Refusal::PolicyBuiltIn)) => {
+            Err(AppError::Invalid(refusal.to_string()))
         }
+        Err(other) => Err(other.into()),
     }
 }

@@ -15,6 +15,7 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::ports::View;
 use crate::replica::{ChangeError, Replica};
+use crate::revision;
 
 /// Maximum attempts to set rules while other nodes replace the role concurrently.
 const SET_RULES_TRIES_MAX: usize = 5;
@@ -100,6 +101,29 @@ impl Roles {
         ))
     }
 
+    /// Like [`Roles::set_rules`], if the role still has the `expected` [`revision_of`].
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] if it doesn't.
+    pub async fn edit_rules(
+        &self,
+        _: AdminPermit,
+        name: RoleName,
+        (rules, expected): (Vec<Rule>, &str),
+        audit: &mut AuditContext,
+    ) -> Result<Role, AppError> {
+        let _lock = self.replica.lock_grants().await;
+        let role = self.replica.check_state(|view| found(view, &name)).await?;
+        let command = Command::SetRules(self.sign_rules(role, limited(rules)?, audit)?);
+        let check = |view: &View| match revision_of(&found(view, &name)?) == expected {
+            true => Ok(()),
+            false => {
+                Err(AppError::Conflict("someone else has changed the role since you opened it".to_owned()))
+            }
+        };
+        changed_role(self.replica.change_if(command, check, audit).await?)
+    }
+
     /// # Errors
     /// [`AppError::Conflict`] if the role is built in or has unrevoked tokens.
     pub async fn delete(
@@ -134,6 +158,12 @@ impl Roles {
             AppError::internal("the row was altered")
         })
     }
+}
+
+/// Identifies the content of a role.
+#[must_use]
+pub fn revision_of(role: &Role) -> String {
+    revision::of(&role.mac_input())
 }
 
 fn found(view: &View, name: &RoleName) -> Result<Role, ChangeError> {

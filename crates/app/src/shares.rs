@@ -6,11 +6,12 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::limits::CREDENTIAL_BYTES_MAX;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
 
-pub use crate::one_time::{FoundOneTime, parse_code};
+pub use crate::one_time::{FoundOneTime, OneTimeInfo, parse_code};
 
 use crate::error::AppError;
 use crate::one_time::{IssuedOneTime, Kind, NewOneTime, OneTimeStore, SHARE_PATH};
@@ -67,11 +68,36 @@ impl Shares {
             content: &new.value,
             ttl: new.lifetime,
             path: SHARE_PATH,
-            created_by: maker.token.as_str(),
+            created_by: creator_name(maker),
             wrapped_accessor: None,
         };
         let IssuedOneTime { code, info } = self.0.put(new, None, Some(audit)).await?;
         Ok(Share { code, expires_at: info.created_at.plus(info.ttl) })
+    }
+
+    /// Returns the unopened shares that the caller created, or all of them for an admin. The newest comes first.
+    pub async fn list(&self, caller: &Principal) -> Result<Vec<OneTimeInfo>, AppError> {
+        let mut shares = self.0.list().await?;
+        shares.retain(|share| may_manage(caller, &share.created_by));
+        shares.sort_by_key(|share| std::cmp::Reverse(share.created_at));
+        Ok(shares)
+    }
+
+    /// Deletes an unopened share.
+    ///
+    /// # Errors
+    /// [`AppError::NotFound`] unless [`Shares::list`] would return it.
+    pub async fn revoke(
+        &self,
+        caller: &Principal,
+        id: &str,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        const MISSING: AppError = AppError::NotFound("no such share");
+        audit.set_name(id);
+        let row = self.0.find_by_accessor(Accessor::parse(id).ok_or(MISSING)?).await?;
+        let row = row.filter(|row| may_manage(caller, row.created_by.as_str())).ok_or(MISSING)?;
+        self.0.remove(&row, audit).await?.then_some(()).ok_or(MISSING)
     }
 
     /// Looks up a share by code. The caller must count `None` as a failed guess.
@@ -86,6 +112,16 @@ impl Shares {
     pub async fn open(&self, found: FoundOneTime, audit: &mut AuditContext) -> Result<Plaintext, AppError> {
         self.0.remove(&found.row, audit).await?.then_some(found.content).ok_or_else(invalid_error)
     }
+}
+
+/// Prefers the login's name, which stays the same across a person's tokens.
+fn creator_name(caller: &Principal) -> &str {
+    let login = caller.entity.as_ref().map(|entity| entity.login.as_str());
+    login.filter(|login| !login.is_empty()).unwrap_or(caller.token.as_str())
+}
+
+fn may_manage(caller: &Principal, created_by: &str) -> bool {
+    created_by == creator_name(caller) || caller.authorize_admin().is_ok()
 }
 
 /// The error for an unknown, expired or used code. It does not reveal which.

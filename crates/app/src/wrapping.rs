@@ -66,7 +66,7 @@ impl Wrapping {
 
     /// Returns the accessors of all valid wrapping tokens.
     pub async fn accessors(&self, _: &Permit<call::ListAccessors>) -> Result<Vec<Accessor>, AppError> {
-        self.0.accessors().await
+        Ok(self.0.list().await?.into_iter().map(|info| info.accessor).collect())
     }
 
     /// Returns `None` unless `selector` names a valid wrapping token.

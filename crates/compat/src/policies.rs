@@ -66,7 +66,8 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     if warning.is_some() {
         call.audit.set_success_status(200);
     }
-    api.policies.write(&permit, &text, warning.is_some(), &mut call.audit).await?;
+    let expected = fields.text("expected_sha256")?;
+    api.policies.write(&permit, (&text, expected.as_deref()), warning.is_some(), &mut call.audit).await?;
     Ok(Reply::no_content().with_warnings(warning.map(str::to_owned)))
 }
 

@@ -17,7 +17,8 @@ pub const CUBBYHOLE_MOUNT: &str = "cubbyhole";
 /// First path segments that belong to the Vault API.
 const VAULT_ROOTS: [&str; 4] = ["auth", CUBBYHOLE_MOUNT, "identity", "sys"];
 /// First path segments below `/v1/` that belong to the native API.
-pub const NATIVE_ROOTS: [&str; 11] = [
+pub const NATIVE_ROOTS: [&str; 12] = [
+    "account",
     "admin",
     "backup",
     "batch",

@@ -5,8 +5,8 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::{
-    HandlerResult, NativeApi, audit, backup, cluster, deletion, description, import, kms, lockouts,
-    move_copy, probes, roles, secrets, shares, tokens,
+    HandlerResult, NativeApi, access, audit, backup, cluster, deletion, description, import, kms, lockouts,
+    move_copy, people, probes, roles, secrets, setup, shares, tokens,
 };
 
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
@@ -66,9 +66,12 @@ endpoints! {
     ListDeleted       GET    "/v1/deleted"                            200 Configurable Token   SecretListDeleted   deletion::list(secrets),
     MoveSecret        POST   "/v1/secrets/{name}/move"                200 Applied      Token   SecretMove          move_copy::relocate(secrets),
     CopySecret        POST   "/v1/secrets/{name}/copy"                200 Applied      Token   SecretCopy          move_copy::copy(secrets),
-    ImportSecret      POST   "/v1/secrets/{name}/import"              200 Applied      Token   SecretCopy          import::import(secrets),
+    ImportSecret      POST   "/v1/secrets/{name}/import"              200 Applied      Token   SecretImport        import::import(secrets),
     CreateShare       POST   "/v1/shares"                             201 Applied      Token   ShareCreate         shares::create(shares),
     OpenShare         POST   "/v1/shares/open"                        200 Applied      Guess   ShareOpen           shares::open(shares),
+    ListShares        GET    "/v1/shares"                             200 Configurable Token   ShareList           shares::list(shares),
+    RevokeShare       DELETE "/v1/shares/{name}"                      204 Applied      Token   ShareRevoke         shares::revoke(shares),
+    ChangePassword    POST   "/v1/account/password"                   204 Applied      Guess   PasswordChange      people::change_password(logins),
     CreateRole        POST   "/v1/roles"                              201 Applied      Token   RoleCreate          roles::create(roles),
     ListRoles         GET    "/v1/roles"                              200 Configurable Token   RoleList            roles::list(roles),
     ReadRole          GET    "/v1/roles/{name}"                       200 Configurable Token   RoleRead            roles::read(roles),
@@ -81,6 +84,13 @@ endpoints! {
     Restore           POST   "/v1/restore"                            204 Applied      Token   BackupRestore       backup::restore(backups),
     ReadAudit         GET    "/v1/admin/audit"                        200 Applied      Token   AuditRead           audit::read(audit_log),
     ReadAuditHeads    GET    "/v1/admin/audit/heads"                  200 Applied      Token   AuditHeads          audit::read_heads(audit_heads),
+    ReviewAccess      GET    "/v1/admin/access"                       200 Latest       Token   AccessReview        access::review(access_review),
+    ListHolders       GET    "/v1/admin/access/holders"               200 Latest       Token   AccessReview        access::holders(access_review),
+    ListPeople        GET    "/v1/admin/people"                       200 Configurable Token   PersonList          people::list(access_review),
+    DisablePerson     POST   "/v1/admin/people/disable"               204 Applied      Token   PersonDisable       people::disable(people),
+    EnablePerson      POST   "/v1/admin/people/enable"                204 Applied      Token   PersonEnable        people::enable(people),
+    OffboardPerson    POST   "/v1/admin/people/offboard"              200 Applied      Token   PersonOffboard      people::offboard(people),
+    SetUpLogin        POST   "/v1/admin/setup/{name}"                 200 Applied      Token   LoginSetUp          setup::run(setup),
     ListLockouts      GET    "/v1/admin/lockouts"                     200 Applied      Token   LockoutList         lockouts::list(lockouts),
     LiftLockout       DELETE "/v1/admin/lockouts/{name}"              204 Applied      Token   LockoutLift         lockouts::lift(lockouts),
     ReadCluster       GET    "/v1/admin/cluster"                      200 Applied      Token   ClusterRead         cluster::read(cluster),

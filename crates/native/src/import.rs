@@ -28,7 +28,6 @@ pub(crate) async fn import(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     let principal = call.principal()?;
     call.no_query()?;
     let name = request::parse_parameter(call)?;
-    call.audit.detail("import");
     principal.authorize(Operation::Create, &name)?;
     if call.mount().version() == KvVersion::V1 {
         return Err(

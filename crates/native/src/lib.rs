@@ -3,6 +3,7 @@
 //! Each endpoint has a row in `endpoints.rs` and a handler that parses the request, calls one use case and builds the
 //! response. Processing shared by all requests is in `hyperion-vault-pipeline`.
 
+mod access;
 mod audit;
 mod backup;
 mod cluster;
@@ -18,10 +19,12 @@ mod lockouts;
 mod mount;
 mod move_copy;
 pub mod openapi;
+mod people;
 mod probes;
 mod roles;
 mod router;
 mod secrets;
+mod setup;
 mod shares;
 mod tokens;
 
@@ -31,17 +34,21 @@ use axum::http::Uri;
 use axum::response::Response;
 use endpoints::Endpoint;
 use futures::future::BoxFuture;
+use hyperion_vault_app::access_review::AccessReview;
 use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
+use hyperion_vault_app::logins::Logins;
+use hyperion_vault_app::people::People;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::service_tokens::ServiceTokens;
+use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_audit::AuditLog;
@@ -58,6 +65,10 @@ pub struct NativeApi {
     pub roles: Roles,
     pub tokens: Tokens,
     pub service_tokens: ServiceTokens,
+    pub logins: Arc<Logins>,
+    pub access_review: AccessReview,
+    pub people: People,
+    pub setup: Setup,
     pub cluster: Cluster,
     pub rewrap_passes: RewrapPasses,
     pub key_status: KeyStatus,

@@ -24,6 +24,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::CopySecret,
     Endpoint::ImportSecret,
     Endpoint::Restore,
+    Endpoint::ReviewAccess,
 ];
 
 pub(crate) fn select(mounts: &KvMounts, endpoint: Endpoint, call: &mut Call) -> Result<(), RequestError> {

@@ -2,6 +2,10 @@
 
 mod errors;
 
+use hyperion_vault_api::access::{
+    AccessReport, ChangePasswordRequest, OffboardingReport, PersonRequest, SetupReport, SetupRequest,
+    ShareInfo, SubjectList,
+};
 use hyperion_vault_api::audit::{AuditHeads, AuditPage};
 use hyperion_vault_api::backup::{BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview};
 use hyperion_vault_api::cluster::{AddNodeRequest, ClusterInfo, MemberAnswer, StepDownAnswer};
@@ -90,7 +94,8 @@ fn path(route: &Route) -> String {
 fn parameter_name(endpoint: Endpoint) -> &'static str {
     match endpoint {
         Endpoint::LiftLockout => "address",
-        Endpoint::PromoteNode | Endpoint::RemoveNode => "id",
+        Endpoint::PromoteNode | Endpoint::RemoveNode | Endpoint::RevokeShare => "id",
+        Endpoint::SetUpLogin => "provider",
         _ => "name",
     }
 }
@@ -183,6 +188,16 @@ impl EndpointDoc {
             Endpoint::ImportSecret => new("Create or replace a secret with a history from another system", Token).request::<ImportRequest>(schemas).response::<MetadataAnswer>(schemas),
             Endpoint::CreateShare => new("Create a one-time share", Token).request::<ShareRequest>(schemas).response::<ShareAnswer>(schemas),
             Endpoint::OpenShare => new("Read and delete a one-time share", Public).request::<OpenShareRequest>(schemas).response::<OpenedShare>(schemas),
+            Endpoint::ListShares => new("List the caller's unopened shares, or all for an admin", Token).list_response::<ShareInfo>(schemas),
+            Endpoint::RevokeShare => new("Delete an unopened share", Token),
+            Endpoint::ChangePassword => new("Change the caller's own password", Token).request::<ChangePasswordRequest>(schemas),
+            Endpoint::ReviewAccess => new("Explain a subject's access to a secret, or list everyone with access", Token).response::<AccessReport>(schemas),
+            Endpoint::ListHolders => new("List the holders of a role or policy", Token).response::<SubjectList>(schemas),
+            Endpoint::ListPeople => new("List users and people who have used single sign-on", Token).response::<SubjectList>(schemas),
+            Endpoint::DisablePerson => new("Refuse a person's logins and tokens", Token).request::<PersonRequest>(schemas),
+            Endpoint::EnablePerson => new("Accept a person's logins and tokens again", Token).request::<PersonRequest>(schemas),
+            Endpoint::OffboardPerson => new("Disable a person, revoke their tokens and list the secrets that they know", Token).request::<PersonRequest>(schemas).response::<OffboardingReport>(schemas),
+            Endpoint::SetUpLogin => new("Set up a login for github, gitlab, kubernetes or sso", Token).request::<SetupRequest>(schemas).response::<SetupReport>(schemas),
             Endpoint::CreateRole => new("Create a role", Token).request::<CreateRoleRequest>(schemas).response::<RoleInfo>(schemas),
             Endpoint::ListRoles => new("List roles", Token).list_response::<RoleInfo>(schemas),
             Endpoint::ReadRole => new("Read a role", Token).response::<RoleInfo>(schemas),
@@ -235,6 +250,15 @@ impl EndpointDoc {
                     "Version to read. Past versions require a token with read access",
                 )
                 .query("field", text_schema(), "Return only the value of this map key"),
+            Endpoint::ReviewAccess => self
+                .query("name", text_schema(), "The secret's name")
+                .query("action", text_schema(), "The operation, such as update. Defaults to read")
+                .query("who", text_schema(), "The subject. Without it, all allowed subjects are listed"),
+            Endpoint::ListHolders => self.query("role", text_schema(), "The role's name").query(
+                "policy",
+                text_schema(),
+                "The policy's name, in place of a role",
+            ),
             Endpoint::UpdateSecret => self.query(
                 "apply",
                 flag_schema(),

@@ -2,6 +2,7 @@
 //! preview must not consume the share.
 
 use axum::http::StatusCode;
+use hyperion_vault_api::access::ShareInfo;
 use hyperion_vault_api::history::{OpenShareRequest, OpenedShare, ShareAnswer, ShareRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
@@ -21,6 +22,25 @@ pub(crate) async fn create(shares: &Shares, call: &mut Call) -> HandlerResult {
     let share = shares.create(&principal, new, &mut call.audit).await?;
     let response = ShareAnswer { code: share.code.to_string(), expires_at: rfc3339(share.expires_at) };
     Ok(respond::secret_json(StatusCode::CREATED, response.into_json()))
+}
+
+pub(crate) async fn list(shares: &Shares, call: &mut Call) -> HandlerResult {
+    let caller = call.principal()?;
+    call.no_query()?;
+    let listed = shares.list(&caller).await?.into_iter().map(|share| ShareInfo {
+        id: share.accessor.to_string(),
+        created_by: share.created_by,
+        created_at: rfc3339(share.created_at),
+        expires_at: rfc3339(share.created_at.plus(share.ttl)),
+    });
+    Ok(respond::json(StatusCode::OK, &listed.collect::<Vec<_>>()))
+}
+
+pub(crate) async fn revoke(shares: &Shares, call: &mut Call) -> HandlerResult {
+    let caller = call.principal()?;
+    call.no_query()?;
+    shares.revoke(&caller, &call.parameter, &mut call.audit).await?;
+    Ok(respond::no_content())
 }
 
 pub(crate) async fn open(shares: &Shares, call: &mut Call) -> HandlerResult {

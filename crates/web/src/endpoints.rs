@@ -6,6 +6,7 @@ use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::failure::HandlerResult;
 use crate::frontend::WebUi;
+use crate::handler::admin::{auth_entry, auth_method, group, kv_mount, password, person, setup, shares};
 use crate::handler::{
     access, audit, compare, edit, folder, health, policy, reads, relocate, role, secret, secrets, share,
     sign_in, single_sign_on, start, target, token,
@@ -88,6 +89,22 @@ endpoints! {
     PageOnce            POST "/ui/once"                200 Applied      Guess   ShareOpen           share::open,
     PageAccess          GET  "/ui/access"              200 Applied      Token   TokenList           access::show,
     PageRevoke          POST "/ui/access"              303 Applied      Token   TokenRevoke         access::revoke,
+    PagePerson          GET  "/ui/person"              200 Applied      Token   PersonList          person::show,
+    PagePersonDo        POST "/ui/person"              303 Applied      Token   PersonDisable       person::submit,
+    PageGroup           GET  "/ui/group"               200 Applied      Token   IdentityRead        group::show,
+    PageGroupDo         POST "/ui/group"               303 Applied      Token   IdentityWrite       group::submit,
+    PageAuthMethod      GET  "/ui/auth-method"         200 Applied      Token   MountRead           auth_method::show,
+    PageAuthMethodDo    POST "/ui/auth-method"         303 Applied      Token   MountUpdate         auth_method::submit,
+    PageAuthEntry       GET  "/ui/auth-entry"          200 Applied      Token   LoginSettingRead    auth_entry::show,
+    PageAuthEntryDo     POST "/ui/auth-entry"          303 Applied      Token   LoginSettingWrite   auth_entry::submit,
+    PageKvMount         GET  "/ui/kv-mount"            200 Applied      Token   MountRead           kv_mount::show,
+    PageKvMountDo       POST "/ui/kv-mount"            303 Applied      Token   MountUpdate         kv_mount::submit,
+    PageSetup           GET  "/ui/setup"               200 Applied      Token   LoginSettingRead    setup::show,
+    PageSetupDo         POST "/ui/setup"               200 Applied      Token   LoginSetUp          setup::submit,
+    PageShares          GET  "/ui/shares"              200 Applied      Token   ShareList           shares::show,
+    PageRevokeShare     POST "/ui/shares"              303 Applied      Token   ShareRevoke         shares::revoke,
+    PagePassword        GET  "/ui/password"            200 Applied      Token   TokenRead           password::show,
+    PagePasswordDo      POST "/ui/password"            303 Applied      Guess   PasswordChange      password::submit,
     PageNewRole         GET  "/ui/new-role"            200 Applied      Token   RoleList            role::new,
     PageCreateRole      POST "/ui/new-role"            303 Applied      Token   RoleCreate          role::create,
     PageRole            GET  "/ui/roles/{name}"        200 Applied      Token   RoleRead            role::show,

@@ -6,21 +6,27 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
+use hyperion_vault_app::access_review::AccessReview;
 use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::audit_trails::AuditTrails;
+use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
+use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
 use hyperion_vault_app::secrets::{Secrets, TargetTester};
 use hyperion_vault_app::service_tokens::ServiceTokens;
+use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_audit::AuditLog;
@@ -47,6 +53,12 @@ pub struct WebUi {
     pub tokens: Tokens,
     pub service_tokens: ServiceTokens,
     pub logins: Arc<Logins>,
+    pub auth_methods: Mounts,
+    pub auth_settings: Arc<AuthSettings>,
+    pub identities: Identities,
+    pub access_review: AccessReview,
+    pub people: People,
+    pub setup: Setup,
     pub cluster: Cluster,
     pub rewrap_passes: RewrapPasses,
     pub key_status: KeyStatus,

@@ -1,6 +1,7 @@
 //! Request handlers for the routes in `endpoints.rs`, one module per page.
 
 pub(crate) mod access;
+pub(crate) mod admin;
 pub(crate) mod audit;
 pub(crate) mod compare;
 pub(crate) mod edit;

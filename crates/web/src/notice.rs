@@ -46,6 +46,8 @@ notice_kinds! {
     Rotated "rotated" "rotated",
     Moved "moved" "moved",
     Copied "copied" "copied",
+    Disabled "disabled" "disabled",
+    Enabled "enabled" "enabled",
     Revoked "revoked" "revoked",
     Unlocked "let-in" "unlocked",
     /// A node was added to the cluster.

@@ -43,6 +43,7 @@ pub(crate) struct User {
     roles: Vec<String>,
     /// The paths of the additional mounts in which the user has some access.
     mounts: Vec<String>,
+    has_password: bool,
     form_token: TokenFingerprint,
     failures: FailureCount,
 }
@@ -87,6 +88,7 @@ impl WebUi {
         let mounts = self.kv_mounts.enabled()?.into_iter().map(|mount| mount.path.to_string());
         let user = User {
             mounts: mounts.filter(|path| principal.can_see_mount(path)).collect(),
+            has_password: self.logins.own_user(&principal)?.is_some(),
             name: person.unwrap_or(principal.token.as_str()).to_owned(),
             principal: with_user_name(person, principal),
             now: self.service_tokens.now()?,
@@ -184,6 +186,7 @@ impl User {
             sections: Sections {
                 create: self.principal.can_create_any(),
                 share: true,
+                password: self.has_password,
                 access: is_admin,
                 audit: is_admin,
                 health: is_admin.then(|| self.failures.count()),

@@ -3,6 +3,7 @@
 //! Fields hold data or user input, never markup. The `may…` fields hide controls that the user is not allowed to use.
 
 mod access;
+mod admin;
 mod attention;
 mod audit;
 mod compare;
@@ -13,7 +14,7 @@ mod field;
 mod folder;
 mod frame;
 mod health;
-mod periods;
+pub(crate) mod periods;
 mod relocate;
 mod role;
 mod secret;
@@ -27,9 +28,9 @@ mod tree;
 mod value;
 
 pub use access::{
-    Access, AccessCheck, AccessResult, Decision, Listing, ListingCounts, LoginRow, Machine, Person, Reason,
-    RoleRow, TokenRow,
+    Access, AccessCheck, AccessResult, Answer, Listing, LoginRow, Reason, RoleRow, Tab, TokenRow,
 };
+pub use admin::{AdminPage, Block, Confirmed, Input, InputForm, InputKind, Link, Row, Table};
 pub use attention::{Alert, Attention};
 pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
 pub use compare::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow};
@@ -44,7 +45,7 @@ pub use folder::FolderChange;
 pub use frame::{Frame, Identity, MountSelector, Sections, Toast, Undo};
 pub use health::{Backups, Health, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations};
 pub use relocate::{Relocate, Relocation};
-pub use role::{Grants, Role, Rule};
+pub use role::{Grants, Holders, Role, Rule};
 pub use secret::{
     Deletion, Reader, Reads, Reveal, Secret, SecretPermissions, SecretRead, SecretReads, Version,
     VersionOrigin, VersionState,
@@ -59,6 +60,8 @@ pub use target::{Target, TargetFields, TestedLogin};
 pub use token::{IssueToken, IssuedToken};
 pub use tree::Branch;
 pub use value::{Content, DisplayValue, Plaintext, Value, ValueFragment};
+
+pub(crate) use audit::query_string;
 
 /// Data that needs an audit search and is loaded lazily so that it does not delay the page.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -49,7 +49,8 @@ impl Path {
     /// Adds `?mount=` if the route concerns secrets.
     pub(super) fn in_mount(self, mount: Option<&str>) -> Path {
         let root = self.0.strip_prefix("/v1/").and_then(|rest| rest.split(['/', '?']).next());
-        let is_outside = |root| matches!(root, "admin" | "backup" | "roles" | "shares" | "tokens");
+        let is_outside =
+            |root| matches!(root, "account" | "admin" | "backup" | "roles" | "shares" | "tokens");
         let takes_mount = root.is_some_and(|root| NATIVE_ROOTS.contains(&root) && !is_outside(root));
         self.with(mount.filter(|_| takes_mount).map(|mount| ("mount", mount)).as_slice())
     }
@@ -70,6 +71,14 @@ impl Path {
     pub(super) fn token(name: &str) -> Result<Path, ClientError> {
         let name = TokenName::parse(name).map_err(|error| invalid("name", error))?;
         Ok(Path(format!("/v1/tokens/{}", encode_name(name.as_str()))))
+    }
+
+    /// Appends one segment to `folder`, which ends with a slash.
+    pub(super) fn child(folder: &'static str, name: &str) -> Result<Path, ClientError> {
+        if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+            return Err(invalid("name", "must consist of letters and digits"));
+        }
+        Ok(Path(format!("{folder}{name}")))
     }
 
     /// The login path of an auth method. Userpass includes the username.

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{ClientError, Credentials, SignOn, path};
+use crate::access::{ChangePasswordRequest, SetupRequest};
 use crate::history::{Material, PutOptions, SecretMaterial};
 use crate::secrets::{CreateSecretRequest, Format, Kind, UpdateSecretRequest, VerifyRequest, escaped_bytes};
 use crate::text::SecretText;
@@ -21,7 +22,7 @@ const PUT_OPTIONS: [&str; 3] = ["description", "versions_max", "custom_metadata"
 
 /// The fields of a JSON body.
 #[derive(Default)]
-struct Fields<'a>(Vec<(&'static str, Field<'a>)>);
+struct Fields<'a>(Vec<(&'a str, Field<'a>)>);
 
 enum Field<'a> {
     Secret(&'a SecretText),
@@ -36,7 +37,7 @@ impl<'a> Fields<'a> {
         self
     }
 
-    fn secret(mut self, name: &'static str, value: Option<&'a SecretText>) -> Fields<'a> {
+    fn secret(mut self, name: &'a str, value: Option<&'a SecretText>) -> Fields<'a> {
         self.0.extend(value.map(|value| (name, Field::Secret(value))));
         self
     }
@@ -228,6 +229,21 @@ pub(super) fn sign_on(request: &SignOn<'_>) -> Zeroizing<Vec<u8>> {
 
 pub(super) fn share(value: &SecretText, expires_in_secs: Option<u64>) -> Zeroizing<Vec<u8>> {
     Fields::default().secret("value", Some(value)).plain("expires_in_secs", expires_in_secs).into_bytes()
+}
+
+pub(super) fn change_password(request: &ChangePasswordRequest) -> Zeroizing<Vec<u8>> {
+    Fields::default()
+        .secret("current_password", Some(&request.current_password))
+        .secret("new_password", Some(&request.new_password))
+        .into_bytes()
+}
+
+pub(super) fn setup(request: &SetupRequest) -> Zeroizing<Vec<u8>> {
+    let answers = request
+        .answers
+        .iter()
+        .fold(Fields::default(), |fields, (key, answer)| fields.secret(key, Some(answer)));
+    Zeroizing::new([br#"{"answers":"#.as_slice(), &answers.into_bytes(), b"}"].concat())
 }
 
 pub(super) fn open_share(code: &SecretText) -> Zeroizing<Vec<u8>> {

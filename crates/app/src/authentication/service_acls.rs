@@ -7,7 +7,6 @@ use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, Policy, Role, TemplateValues};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::roles;
 
@@ -21,7 +20,7 @@ use crate::ports::View;
 const COMBINATIONS_MAX: usize = 512;
 
 #[derive(Default)]
-pub(super) struct ServiceAcls {
+pub(crate) struct ServiceAcls {
     compiled: RwLock<HashMap<Names, Arc<Compiled>>>,
     templated: TemplatedAcls,
 }
@@ -57,16 +56,16 @@ struct Sources {
 impl ServiceAcls {
     /// Returns the token's ACL, or `None` if a source row was altered or cannot be parsed. Skipping that row could drop
     /// a `deny` rule.
-    pub(super) fn of(
+    pub(crate) fn of(
         &self,
-        grant: &TokenGrant,
+        (policies, roles): (&PolicyNames, &[RoleName]),
         entity: Option<&ResolvedEntity>,
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
         let mut identity_policies = entity.map(identity_policies).unwrap_or_default();
-        identity_policies.retain(|name| !grant.policies.contains(name));
-        let names = Names { policies: grant.policies.clone(), roles: grant.roles.clone(), identity_policies };
+        identity_policies.retain(|name| !policies.contains(name));
+        let names = Names { policies: policies.clone(), roles: roles.to_vec(), identity_policies };
         let Some(compiled) = self.compiled(names, view, grants)? else { return Ok(None) };
         match (&compiled.templated, entity) {
             (Some(templated), Some(entity)) => self.templated.of(templated, entity, view, grants).map(Some),

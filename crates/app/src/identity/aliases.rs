@@ -6,7 +6,7 @@ use hyperion_vault_core::identity::{
     Alias, AliasName, Identity, IdentityConflict, IdentityId, IdentityKind, StoredIdentity,
 };
 use hyperion_vault_core::policy::call::Selector;
-use hyperion_vault_core::policy::{Permit, call};
+use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
@@ -81,6 +81,32 @@ impl Identities {
                 target => attach(draft, kind, target.as_ref(), alias)?,
             };
             Ok(WrittenAlias { id: alias_id, owner, is_unchanged })
+        })
+        .await
+    }
+
+    /// Disables or enables the entity that has an alias, creating both if there is none.
+    pub(crate) async fn set_disabled(
+        &self,
+        _: AdminPermit,
+        (mount, name): (&AuthMount, &str),
+        is_disabled: bool,
+        audit: &mut AuditContext,
+    ) -> Result<Identity, AppError> {
+        let input =
+            AliasInput { name: Some(name.to_owned()), mount: Some(mount.clone()), ..AliasInput::default() };
+        self.commit(audit, |draft| {
+            let old = find_alias(draft, IdentityKind::Entity, None, &input)?.map(|(owner, _)| owner);
+            let entity = if let Some(old) = &old {
+                old.identity.clone()
+            } else {
+                let mut alias =
+                    Alias::new(draft.new_id(), TokenText::default(), AliasName::default(), draft.now);
+                input.apply(&mut alias)?;
+                Identity { aliases: vec![alias], ..draft.unnamed(IdentityKind::Entity, draft.new_id())? }
+            };
+            let entity = Identity { is_disabled, expires: false, ..entity };
+            draft.put(old.as_ref(), entity.clone()).map(|()| entity)
         })
         .await
     }

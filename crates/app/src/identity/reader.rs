@@ -51,7 +51,7 @@ impl<'a> IdentityReader<'a> {
     }
 
     /// Returns the direct and inherited groups.
-    pub(super) fn groups_of(&self, member: &Identity) -> Result<Vec<Identity>, ResolveError> {
+    pub(crate) fn groups_of(&self, member: &Identity) -> Result<Vec<Identity>, ResolveError> {
         let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
         let mut pending = Vec::from_iter(member.groups.iter().copied());
         while let Some(id) = pending.pop() {

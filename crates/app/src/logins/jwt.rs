@@ -135,9 +135,36 @@ impl Logins {
         input: &JwtConfigInput,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        self.edit_jwt_config(permit, input, None, audit).await
+    }
+
+    /// Like [`Logins::write_jwt_config`], but keeps the inert fields of `old`, and its client secret unless the input
+    /// has one.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the kept secret would be sent to another issuer or for another client.
+    pub async fn edit_jwt_config(
+        &self,
+        permit: &Permit<call::WriteSetting<JwtConfig>>,
+        input: &JwtConfigInput,
+        old: Option<JwtConfig>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
         let secret = input.client_secret.as_ref();
         let secret = secret.map(|secret| self.seal_text(permit.target().mount(), secret)).transpose()?;
-        let config = JwtConfig { client_secret: secret, ..input.config()? };
+        let mut config = JwtConfig { client_secret: secret, ..input.config()? };
+        if let Some(old) = old {
+            config.inert = old.inert;
+            if config.client_secret.is_none() && config.client_id.is_some() && old.client_secret.is_some() {
+                if (&config.keys, &config.client_id) != (&old.keys, &old.client_id) {
+                    return Err(invalid(
+                        "the client secret",
+                        "must be entered again when the issuer or client changes",
+                    ));
+                }
+                config.client_secret = old.client_secret;
+            }
+        }
         match Source::of(&config) {
             None => drop(public_keys(&config)?),
             Some(source) => {

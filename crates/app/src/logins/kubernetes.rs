@@ -164,6 +164,21 @@ impl Logins {
         input: &KubernetesConfigInput,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        self.edit_kubernetes_config(permit, input, None, audit).await
+    }
+
+    /// Like [`Logins::write_kubernetes_config`], but keeps the inert fields of `old`, and its reviewer token unless the
+    /// input has one.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the kept token would be sent to another host.
+    pub async fn edit_kubernetes_config(
+        &self,
+        permit: &Permit<call::WriteSetting<KubernetesConfig>>,
+        input: &KubernetesConfigInput,
+        old: Option<KubernetesConfig>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
         let reviewer = input.reviewer_jwt.as_ref().filter(|jwt| !jwt.trim().is_empty());
         if reviewer.is_some_and(|jwt| jwt.len() > JWT_BYTES_MAX) {
             return Err(invalid(
@@ -171,7 +186,7 @@ impl Logins {
                 format_args!("must have at most {JWT_BYTES_MAX} bytes"),
             ));
         }
-        let config = KubernetesConfig {
+        let mut config = KubernetesConfig {
             host: checked_url("kubernetes_host", input.host.trim_end_matches('/'))?,
             no_local_ca: input.no_local_ca,
             inert: input.inert.apply(None),
@@ -180,6 +195,15 @@ impl Logins {
                 .map(|jwt| self.seal_text(permit.target().mount(), jwt.trim()))
                 .transpose()?,
         };
+        if let Some(old) = old {
+            if config.reviewer_jwt.is_none() && old.reviewer_jwt.is_some() && config.host != old.host {
+                return Err(invalid(
+                    "the reviewer token",
+                    "must be entered again when the API server changes",
+                ));
+            }
+            (config.inert, config.reviewer_jwt) = (old.inert, config.reviewer_jwt.or(old.reviewer_jwt));
+        }
         self.settings.write(permit, audit, |_| Ok(config.clone())).await
     }
 

@@ -1,9 +1,10 @@
 //! The username and password auth method.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, GuardedBytes, User};
-use hyperion_vault_core::policy::{Permit, call};
-use hyperion_vault_core::state::Command;
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, GuardedBytes, User};
+use hyperion_vault_core::policy::{Permit, Principal, call};
+use hyperion_vault_core::state::table::service_tokens;
+use hyperion_vault_core::state::{Bearer, Command, ancestors, login_mount, login_role};
 use zeroize::Zeroizing;
 
 use super::issue::LoginIdentity;
@@ -23,6 +24,13 @@ const INVALID_CREDENTIALS: LoginError = LoginError::WrongCredentials("invalid us
 pub struct UserInput {
     pub password: Option<Zeroizing<String>>,
     pub token: TokenSettingsInput,
+}
+
+/// A user who has just presented their password.
+pub struct VerifiedUser {
+    mounted: MountedAuthMethod,
+    name: AuthName,
+    hash: GuardedBytes,
 }
 
 impl Logins {
@@ -60,6 +68,64 @@ impl Logins {
         let change =
             |old: Option<User>| Ok(User { password_hash: hash.clone(), ..old.ok_or_else(unknown_user)? });
         self.settings.change(permit, audit, change).await
+    }
+
+    /// Returns the user whose password login the caller's token descends from, if any.
+    pub fn own_user(&self, caller: &Principal) -> Result<Option<(MountedAuthMethod, AuthName)>, AppError> {
+        let view = self.replica.view();
+        let Some(token) = service_tokens::by_fingerprint(&*view, &caller.fingerprint)? else {
+            return Ok(None);
+        };
+        let login = match ancestors(&*view, token.grant.parent)?.and_then(|mut chain| chain.pop()) {
+            Some(Bearer::Service(oldest)) => oldest.grant,
+            _ => token.grant,
+        };
+        let mount = login_mount(&login).filter(|_| login.is_login);
+        let Some(mounted) = mount.map(|mount| self.mounted(mount.as_str())).transpose()?.flatten() else {
+            return Ok(None);
+        };
+        let user = login_role(&login, mounted.method()).filter(|(kind, _)| *kind == AuthKind::User);
+        Ok(user.map(|(_, name)| (mounted, name)))
+    }
+
+    /// Checks the caller's current password, which proves that they are the user and not just a holder of a token.
+    /// The caller must count `None` as a failed guess.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the token is not from a password login.
+    pub async fn verify_own_password(
+        &self,
+        caller: &Principal,
+        password: Zeroizing<String>,
+    ) -> Result<Option<VerifiedUser>, AppError> {
+        let no_user = || AppError::Invalid("this token is not from a login with a password".to_owned());
+        let (mounted, name) = self.own_user(caller)?.ok_or_else(no_user)?;
+        match self.verify_user_password(&mounted, name.as_str(), password).await {
+            Ok((name, user)) => Ok(Some(VerifiedUser { mounted, name, hash: user.password_hash })),
+            Err(LoginError::App(error)) => Err(error),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Changes the caller's own password. It needs no capability.
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] if the password was reset after it was verified.
+    pub async fn change_own_password(
+        &self,
+        VerifiedUser { mounted, name, hash: old_hash }: VerifiedUser,
+        password: Zeroizing<String>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        audit.set_name(&format!("{}/{name}", mounted.name()));
+        let hash = self.hash_password(password).await?;
+        let change = |old| match old {
+            Some(AuthSetting::User(user)) if user.password_hash == old_hash => {
+                Ok(AuthSetting::User(User { password_hash: hash.clone(), ..user }))
+            }
+            _ => Err(AppError::Conflict("the password has just been changed".to_owned())),
+        };
+        self.settings.put(mounted.name(), AuthKind::User, &name, change, audit).await
     }
 
     /// Changes only the policies of an existing user.

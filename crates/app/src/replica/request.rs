@@ -98,7 +98,7 @@ pub(super) fn add_conditions(command: Command) -> Result<Command, AppError> {
 /// Takes note of a committed command.
 pub(super) fn committed(outcome: Outcome) -> Result<Outcome, AppError> {
     match outcome {
-        Outcome::Refused(Refusal::SettingsChanged) => return Err(reject()),
+        Outcome::Refused(Refusal::SettingsChanged) if basis() != Some(Basis::Current) => return Err(reject()),
         Outcome::Refused(_) => {}
         Outcome::Applied(_) => set_basis(Basis::Current),
     }

@@ -366,13 +366,13 @@ async fn altered_policy_is_withheld_and_can_be_replaced() {
     let path = || PolicyName::parse("shop").unwrap().into();
     let (read, write) = (permit(call::ReadPolicy(path())), permit(call::WritePolicy(path())));
     let text = r#"path "secret/data/shop" { capabilities = ["read"] }"#;
-    policies.write(&write, text, false, &mut fixture.node.audit_context()).await.unwrap();
+    policies.write(&write, (text, None), false, &mut fixture.node.audit_context()).await.unwrap();
     let mut rows = fixture.env.disk.rows();
     let key = rows.keys().find(|key| key.ends_with(b"shop")).unwrap().clone();
     edit(&mut rows, &key, |row: &mut StoredPolicy| row.text = text.replace("shop", "*"));
     fixture.env.disk.overwrite(rows);
     assert_eq!(policies.read(&read), Err(AppError::internal("altered policy row")));
-    policies.write(&write, text, false, &mut fixture.node.audit_context()).await.unwrap();
+    policies.write(&write, (text, None), false, &mut fixture.node.audit_context()).await.unwrap();
     assert_eq!(policies.read(&read).unwrap().as_deref(), Some(text));
 }
 

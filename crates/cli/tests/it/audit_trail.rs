@@ -67,9 +67,9 @@ type Step = (Caller, &'static str, &'static str, u16, &'static str, &'static str
 const ANY_ACCESSOR: &str = "an accessor";
 
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
-/// more nodes, a restore needs a backup, and share codes are random.
+/// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 51] = [
+const SUCCESSES: [Step; 61] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -84,7 +84,7 @@ const SUCCESSES: [Step; 51] = [
     (Caller::Admin, "POST /v1/secrets/db/m/rollback", r#"{"version": 1}"#, 200, "secret.roll_back", "db/m", 3),
     (Caller::AllowlistedAdmin, "POST /v1/secrets/db/a/copy", r#"{"to": "db/b"}"#, 200, "secret.copy", "db/a", 3),
     (Caller::AllowlistedAdmin, "POST /v1/secrets/db/b/move", r#"{"to": "db/c"}"#, 200, "secret.move", "db/b", 3),
-    (Caller::Admin, "POST /v1/secrets/db/i/import", r#"{"created_at": "2020-01-01T00:00:00Z", "updated_at": "2020-01-01T00:00:00Z", "versions": [{"version": 7, "created_at": "2020-01-01T00:00:00Z", "data": {}}]}"#, 200, "secret.copy", "db/i", 7),
+    (Caller::Admin, "POST /v1/secrets/db/i/import", r#"{"created_at": "2020-01-01T00:00:00Z", "updated_at": "2020-01-01T00:00:00Z", "versions": [{"version": 7, "created_at": "2020-01-01T00:00:00Z", "data": {}}]}"#, 200, "secret.import", "db/i", 7),
     (Caller::Admin, "DELETE /v1/secrets/db/c?recoverable=true", "", 204, "secret.delete", "db/c", 3),
     (Caller::Admin, "GET /v1/deleted", "", 200, "secret.list_deleted", "", 0),
     (Caller::Admin, "POST /v1/secrets/db/c/undelete", "{}", 200, "secret.undelete", "db/c", 3),
@@ -92,6 +92,16 @@ const SUCCESSES: [Step; 51] = [
     (Caller::Admin, "DELETE /v1/secrets/db/a", "", 204, "secret.delete", "db/a", 3),
     (Caller::Admin, "POST /v1/shares", r#"{"value": "v"}"#, 201, "share.create", ANY_ACCESSOR, 0),
     (Caller::Outsider, "POST /v1/shares/open", r#"{"code": "0000000000000000000000000000000000000000000000000000000000000000"}"#, 404, "share.open", "", 0),
+    (Caller::Admin, "GET /v1/shares", "", 200, "share.list", "", 0),
+    (Caller::Admin, "DELETE /v1/shares/0", "", 404, "share.revoke", "0", 0),
+    (Caller::Admin, "POST /v1/account/password", r#"{"current_password": "a", "new_password": "b"}"#, 400, "password.change", "", 0),
+    (Caller::Admin, "GET /v1/admin/access?name=kept", "", 200, "access.review", "kept", 0),
+    (Caller::Admin, "GET /v1/admin/access/holders?role=ops", "", 200, "access.review", "ops", 0),
+    (Caller::Admin, "GET /v1/admin/people", "", 200, "person.list", "", 0),
+    (Caller::Admin, "POST /v1/admin/people/disable", r#"{"name": "ada"}"#, 404, "person.disable", "ada", 0),
+    (Caller::Admin, "POST /v1/admin/people/enable", r#"{"name": "ada"}"#, 404, "person.enable", "ada", 0),
+    (Caller::Admin, "POST /v1/admin/people/offboard", r#"{"name": "ada"}"#, 404, "person.offboard", "ada", 0),
+    (Caller::Admin, "POST /v1/admin/setup/kubernetes", r#"{"answers": {"role": "pod", "namespace": "a", "service_account": "b", "vault_url": "https://v"}}"#, 200, "login.set_up", "kubernetes/pod", 0),
     (Caller::Admin, "POST /v1/roles", r#"{"name": "r"}"#, 201, "role.create", "r", 0),
     (Caller::Admin, "GET /v1/roles", "", 200, "role.list", "", 0),
     (Caller::Admin, "GET /v1/roles/r", "", 200, "role.read", "r", 0),

@@ -392,10 +392,39 @@ async fn rewrap(run: &mut Run) {
     run.send_public(run.admin(Method::GET, "/v1/admin/kms/rewrap/status"), 200).await;
 }
 
+async fn people(run: &mut Run) {
+    let [old, new, reviewer] =
+        ["old password", "new password", "reviewer token"].map(|label| run.secret(label));
+    let post = |run: &Run, path: &str, body: Value| run.admin(Method::POST, path).json(&body);
+    let mut answers = crate::access::pod_answers();
+    answers["answers"]["reviewer_token"] = json!(reviewer);
+    run.send_public(post(run, "/v1/admin/setup/kubernetes", answers), 200).await;
+    run.send_public(post(run, "/v1/sys/auth/userpass", json!({"type": "userpass"})), 204).await;
+    run.send_public(post(run, "/v1/auth/userpass/users/ada", json!({"password": old})), 204).await;
+    let login = run.request(Method::POST, "/v1/auth/userpass/login/ada").json(&json!({"password": old}));
+    let login = run.send_revealing("login", login, 200).await;
+    let change = json!({"current_password": old, "new_password": new});
+    for status in [204, 403] {
+        let request = run.request(Method::POST, "/v1/account/password").json(&change);
+        run.send_public(request.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), status).await;
+    }
+    for (action, status) in [("disable", 204), ("enable", 204), ("offboard", 200)] {
+        run.send_public(post(run, &format!("/v1/admin/people/{action}"), json!({"name": "ada"})), status)
+            .await;
+    }
+    for path in ["/v1/admin/people", "/v1/admin/access?name=a", "/v1/admin/access/holders?role=admin"] {
+        run.send_public(run.admin(Method::GET, path), 200).await;
+    }
+    run.send_revealing("share", post(run, "/v1/shares", json!({"value": new})), 201).await;
+    let id = run.send_public(run.admin(Method::GET, "/v1/shares"), 200).await[0]["id"].take();
+    run.send_public(run.admin(Method::DELETE, &format!("/v1/shares/{}", id.as_str().unwrap())), 204).await;
+}
+
 /// Calls the remaining routes, then fails if any route was never called.
 async fn assert_route_coverage(run: &mut Run) {
     cluster(run).await;
     rewrap(run).await;
+    people(run).await;
     backup(run).await;
     for description in ["/v1/openapi.json", "/docs", "/docs/index.css"] {
         run.send_public(run.request(Method::GET, description), 200).await;

@@ -370,7 +370,10 @@ fn all_audit_actions_and_outcomes_are_documented() {
 #[test]
 fn all_endpoints_are_documented() {
     // The route table names every parameter `name`.
-    let text = document("docs/api.md").replace("{address}", "{name}").replace("{id}", "{name}");
+    let text = document("docs/api.md")
+        .replace("{address}", "{name}")
+        .replace("{id}", "{name}")
+        .replace("{provider}", "{name}");
     for route in &ROUTES {
         let row = format!("\n| `{} {}` |", route.method, route.path);
         assert!(text.contains(&row), "{row}");

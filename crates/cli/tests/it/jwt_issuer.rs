@@ -1,5 +1,8 @@
 //! Signs JWTs for login tests.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
@@ -14,6 +17,30 @@ impl JwtIssuer {
 
     pub(crate) fn public_key_pem(&self) -> String {
         self.0.public_key_pem()
+    }
+
+    /// Serves OpenID Connect discovery on loopback for the rest of the test, and returns the issuer's URL.
+    pub(crate) fn serve(&self) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let key =
+            json!({"kty": "OKP", "crv": "Ed25519", "x": URL_SAFE_NO_PAD.encode(self.0.public_key_raw())});
+        // One document serves as both the discovery document and the key set.
+        let body = json!({"issuer": url, "jwks_uri": url, "keys": [key]}).to_string();
+        let response =
+            format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        #[expect(clippy::disallowed_methods, reason = "tests block their runtime while the CLI runs")]
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                BufReader::new(&stream)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|line| !line.is_empty())
+                    .for_each(drop);
+                let _ = stream.write_all(response.as_bytes());
+            }
+        });
+        url
     }
 
     /// Returns a JWT that is valid until 2100.

@@ -33,7 +33,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 47] = [
+const TABLE: [(&str, Access); 57] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -52,6 +52,16 @@ const TABLE: [(&str, Access); 47] = [
     ("POST /v1/secrets/{name}/import", Access::Rule),
     ("POST /v1/shares", Access::Token),
     ("POST /v1/shares/open", Access::Probe),
+    ("GET /v1/shares", Access::Token),
+    ("DELETE /v1/shares/{name}", Access::Token),
+    ("POST /v1/account/password", Access::Token),
+    ("GET /v1/admin/access", Access::Admin),
+    ("GET /v1/admin/access/holders", Access::Admin),
+    ("GET /v1/admin/people", Access::Admin),
+    ("POST /v1/admin/people/disable", Access::Admin),
+    ("POST /v1/admin/people/enable", Access::Admin),
+    ("POST /v1/admin/people/offboard", Access::Admin),
+    ("POST /v1/admin/setup/{name}", Access::Admin),
     ("POST /v1/roles", Access::Admin),
     ("GET /v1/roles", Access::Admin),
     ("GET /v1/roles/{name}", Access::Admin),
@@ -86,12 +96,17 @@ const TABLE: [(&str, Access); 47] = [
 /// Placeholder for the status of an authorized request.
 const OK: u16 = 0;
 
-/// Returns the status of an authorized request. Membership changes fail on a single node, and the restore request
-/// carries no backup.
+/// Returns the status of an authorized request. Membership changes fail on a single node, the restore request carries
+/// no backup, and there are no people.
 fn granted(route: &Route) -> u16 {
     match route.endpoint {
         Endpoint::AddNode | Endpoint::StepDown => 409,
-        Endpoint::RemoveNode => 404,
+        Endpoint::ChangePassword => 400,
+        Endpoint::RemoveNode
+        | Endpoint::RevokeShare
+        | Endpoint::DisablePerson
+        | Endpoint::EnablePerson
+        | Endpoint::OffboardPerson => 404,
         Endpoint::Restore => 415,
         _ => route.success,
     }
@@ -298,32 +313,21 @@ impl Matrix {
                 issue_token(vault, json!({"name": name, "role": "with"})).await;
                 (path(&name), Value::Null)
             }
+            Endpoint::RevokeShare => (path("0"), Value::Null),
+            Endpoint::ChangePassword => (path(""), json!({"current_password": "a", "new_password": "b"})),
+            Endpoint::ReviewAccess => (path("") + "?name=a", Value::Null),
+            Endpoint::ListHolders => (path("") + "?role=with", Value::Null),
+            Endpoint::DisablePerson | Endpoint::EnablePerson | Endpoint::OffboardPerson => {
+                (path(""), json!({"name": name}))
+            }
+            Endpoint::SetUpLogin => (path("kubernetes"), crate::access::pod_answers()),
             Endpoint::ViewFile => (path("index.css"), Value::Null),
             Endpoint::LiftLockout => (path(&self.lockout(number).await), Value::Null),
             Endpoint::AddNode => (path(""), json!({"id": 1, "address": "127.0.0.1:8300"})),
             // Node 1 is already a voter.
             Endpoint::PromoteNode => (path("1"), Value::Null),
             Endpoint::RemoveNode => (path("9"), Value::Null),
-            Endpoint::ReadCluster
-            | Endpoint::StepDown
-            | Endpoint::Rewrap
-            | Endpoint::ReadRewrapStatus
-            | Endpoint::ReadKmsStatus
-            | Endpoint::ListSecrets
-            | Endpoint::ListDeleted
-            | Endpoint::ListRoles
-            | Endpoint::ListTokens
-            | Endpoint::TakeBackup
-            | Endpoint::Restore
-            | Endpoint::ReadAudit
-            | Endpoint::ReadAuditHeads
-            | Endpoint::ListLockouts
-            | Endpoint::Describe
-            | Endpoint::View
-            | Endpoint::Metrics
-            | Endpoint::Health
-            | Endpoint::Serving
-            | Endpoint::Ready => (path(""), Value::Null),
+            _ => (path(""), Value::Null),
         }
     }
 

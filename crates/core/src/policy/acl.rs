@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::canonical::canonical;
 use super::capability::{Capability, CapabilitySet};
+use super::explain::MatchedRule;
 use super::joined_path::with_joined;
 use super::parameters::ParameterRules;
 use super::prefix_table::PrefixTable;
@@ -220,6 +221,30 @@ impl Acl {
     pub(super) fn folder_capabilities(&self, path: &str) -> CapabilitySet {
         let path = canonical(path);
         self.best_match(&path, path.strip_suffix('/')).map(|granted| granted.capabilities).unwrap_or_default()
+    }
+
+    /// Returns the rule that applies to `path`, with the rule's own path.
+    pub(super) fn matched_rule(&self, path: &str) -> Option<MatchedRule> {
+        let path = canonical(path);
+        let granted = self.best_match(&path, path.strip_suffix('/'))?;
+        let path =
+            [self].into_iter().chain(self.policies_only.as_deref()).find_map(|acl| acl.path_of(granted));
+        Some(MatchedRule {
+            path,
+            capabilities: granted.capabilities,
+            has_constraints: granted.constraints.is_some(),
+        })
+    }
+
+    /// Evaluation doesn't track paths, so this searches for the entry that it returned.
+    fn path_of(&self, granted: &Granted) -> Option<String> {
+        let is_it = |entry: &Granted| std::ptr::eq(entry, granted);
+        let exact = self.exact.iter().find(|(_, entry)| is_it(entry)).map(|(path, _)| path.to_string());
+        let prefix =
+            self.prefixes.iter().find(|(_, entry)| is_it(entry)).map(|(prefix, _)| format!("{prefix}*"));
+        let wildcard =
+            self.wildcards.iter().find(|(_, entry)| is_it(entry)).map(|(path, _)| path.text().to_owned());
+        exact.or(prefix).or(wildcard)
     }
 
     /// Finds the most specific rule. `alias` is a fallback spelling of `path`; an exact match on either precedes patterns.

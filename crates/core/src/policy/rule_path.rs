@@ -136,6 +136,10 @@ impl Wildcard {
         Wildcard { priority, folders, end }
     }
 
+    pub(super) fn text(&self) -> &str {
+        &self.priority.text
+    }
+
     pub(super) fn matches(&self, path: &str) -> bool {
         let mut rest = path;
         for folder in &self.folders {

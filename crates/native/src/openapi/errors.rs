@@ -65,8 +65,14 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
         401 => access != Access::Public,
         404 => {
             route.path.contains("{name}")
-                || route.endpoint == Endpoint::OpenShare
                 || crate::mount::ENDPOINTS.contains(&route.endpoint)
+                || matches!(
+                    route.endpoint,
+                    Endpoint::OpenShare
+                        | Endpoint::DisablePerson
+                        | Endpoint::EnablePerson
+                        | Endpoint::OffboardPerson
+                )
         }
         408 | 413 | 415 => takes_body,
         409 => route.method != "GET" && !is_read_only,

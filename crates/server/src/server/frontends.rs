@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::body::Body;
+use hyperion_vault_app::access_review::AccessReview;
 use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::audit_trails::AuditTrails;
 use hyperion_vault_app::auth_settings::AuthSettings;
@@ -13,12 +14,14 @@ use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
 use hyperion_vault_app::secrets::TargetTester;
 use hyperion_vault_app::service_tokens::ServiceTokens;
+use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_app::wrapping::Wrapping;
@@ -91,9 +94,9 @@ impl Components {
         // Use a monotonic clock, so that a clock jump neither ends nor extends lockouts.
         let clock = Arc::new(SteadyClock::starting_at(self.clock.now()));
         let lockouts = Arc::new(LockoutGuard::new(settings.access.lockout, clock, Arc::clone(&self.metrics)));
-        let native = self.native_api(Arc::clone(&lockouts), settings.workers.rewrap.enabled, stop);
         // All frontends share the issuer cache and the concurrency limit for password hashing.
         let logins = Arc::new(self.logins());
+        let native = self.native_api(&settings, Arc::clone(&lockouts), Arc::clone(&logins), stop);
         let vault = settings.access.serves_vault_api.then(|| Arc::new(self.vault_api(Arc::clone(&logins))));
         let web_ui = Arc::new(self.web_ui(&settings, Arc::clone(&lockouts), logins, tls.is_some(), stop));
         let pipeline = self.pipeline(settings, tls, lockouts);
@@ -107,6 +110,19 @@ impl Components {
     fn kv_mounts(&self) -> Arc<KvMounts> {
         let (replica, grants) = (Arc::clone(&self.replica), Arc::clone(&self.grants));
         Arc::new(KvMounts::new(replica, grants, Arc::clone(&self.entropy), self.secrets.deleted_retention()))
+    }
+
+    fn auth_methods(&self) -> Mounts {
+        Mounts::new(Arc::clone(&self.replica), self.auth_settings(), Arc::clone(&self.entropy))
+    }
+
+    fn identities(&self) -> Identities {
+        Identities::new(Arc::clone(&self.replica), Arc::clone(&self.grants), Arc::clone(&self.entropy))
+    }
+
+    fn audit_trails(&self, settings: &Settings) -> AuditTrails {
+        let peers = Arc::new(RaftPeers(Arc::clone(&self.node)));
+        AuditTrails::new(Arc::clone(&self.audit_log), peers, settings.node.id)
     }
 
     fn cluster(&self) -> Cluster {
@@ -136,16 +152,15 @@ impl Components {
 
     fn vault_api(&self, logins: Arc<Logins>) -> VaultApi {
         let (replica, grants) = (&self.replica, &self.grants);
-        let settings = self.auth_settings();
         VaultApi {
             secrets: Arc::clone(&self.secrets),
             kv_mounts: self.kv_mounts(),
-            mounts: Mounts::new(Arc::clone(replica), Arc::clone(&settings), Arc::clone(&self.entropy)),
+            mounts: self.auth_methods(),
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             service_tokens: Arc::new(self.service_tokens()),
-            identities: Identities::new(Arc::clone(replica), Arc::clone(grants), Arc::clone(&self.entropy)),
+            identities: self.identities(),
             logins,
-            auth_settings: settings,
+            auth_settings: self.auth_settings(),
             cluster: self.cluster(),
             audit_log: Arc::clone(&self.audit_log),
             wrapping: Wrapping::new(Arc::clone(replica), Arc::clone(&self.entropy)),
@@ -196,11 +211,13 @@ impl Components {
 
     fn native_api(
         &self,
+        settings: &Settings,
         lockouts: Arc<LockoutGuard>,
-        rewrap_enabled: bool,
+        logins: Arc<Logins>,
         stop: &CancellationToken,
     ) -> NativeApi {
         let (replica, grants, sealing) = (&self.replica, &self.grants, &self.sealing);
+        let access_review = AccessReview::new(Arc::clone(replica), Arc::clone(grants));
         NativeApi {
             secrets: Arc::clone(&self.secrets),
             kv_mounts: self.kv_mounts(),
@@ -208,11 +225,27 @@ impl Components {
             roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
             tokens: Tokens::new(Arc::clone(replica), Arc::clone(sealing), Arc::clone(grants)),
             service_tokens: self.service_tokens(),
+            people: People {
+                replica: Arc::clone(replica),
+                review: access_review.clone(),
+                identities: self.identities(),
+                auth_methods: self.auth_methods(),
+                kv_mounts: self.kv_mounts(),
+                audit_trails: self.audit_trails(settings),
+            },
+            setup: Setup {
+                logins: Arc::clone(&logins),
+                settings: self.auth_settings(),
+                auth_methods: self.auth_methods(),
+                roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
+            },
+            access_review,
+            logins,
             cluster: self.cluster(),
             rewrap_passes: RewrapPasses::new(
                 Arc::clone(replica),
                 Arc::clone(&self.keys.cached) as Arc<_>,
-                rewrap_enabled,
+                settings.workers.rewrap.enabled,
                 stop.clone(),
             )
             .with_key_move(self.keys.key_move.clone()),
@@ -248,6 +281,10 @@ impl Components {
             roles,
             tokens,
             service_tokens,
+            logins,
+            access_review,
+            people,
+            setup,
             cluster,
             rewrap_passes,
             key_status,
@@ -257,10 +294,9 @@ impl Components {
             lockouts,
             readiness,
             metrics: _,
-        } = self.native_api(lockouts, settings.workers.rewrap.enabled, stop);
-        let peers = Arc::new(RaftPeers(Arc::clone(&self.node)));
+        } = self.native_api(settings, lockouts, logins, stop);
         WebUi {
-            audit_trails: Arc::new(AuditTrails::new(Arc::clone(&audit_log), peers, settings.node.id)),
+            audit_trails: Arc::new(self.audit_trails(settings)),
             target_tester: TargetTester::new(Arc::clone(&secrets), Arc::clone(&self.target)),
             secrets,
             kv_mounts,
@@ -270,6 +306,12 @@ impl Components {
             tokens,
             service_tokens,
             logins,
+            auth_methods: self.auth_methods(),
+            auth_settings: self.auth_settings(),
+            identities: self.identities(),
+            access_review,
+            people,
+            setup,
             cluster,
             rewrap_passes,
             key_status,

@@ -8,7 +8,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use axum::extract::Request;
 use axum::response::Response;
+use hyperion_vault_app::access_review::AccessReview;
 use hyperion_vault_app::audit_heads::AuditHeads;
+use hyperion_vault_app::audit_trails::AuditTrails;
 use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::authentication::{Authenticator, LockoutGuard, ReadAuth};
 use hyperion_vault_app::backup::{BackupDependencies, Backups};
@@ -20,7 +22,9 @@ use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
 use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
+use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::rewrap::RewrapPasses;
@@ -28,6 +32,7 @@ use hyperion_vault_app::roles::Roles;
 use hyperion_vault_app::sealing::Sealing;
 use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_app::service_tokens::ServiceTokens;
+use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup};
@@ -162,13 +167,42 @@ impl Parts {
     }
 
     fn native_api(&self, node: &Arc<Node>) -> NativeApi {
-        let Parts { replica, grants, entropy, keys, sealing, audit_log, .. } = self;
+        let Parts { replica, grants, entropy, keys, sealing, audit_log, settings, .. } = self;
         let metrics = Arc::new(Metrics::new(Vec::new()));
         let secrets = Arc::new(Secrets::new(replica.clone(), sealing.clone(), true));
         let retention = secrets.deleted_retention();
+        let kv_mounts = Arc::new(KvMounts::new(replica.clone(), grants.clone(), entropy.clone(), retention));
+        let (provider, review) =
+            (Arc::new(NoIdentityProvider), AccessReview::new(replica.clone(), grants.clone()));
+        let logins = Logins::new(
+            replica.clone(),
+            grants.clone(),
+            settings.clone(),
+            sealing.clone(),
+            entropy.clone(),
+            provider,
+        );
+        let (logins, auth_methods) =
+            (Arc::new(logins), || Mounts::new(replica.clone(), settings.clone(), entropy.clone()));
         NativeApi {
+            people: People {
+                replica: replica.clone(),
+                review: review.clone(),
+                identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),
+                auth_methods: auth_methods(),
+                kv_mounts: kv_mounts.clone(),
+                audit_trails: AuditTrails::new(audit_log.clone(), Arc::new(NoPeers), node.node_id()),
+            },
+            setup: Setup {
+                logins: logins.clone(),
+                settings: settings.clone(),
+                auth_methods: auth_methods(),
+                roles: Roles::new(replica.clone(), grants.clone()),
+            },
+            access_review: review,
+            logins,
             secrets,
-            kv_mounts: Arc::new(KvMounts::new(replica.clone(), grants.clone(), entropy.clone(), retention)),
+            kv_mounts,
             shares: Shares::new(replica.clone(), entropy.clone()),
             roles: Roles::new(replica.clone(), grants.clone()),
             tokens: Tokens::new(replica.clone(), sealing.clone(), grants.clone()),
@@ -198,7 +232,7 @@ impl Parts {
     }
 
     fn vault_api(&self, native: &NativeApi) -> VaultApi {
-        let Parts { replica, grants, entropy, sealing, settings, .. } = self;
+        let Parts { replica, grants, entropy, settings, .. } = self;
         VaultApi {
             secrets: native.secrets.clone(),
             kv_mounts: native.kv_mounts.clone(),
@@ -208,14 +242,7 @@ impl Parts {
             policies: Policies::new(replica.clone(), grants.clone()),
             service_tokens: Arc::new(self.service_tokens()),
             identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),
-            logins: Arc::new(Logins::new(
-                replica.clone(),
-                grants.clone(),
-                settings.clone(),
-                sealing.clone(),
-                entropy.clone(),
-                Arc::new(NoIdentityProvider),
-            )),
+            logins: native.logins.clone(),
             auth_settings: settings.clone(),
             wrapping: Wrapping::new(replica.clone(), entropy.clone()),
             readiness: self.readiness(),
@@ -263,5 +290,19 @@ impl IdentityProvider for NoIdentityProvider {
         _: Zeroizing<Vec<u8>>,
     ) -> Result<Vec<u8>, ProviderError> {
         Err(ProviderError::Refused)
+    }
+}
+
+/// The simulation never searches the audit logs.
+struct NoPeers;
+
+#[async_trait]
+impl Peers for NoPeers {
+    fn others(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    async fn request(&self, _: u64, _: Vec<u8>, _: Duration) -> Result<Vec<u8>, String> {
+        Err("there are no peers".to_owned())
     }
 }

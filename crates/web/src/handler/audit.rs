@@ -149,6 +149,7 @@ fn action_category(action: Action) -> &'static str {
         | Action::SecretUndeleteVersions
         | Action::SecretSetMetadata
         | Action::SecretMove
+        | Action::SecretImport
         | Action::SecretCopy => "change",
         Action::SecretRotate | Action::SecretPrepare | Action::SecretApply | Action::SecretConfirm => {
             "rotate"

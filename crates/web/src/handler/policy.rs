@@ -1,8 +1,9 @@
 //! Handlers for ACL policies. They require the same capabilities as the corresponding Vault API routes.
 
 use axum::http::StatusCode;
+use hyperion_vault_app::access_review::Grant;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::tokenless_reads;
+use hyperion_vault_app::{revision, tokenless_reads};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::call::{
@@ -32,6 +33,13 @@ impl WebUi {
         permit.map_or(Ok(Vec::new()), |permit| self.policies.list(&permit))
     }
 
+    /// The policies that a user, login role or group can be given.
+    pub(super) fn assignable_policies(&self, user: &User) -> Vec<String> {
+        let mut names = self.policy_names(user).unwrap_or_default();
+        names.retain(|name| !PolicyName::BUILT_IN.contains(&name.as_str()));
+        names
+    }
+
     /// Whether `policy` alone allows `operation` on the secret.
     pub(super) fn policy_grants(
         &self,
@@ -40,7 +48,7 @@ impl WebUi {
         operation: Operation,
         name: &SecretName,
     ) -> Result<bool, HandlerError> {
-        Ok(self.policy_acl(user, policy)?.allows(operation, name))
+        Ok(self.policy_acl(user, policy)?.allows_in(&user.principal.mount, operation, name))
     }
 
     /// Compiles an ACL from a single policy.
@@ -63,7 +71,7 @@ impl WebUi {
         &self,
         user: &User,
         name: &str,
-        text: &str,
+        edit: (&str, Option<&str>),
         call: &mut Call,
     ) -> Result<(), HandlerError> {
         let name = PolicyName::parse(name);
@@ -72,7 +80,7 @@ impl WebUi {
         if !permit.target().name.can_be_written() {
             return Err(AppError::Invalid("this built-in policy cannot be modified".to_owned()).into());
         }
-        Ok(self.policies.write(&permit, text, call.reads_without_token(), &mut call.audit).await?)
+        Ok(self.policies.write(&permit, edit, call.reads_without_token(), &mut call.audit).await?)
     }
 }
 
@@ -97,13 +105,15 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let name = call.parameter.clone();
     call.audit.set_name(&name);
     let mut text = ui.policy_text(&user, &name)?;
+    let revision = revision::of(text.as_bytes());
+    let holders = ui.holders(&user, &Grant::Policy(parse_name(&name)?)).await?;
     if text.is_empty() {
         // The `root` policy has no text.
         EVERYTHING.clone_into(&mut text);
     }
     render_view(
         StatusCode::OK,
-        &policy(&user, Some(name), Field::new(text), call),
+        &Role { revision, holders, ..policy(&user, Some(name), Field::new(text), call) },
         render_mode(&call.headers),
     )
 }
@@ -132,7 +142,8 @@ async fn save(
     let name = existing.clone().unwrap_or_else(|| form.text("name").trim().to_owned());
     let text = form.text("policy");
     call.audit.set_name(&name);
-    match ui.write_policy(user, &name, text, call).await {
+    let seen = if existing.is_some() { form.text("revision") } else { revision::ABSENT };
+    match ui.write_policy(user, &name, (text, Some(seen)), call).await {
         Ok(()) => ui.redirect_with_notice(
             call,
             &Notice::new(NoticeKind::Saved, &name),
@@ -140,7 +151,12 @@ async fn save(
         ),
         Err(failure) => {
             let wrong = Field::with_error(text, failure.into_form_message()?);
-            let again = Role { name: Field::new(name), ..policy(user, existing, wrong, call) };
+            let stored = existing.as_ref().map(|name| ui.policy_text(user, name).ok());
+            let revision: String =
+                stored.iter().flatten().map(|text| revision::of(text.as_bytes())).collect();
+            let newer_text = stored.filter(|_| revision != seen).map(Option::unwrap_or_default);
+            let again =
+                Role { name: Field::new(name), revision, newer_text, ..policy(user, existing, wrong, call) };
             render_view(StatusCode::BAD_REQUEST, &again, render_mode(&call.headers))
         }
     }
@@ -159,7 +175,9 @@ fn policy(user: &User, existing: Option<String>, text: Field, call: &Call) -> Ro
         warning: call.reads_without_token().then_some(tokenless_reads::WARNING),
         description: Field::default(),
         grants: Grants::Policy(text),
-        holders: Vec::new(),
+        revision: String::new(),
+        newer_text: None,
+        holders: None,
         may_change,
     }
 }

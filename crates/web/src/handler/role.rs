@@ -1,23 +1,27 @@
 //! Handlers to view, create, edit and delete a role.
 
 use axum::http::StatusCode;
+use hyperion_vault_app::access_review::{Directory, Grant};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::roles::NewRole;
+use hyperion_vault_app::roles::{NewRole, revision_of};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{self, Action, PathPattern};
 use hyperion_vault_core::secret::Description;
+use hyperion_vault_core::token::Token;
 use hyperion_vault_pipeline::Call;
 
+use super::admin::links;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{render_mode, render_view, resource_url};
 use crate::session::User;
-use crate::view::{Field, Grants, Role, Rule};
+use crate::view::{Field, Grants, Holders, Role, Rule};
 
 const ROLES: &str = "/ui/access?show=roles";
+const HOLDERS_MAX: usize = 50;
 
 pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
@@ -49,21 +53,23 @@ pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
-    let role = existing(ui, &user, call)?;
+    let role = existing(ui, &user, call).await?;
     render_view(StatusCode::OK, &role, render_mode(&call.headers))
 }
 
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
-    let existing = existing(ui, &user, call)?;
+    let existing = existing(ui, &user, call).await?;
     let name = parse_name(call)?;
     if form.button("delete").is_some() {
         call.audit.set_action(AuditAction::RoleDelete, 303);
         ui.roles.delete(user.admin()?, name.clone(), &mut call.audit).await?;
         return ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, name.as_str()), ROLES);
     }
-    let mut role = Role { grants: from_form(&user, &form, call).grants, ..existing };
+    let (stored, grants) = (existing.grants.clone(), from_form(&user, &form, call).grants);
+    let (current, revision) = (existing.revision.clone(), form.text("revision").to_owned());
+    let mut role = Role { grants, revision, ..existing };
     if handle_button(&mut role, &form) {
         call.audit.set_action(AuditAction::RoleRead, 200);
         return render_view(StatusCode::OK, &role, render_mode(&call.headers));
@@ -71,13 +77,46 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let Some(rules) = rules(&mut role.grants) else {
         return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers));
     };
-    match ui.roles.set_rules(user.admin()?, name.clone(), rules, &mut call.audit).await {
+    match ui.roles.edit_rules(user.admin()?, name.clone(), (rules, &role.revision), &mut call.audit).await {
         Ok(_) => ui.redirect_with_notice(
             call,
             &Notice::new(NoticeKind::Saved, name.as_str()),
             &resource_url("/ui/roles/", name.as_str()),
         ),
+        Err(AppError::Conflict(reason)) if role.revision != current => {
+            let reason =
+                format!("{reason}. {}. Save again to replace those rules with yours", describe(&stored));
+            render_errors(Role { revision: current, ..role }, AppError::Conflict(reason), call)
+        }
         Err(error) => render_errors(role, error, call),
+    }
+}
+
+fn describe(grants: &Grants) -> String {
+    match grants {
+        Grants::Rules(rules) if !rules.is_empty() => {
+            let rules: Vec<_> =
+                rules.iter().map(|rule| format!("{} on {}", rule.action, rule.path.value)).collect();
+            format!("It now allows {}", rules.join(", "))
+        }
+        _ => "It now has no rules".to_owned(),
+    }
+}
+
+impl WebUi {
+    /// Returns `None` unless the user is an admin.
+    pub(super) async fn holders(&self, user: &User, grant: &Grant) -> Result<Option<Holders>, AppError> {
+        let Ok(permit) = user.admin() else { return Ok(None) };
+        let Directory { subjects, is_partial } = self.access_review.holders(permit, grant).await?;
+        let first = subjects
+            .iter()
+            .take(HOLDERS_MAX)
+            .map(|subject| (links::subject(user, subject), subject.kind.as_str()));
+        Ok(Some(Holders {
+            first: first.collect(),
+            has_more: is_partial || subjects.len() > HOLDERS_MAX,
+            blocks_deletion: false,
+        }))
     }
 }
 
@@ -93,11 +132,12 @@ fn parse_name(call: &mut Call) -> Result<RoleName, AppError> {
     RoleName::parse(&name).map_err(|_| AppError::NotFound("no such role"))
 }
 
-fn existing(ui: &WebUi, user: &User, call: &mut Call) -> Result<Role, HandlerError> {
+async fn existing(ui: &WebUi, user: &User, call: &mut Call) -> Result<Role, HandlerError> {
     let name = parse_name(call)?;
     let role = ui.roles.read(user.admin()?, &name, &mut call.audit)?;
-    let mut tokens = ui.tokens.list(user.admin()?)?;
-    tokens.retain(|token| token.role == name && token.revoked_at.is_none());
+    let is_blocking = |token: &Token| token.role == name && token.revoked_at.is_none();
+    let blocks_deletion = ui.tokens.list(user.admin()?)?.iter().any(is_blocking);
+    let holders = ui.holders(user, &Grant::Role(name.clone())).await?;
     let rule = |rule: &policy::Rule| Rule {
         action: rule.action.as_str().to_owned(),
         path: Field::new(rule.path.as_str()),
@@ -111,7 +151,8 @@ fn existing(ui: &WebUi, user: &User, call: &mut Call) -> Result<Role, HandlerErr
         } else {
             Grants::Rules(role.rules.iter().map(rule).collect())
         },
-        holders: tokens.iter().map(|token| token.name.to_string()).collect(),
+        revision: revision_of(&role),
+        holders: holders.map(|holders| Holders { blocks_deletion, ..holders }),
         may_change: !role.is_built_in(),
         ..blank(user, Vec::new(), call)
     })
@@ -126,7 +167,9 @@ fn blank(user: &User, rules: Vec<Rule>, call: &Call) -> Role {
         name: Field::default(),
         description: Field::default(),
         grants: Grants::Rules(rules),
-        holders: Vec::new(),
+        revision: String::new(),
+        newer_text: None,
+        holders: None,
         may_change: true,
     }
 }

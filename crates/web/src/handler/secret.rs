@@ -353,7 +353,10 @@ impl WebUi {
         call: &Call,
     ) -> Result<Option<Vec<Reader>>, HandlerError> {
         let Ok(permit) = user.admin() else { return Ok(None) };
-        let roles = self.roles.list(permit)?;
+        // Roles and tokenless reads cover only the built-in mount.
+        let is_built_in = call.mount().is_built_in();
+        let mut roles = self.roles.list(permit)?;
+        roles.retain(|role| role.is_admin || is_built_in);
         let reader = |role: &Role| {
             let granting = role.rules.iter().find(|rule| {
                 matches!(rule.action, Action::Read | Action::Any) && covers(rule.path.as_str(), name.as_str())
@@ -362,7 +365,7 @@ impl WebUi {
             (role.is_admin || path.is_some())
                 .then(|| Reader::Role { name: role.name.to_string(), path: path.filter(|_| !role.is_admin) })
         };
-        let tokenless = call.reads_without_token().then_some(Reader::Tokenless);
+        let tokenless = (is_built_in && call.reads_without_token()).then_some(Reader::Tokenless);
         let mut readers: Vec<Reader> = tokenless.into_iter().chain(roles.iter().filter_map(reader)).collect();
         let policies = self.policy_names(user)?;
         for policy in policies.iter().take(POLICIES_MAX) {
@@ -376,7 +379,7 @@ impl WebUi {
 }
 
 /// Whether a role's path pattern matches `name`.
-pub(super) fn covers(path: &str, name: &str) -> bool {
+fn covers(path: &str, name: &str) -> bool {
     path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix))
 }
 

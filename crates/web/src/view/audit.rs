@@ -192,7 +192,7 @@ impl View for Audit {
 }
 
 /// Builds a query string from the non-empty parameters. Returns `?` if there are none.
-pub(super) fn query_string(parameters: &[(&str, &str)]) -> String {
+pub(crate) fn query_string(parameters: &[(&str, &str)]) -> String {
     let mut query = String::from("?");
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         if !query.ends_with('?') {

@@ -57,6 +57,8 @@ pub struct Sections {
     /// Whether the user may create secrets under at least one path.
     pub create: bool,
     pub share: bool,
+    /// Whether the user signed in with a password, which they can change.
+    pub password: bool,
     pub access: bool,
     pub audit: bool,
     /// Failure count for the Health badge, or `None` to hide the entry.
@@ -105,6 +107,10 @@ pub(crate) trait Framed {
 
     fn title(&self) -> Cow<'_, str>;
 
+    fn section(&self) -> Section {
+        Self::SECTION
+    }
+
     /// The initial value of the search field.
     fn query(&self) -> &str {
         ""
@@ -123,7 +129,7 @@ impl Frame {
     }
 
     pub(crate) fn entries(&self, section: Section) -> Vec<Entry> {
-        let Sections { share, access, audit, health, create: _ } = self.sections;
+        let Sections { share, access, audit, health, .. } = self.sections;
         let base = self.base();
         let entries = [
             (true, Section::Secrets, format!("{base}/secrets/"), "key", "Secrets"),

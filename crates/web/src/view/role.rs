@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 
 use askama::Template;
+use hyperion_vault_core::policy::DEFAULT_POLICY;
 
 use super::frame::{self, Framed, Section};
-use super::{Field, Frame};
+use super::{Field, Frame, Link};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
@@ -24,9 +25,24 @@ pub struct Role {
     pub name: Field,
     pub description: Field,
     pub grants: Grants,
-    /// Tokens with this role. A role in use cannot be deleted.
-    pub holders: Vec<String>,
+    /// The stored revision that the edit starts from, posted as `revision`.
+    pub revision: String,
+    /// The stored text of a policy that someone else changed during the edit.
+    pub newer_text: Option<String>,
+    /// `None` if the user may not see them.
+    pub holders: Option<Holders>,
     pub may_change: bool,
+}
+
+/// Those who lose access if the role or policy is deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holders {
+    /// Each with its kind.
+    pub first: Vec<(Link, &'static str)>,
+    /// Whether there are, or may be, more.
+    pub has_more: bool,
+    /// Whether a named token has the role, which then cannot be deleted.
+    pub blocks_deletion: bool,
 }
 
 /// The permissions of a role or policy.
@@ -59,6 +75,11 @@ const ACTIONS: [(&str, &str); 6] = [
 impl Role {
     fn is_policy(&self) -> bool {
         matches!(self.grants, Grants::Policy(_))
+    }
+
+    fn may_delete(&self) -> bool {
+        let is_default = self.is_policy() && self.existing.as_deref() == Some(DEFAULT_POLICY);
+        self.may_change && !is_default && self.holders.as_ref().is_none_or(|holders| !holders.blocks_deletion)
     }
 
     fn actions(&self) -> [(&'static str, &'static str); 6] {

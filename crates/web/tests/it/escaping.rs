@@ -54,6 +54,7 @@ fn all_sample_strings_are_substitutable() {
     // Building a `String` directly from a literal would bypass the substitution function.
     for source in [
         include_str!("../samples/access.rs"),
+        include_str!("../samples/admin.rs"),
         include_str!("../samples/edit.rs"),
         include_str!("../samples/operation.rs"),
         include_str!("../samples/secret.rs"),

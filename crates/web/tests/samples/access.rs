@@ -1,65 +1,47 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Access, AccessCheck, AccessResult, Decision, Field, Grants, IssueToken, IssuedToken, Listing,
-    ListingCounts, LoginRow, Machine, Person, Reason, Role, RoleRow, Rule, TokenRow,
+    Access, AccessCheck, AccessResult, Answer, Field, Grants, Holders, IssueToken, IssuedToken, Listing,
+    LoginRow, Reason, Role, RoleRow, Rule, Tab, TokenRow,
 };
 
+use super::admin::{link, table};
 use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, strings};
 
 const LONG: &str = "fulfilment-release-automation-for-all-carriers-in-the-eu-central-region-and-beyond";
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
-    let result = |decision, reasons| Some(AccessResult { decision, reasons });
-    let granted = result(Decision::Granted, vec![Reason::Admin { role: text("admin") }]);
-    let addresses = Reason::Addresses { are_allowed: false, ranges: text("192.0.2.0/24") };
+    let result =
+        |is_listing, answers, notes| Some(AccessResult { is_listing, answers, notes: strings(text, notes) });
+    let people = || access(text, Listing::Table(table(text)));
     vec![
         sample(
             "06-access",
             Access {
-                result: result(Decision::Denied, reasons(text)),
+                result: result(false, vec![answer(text, false)], &[]),
                 ..access(text, Listing::Tokens(tokens(text, 9)))
             },
         ),
         sample("06-access-40-tokens", access(text, Listing::Tokens(tokens(text, 40)))),
-        sample("06-access-people", Access { result: granted, ..access(text, Listing::People(people(text))) }),
         sample(
-            "06-access-machines",
-            Access {
-                result: result(Decision::AddressNotAllowed, vec![addresses]),
-                ..access(text, Listing::Machines(machines(text)))
-            },
+            "06-access-people",
+            Access { result: result(false, vec![answer(text, true)], &[]), ..people() },
         ),
         sample(
-            "06-access-roles",
+            "06-access-who-can",
             Access {
-                result: result(Decision::NotGranted, Vec::new()),
-                ..access(text, Listing::Roles(roles(text)))
+                result: result(true, vec![answer(text, true); 3], &["12 more are not shown."]),
+                is_partial: true,
+                ..people()
             },
         ),
-        sample(
-            "06-access-policies",
-            Access {
-                result: result(
-                    Decision::Granted,
-                    vec![Reason::Policy { name: text("team"), grants: false }, Reason::Tokenless],
-                ),
-                ..access(text, Listing::Policies(strings(text, &["team", "default", LONG])))
-            },
-        ),
+        sample("06-access-roles", access(text, Listing::Roles(roles(text)))),
         sample("06-access-logins", access(text, Listing::Logins(logins(text)))),
-        sample(
-            "06-access-nobody",
-            Access {
-                result: result(Decision::UnknownSubject, Vec::new()),
-                ..access(text, Listing::People(Vec::new()))
-            },
-        ),
         sample("06-role", role(text)),
         sample(
             "06-role-new",
             Role {
                 existing: None,
-                holders: Vec::new(),
+                holders: None,
                 problem: Some(text("A role with this name already exists.")),
                 ..role(text)
             },
@@ -71,6 +53,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
                     text("path \"secret/data/orders/*\" {\n  capabilities = [\"read\"]\n}\n"),
                     text("Line 2: no such capability."),
                 )),
+                newer_text: Some(text("# Nothing yet.")),
                 ..role(text)
             },
         ),
@@ -98,29 +81,42 @@ fn access(text: Text, listing: Listing) -> Access {
         check: AccessCheck {
             subject: text("orders-service"),
             action: text("rotate"),
+            mount: text("secret"),
             path: text("payments/prod/STRIPE_SECRET_KEY"),
             subjects: strings(text, &["orders-service", "ci/deploy"]),
         },
         result: None,
         listing,
-        counts: ListingCounts { people: 14, machines: 38, roles: 21, policies: 4, tokens: 9, logins: 28 },
+        tabs: vec![
+            Tab { code: "people", label: "People", count: Some(14) },
+            Tab { code: "mounts", label: "Mounts", count: None },
+        ],
+        tab: "people",
+        is_partial: false,
         after: Some(text("webhook-dispatcher")),
     }
 }
 
-fn reasons(text: Text) -> Vec<Reason> {
-    let rule = |role: &str, grants, action: &str, path: &str| Reason::Rule {
-        role: text(role),
-        grants,
-        action: text(action),
-        path: text(path),
-        decides: !grants,
+fn answer(text: Text, is_allowed: bool) -> Answer {
+    let reason = |icon, name, clause| Reason {
+        icon,
+        grant: Some(("policy", link(text, name, "/ui/policies/team"))),
+        text: text(clause),
     };
-    vec![
-        Reason::Addresses { are_allowed: true, ranges: text("10.4.0.0/16") },
-        rule("orders-service", true, "read", "payments/*"),
-        rule("card-data-isolation", false, "everything", "payments/prod/*"),
-    ]
+    Answer {
+        subject: link(text, "userpass/external-auditor", "/ui/person?name=userpass/external-auditor"),
+        kind: "person",
+        is_allowed,
+        reasons: vec![
+            reason(
+                if is_allowed { "check" } else { "cross" },
+                "team",
+                "has a rule on secret/data/payments/prod/*.",
+            ),
+            reason("", LONG, "has no matching rule."),
+            Reason { icon: "warn", grant: None, text: text("Only from 10.4.0.0/16.") },
+        ],
+    }
 }
 
 fn tokens(text: Text, count: usize) -> Vec<TokenRow> {
@@ -153,56 +149,17 @@ fn tokens(text: Text, count: usize) -> Vec<TokenRow> {
 }
 
 fn logins(text: Text) -> Vec<LoginRow> {
-    let login = |holder: &str, roles: &[&str], policies: &[&str], creation_path: &str, expires_at| LoginRow {
+    let login = |holder: &str, grants: &[&str], creation_path: &str, expires_at| LoginRow {
         accessor: text("7f3a0d5c9e1b48a2b6d4f0813c5e7a92"),
         holder: text(holder),
-        roles: strings(text, roles),
-        policies: strings(text, policies),
+        grants: grants.iter().map(|name| link(text, name, "/ui/roles/shop")).collect(),
         creation_path: text(creation_path),
         created_at: ago(4 * MINUTE),
         expires_at,
     };
     vec![
-        login("bootstrap-admin", &["admin"], &[], "ui/sign-in", Some(ahead(7 * HOUR))),
-        login("github/repo:org/shop:ref:main", &["shop"], &["default", LONG], "auth/github/login", None),
-    ]
-}
-
-fn people(text: Text) -> Vec<Person> {
-    let person = |name: &str, by: &str, roles: &[&str], last_at| Person {
-        name: text(name),
-        auth_method: text(by),
-        roles: strings(text, roles),
-        last_at,
-    };
-    vec![
-        person("platform-oncall", "single sign-on, group platform", &["admin"], Some(ago(MINUTE))),
-        person(
-            "support-tier2",
-            "single sign-on, group support",
-            &["support", "orders-reader"],
-            Some(ago(4 * DAY)),
-        ),
-        person("external-auditor", "username", &["audit-reader"], Some(ago(250 * DAY))),
-        person(LONG, "username", &[], None),
-    ]
-}
-
-fn machines(text: Text) -> Vec<Machine> {
-    let machine = |name: &str, login: &str, bound: &str| Machine {
-        name: text(name),
-        login: text(login),
-        bound_to: text(bound),
-        roles: strings(text, &["orders-service"]),
-        last_at: Some(ago(4 * MINUTE)),
-    };
-    vec![
-        machine("ci/deploy", "JWT", "repository platform/orders-api, branch main"),
-        machine(
-            "orders-api",
-            "Kubernetes",
-            "service account orders-api in namespace orders-production-eu-central-1",
-        ),
+        login("bootstrap-admin", &["admin"], "ui/sign-in", Some(ahead(7 * HOUR))),
+        login("github/repo:org/shop:ref:main", &["shop", "default", LONG], "auth/github/login", None),
     ]
 }
 
@@ -235,7 +192,13 @@ fn role(text: Text) -> Role {
             rule("read", Field::new(text("orders-api/prod/*"))),
             rule("rotate", wrong),
         ]),
-        holders: strings(text, &["orders-api", "ci/deploy"]),
+        revision: text("9f86d081"),
+        newer_text: None,
+        holders: Some(Holders {
+            first: vec![(link(text, "ci/deploy", "/ui/audit"), "token")],
+            has_more: true,
+            blocks_deletion: false,
+        }),
         may_change: true,
     }
 }

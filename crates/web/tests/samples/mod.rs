@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod access;
+mod admin;
 mod edit;
 mod operation;
 mod secret;
@@ -43,6 +44,7 @@ pub(crate) fn all(text: Text) -> Vec<Sample> {
     all.extend(secret::samples(text));
     all.extend(edit::samples(text));
     all.extend(access::samples(text));
+    all.extend(admin::samples(text));
     all.extend(operation::samples(text));
     all.extend(sharing::samples(text));
     all
@@ -78,7 +80,14 @@ fn frame(text: Text) -> Frame {
             is_admin: true,
             roles: strings(text, &["admin"]),
         },
-        sections: Sections { create: true, share: true, access: true, audit: true, health: Some(2) },
+        sections: Sections {
+            create: true,
+            share: true,
+            password: true,
+            access: true,
+            audit: true,
+            health: Some(2),
+        },
         form_token: text("g0Hn3VjX2mQ9"),
         toast: None,
     }

@@ -57,10 +57,10 @@ async fn access_check_reports_tokenless_reads() {
         create_role(&vault, "shop", &[("read", "shop/*")]).await;
         let admin = AdminSession::new(&vault).await;
         for page in [question, "/ui/secrets/h/a"] {
-            let is_listed = admin.get(page).await.contains("Any client at an allowed IP address");
+            let is_listed = admin.get(page).await.contains("Any client at an allowed ");
             assert_eq!(is_listed, is_tokenless, "{read_auth}: {page}");
         }
-        assert_eq!(admin.get(question).await.contains("No rule grants access"), !is_tokenless);
+        assert_eq!(admin.get(question).await.contains("<b>Yes.</b>"), is_tokenless);
     }
 }
 

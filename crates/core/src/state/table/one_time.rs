@@ -83,20 +83,20 @@ pub fn by_accessor(rows: &dyn Rows, accessor: Accessor) -> Result<Option<OneTime
     scan(rows, |row| (row.accessor == accessor).then_some(row))
 }
 
-/// Returns the accessors of the values that match `filter`. Blocking: this scans the table.
+/// Collects the results of `select`. Blocking: this scans the table.
 ///
 /// # Errors
 /// [`StateFault`].
-pub fn accessors(
+pub fn filter_map<T>(
     rows: &dyn Rows,
-    filter: impl Fn(&OneTimeResponse) -> bool,
-) -> Result<Vec<Accessor>, StateFault> {
-    let mut accessors = Vec::new();
+    select: impl Fn(&OneTimeResponse) -> Option<T>,
+) -> Result<Vec<T>, StateFault> {
+    let mut selected = Vec::new();
     scan::<()>(rows, |row| {
-        accessors.extend(filter(&row).then_some(row.accessor));
+        selected.extend(select(&row));
         None
     })?;
-    Ok(accessors)
+    Ok(selected)
 }
 
 /// Visits the rows until `visit` returns a result.

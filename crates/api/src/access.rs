@@ -1,0 +1,129 @@
+//! Wire types for access reviews, people, guided setup and a user's own account.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::text::SecretText;
+
+/// A person, machine, group, login role, token, role or policy.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubjectInfo {
+    /// `tokenless`, `person`, `group`, `login-role`, `machine`, `token`, `service-token`, `role` or `policy`.
+    pub kind: String,
+    pub name: String,
+    pub description: String,
+    pub disabled: bool,
+    pub roles: Vec<String>,
+    /// Includes those of its groups, but not `default`.
+    pub policies: Vec<String>,
+}
+
+/// `GET /v1/admin/people` and `GET /v1/admin/access/holders`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubjectList {
+    pub subjects: Vec<SubjectInfo>,
+    /// Whether the vault has too many entities or service tokens to examine all of them.
+    pub partial: bool,
+}
+
+/// `GET /v1/admin/access`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessReport {
+    pub findings: Vec<AccessFinding>,
+    /// As in [`SubjectList`].
+    pub partial: bool,
+}
+
+/// The decision for one subject.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessFinding {
+    pub subject: SubjectInfo,
+    pub allowed: bool,
+    pub reasons: Vec<AccessReason>,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AccessReason {
+    /// `allows`, `denies`, `note` or `irrelevant`.
+    pub verdict: String,
+    pub text: String,
+}
+
+/// `POST /v1/admin/people/disable`, `enable` and `offboard`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PersonRequest {
+    /// `METHOD/NAME`, or a name that only one person has.
+    pub name: String,
+}
+
+/// The result of `POST /v1/admin/people/offboard`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OffboardingReport {
+    pub name: String,
+    pub revoked_tokens: u64,
+    /// The secrets that the person read or wrote and that have no newer version.
+    pub secrets: Vec<KnownSecretInfo>,
+    /// The names and accessors of valid tokens that the person created, and that are independent of their login.
+    pub remaining_tokens: Vec<String>,
+    /// The nodes whose audit logs could not be searched.
+    pub unreachable_nodes: Vec<u64>,
+    /// Whether the search ended before the start of the audit logs.
+    pub partial: bool,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownSecretInfo {
+    pub mount: String,
+    pub name: String,
+    pub last_seen_at: String,
+    /// Whether the secret has since been moved or deleted.
+    pub missing: bool,
+}
+
+/// `POST /v1/admin/setup/{provider}`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SetupRequest {
+    /// The keys are the flags of `hyperion-vault setup PROVIDER`, with underscores.
+    pub answers: BTreeMap<String, SecretText>,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetupReport {
+    /// Describes each setting that was created.
+    pub created: Vec<String>,
+    pub instructions: String,
+    pub snippet: String,
+}
+
+/// `POST /v1/account/password`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChangePasswordRequest {
+    pub current_password: SecretText,
+    pub new_password: SecretText,
+}
+
+/// An unopened share.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShareInfo {
+    /// Identifies the share in the audit log. It cannot be used to open it.
+    pub id: String,
+    pub created_by: String,
+    pub created_at: String,
+    pub expires_at: String,
+}

@@ -1,0 +1,89 @@
+//! Client methods for access reviews, people, guided setup, shares and a user's own account.
+
+use reqwest::Method;
+use serde_json::json;
+
+use super::retry::TimeoutClass;
+use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
+use crate::access::{
+    AccessReport, ChangePasswordRequest, OffboardingReport, SetupReport, SetupRequest, ShareInfo, SubjectList,
+};
+
+/// A read that scans the state, and so may exceed the usual timeout.
+fn scan(path: Path) -> ApiRequest {
+    ApiRequest { timeout_class: TimeoutClass::Change, ..ApiRequest::read(path) }
+}
+
+fn for_person(action: &'static str, name: &str) -> ApiRequest {
+    let path = Path::new("/v1/admin/people").then(action);
+    ApiRequest::once(Method::POST, path).with(write::plain(&json!({ "name": name })))
+}
+
+#[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
+impl Client {
+    /// `GET /v1/admin/access`: whether `who` may perform `action` on the secret, or without `who`, everyone who may.
+    pub async fn review_access(
+        &self,
+        who: Option<&str>,
+        action: &str,
+        name: &str,
+    ) -> Result<AccessReport, ClientError> {
+        let optional = [("who", who), ("mount", self.mount.as_deref())];
+        let optional: Vec<_> = optional.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        let path = Path::new("/v1/admin/access").with(&[("action", action), ("name", name)]).with(&optional);
+        read_json(self.execute(scan(path)).await?).await
+    }
+
+    /// `GET /v1/admin/access/holders?role=`.
+    pub async fn role_holders(&self, name: &str) -> Result<SubjectList, ClientError> {
+        read_json(self.execute(scan(Path::new("/v1/admin/access/holders").with(&[("role", name)]))).await?)
+            .await
+    }
+
+    /// `GET /v1/admin/access/holders?policy=`.
+    pub async fn policy_holders(&self, name: &str) -> Result<SubjectList, ClientError> {
+        read_json(self.execute(scan(Path::new("/v1/admin/access/holders").with(&[("policy", name)]))).await?)
+            .await
+    }
+
+    /// `GET /v1/admin/people`.
+    pub async fn list_people(&self) -> Result<SubjectList, ClientError> {
+        read_json(self.execute(scan(Path::new("/v1/admin/people"))).await?).await
+    }
+
+    /// `POST /v1/admin/people/disable` or `enable`.
+    pub async fn set_person_disabled(&self, name: &str, is_disabled: bool) -> Result<(), ClientError> {
+        self.execute(for_person(if is_disabled { "/disable" } else { "/enable" }, name)).await.map(drop)
+    }
+
+    /// `POST /v1/admin/people/offboard`.
+    pub async fn offboard(&self, name: &str) -> Result<OffboardingReport, ClientError> {
+        read_json(self.execute(for_person("/offboard", name).allow_long()).await?).await
+    }
+
+    /// `POST /v1/admin/setup/{provider}`.
+    pub async fn set_up_login(
+        &self,
+        provider: &str,
+        request: &SetupRequest,
+    ) -> Result<SetupReport, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::child("/v1/admin/setup/", provider)?);
+        read_json(self.execute(call.with(write::setup(request)).allow_long()).await?).await
+    }
+
+    /// `POST /v1/account/password`.
+    pub async fn change_password(&self, request: &ChangePasswordRequest) -> Result<(), ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/account/password"));
+        self.execute(call.with(write::change_password(request))).await.map(drop)
+    }
+
+    /// `GET /v1/shares`.
+    pub async fn list_shares(&self) -> Result<Vec<ShareInfo>, ClientError> {
+        read_list(self.execute(ApiRequest::read(Path::new("/v1/shares"))).await?).await
+    }
+
+    /// `DELETE /v1/shares/{id}`.
+    pub async fn revoke_share(&self, id: &str) -> Result<(), ClientError> {
+        self.execute(ApiRequest::once(Method::DELETE, Path::child("/v1/shares/", id)?)).await.map(drop)
+    }
+}

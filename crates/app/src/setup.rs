@@ -1,0 +1,210 @@
+//! Guided setup: turns a few answers into an auth method, a login role and a native role, and returns the snippet for
+//! the other side. It never changes an existing setting, so it can be run again for the next repository or group.
+
+mod questions;
+mod recipe;
+mod snippet;
+
+use std::sync::Arc;
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtKeys, KubernetesConfig, SettingName};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Acl, Action, Operation, PathPattern, Principal, Rule, call};
+
+pub use questions::{Answers, Provider, Question, Style};
+
+use crate::auth_settings::{AuthSettings, auth_name};
+use crate::error::AppError;
+use crate::logins::{KeySource, Logins, SettingInput};
+use crate::mounts::{MountChange, Mounts};
+use crate::roles::{NewRole, Roles};
+use recipe::Recipe;
+
+pub struct Setup {
+    pub logins: Arc<Logins>,
+    pub settings: Arc<AuthSettings>,
+    pub auth_methods: Mounts,
+    pub roles: Roles,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetupResult {
+    /// What was created, such as `the auth method github`.
+    pub created: Vec<String>,
+    /// Where the snippet goes.
+    pub instructions: &'static str,
+    pub snippet: String,
+}
+
+/// One run of the setup.
+struct Run<'a> {
+    setup: &'a Setup,
+    caller: &'a Principal,
+    path: AuthName,
+    created: Vec<String>,
+}
+
+impl Setup {
+    /// Needs an admin.
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] if a setting exists and differs. An auth method whose issuer can't be reached is not
+    /// left behind.
+    pub async fn run(
+        &self,
+        caller: &Principal,
+        answers: &Answers,
+        audit: &mut AuditContext,
+    ) -> Result<SetupResult, AppError> {
+        let (recipe, path) = (Recipe::new(answers)?, auth_name(answers.get("path"))?);
+        audit.set_name(&format!("{path}/{}", answers.get("role")));
+        let role = self.missing_role(caller, answers)?;
+        let mut run = Run { setup: self, caller, path, created: Vec::new() };
+        let is_new = run.enable(answers.provider(), audit).await?;
+        if let Err(error) = run.configure(&recipe, answers, audit).await {
+            if is_new {
+                audit.restart();
+                self.auth_methods.disable(&caller.permit(call::DisableAuthMethod(run.path))?, audit).await?;
+            }
+            return Err(error);
+        }
+        if let Some(role) = role {
+            audit.restart();
+            let role = self.roles.create(caller.authorize_admin()?, role, audit).await?;
+            run.created.push(format!(
+                "the role {}, which can read {} and its folder",
+                role.name,
+                answers.get("folder")
+            ));
+        }
+        let (instructions, snippet) = snippet::for_answers(answers);
+        Ok(SetupResult { created: run.created, instructions, snippet })
+    }
+
+    /// Returns the native role to create, or `None` if it exists.
+    fn missing_role(&self, caller: &Principal, answers: &Answers) -> Result<Option<NewRole>, AppError> {
+        let name = RoleName::parse(answers.get("role"))
+            .map_err(|error| AppError::Invalid(format!("role {error}")))?;
+        let (folder, invalid) = (answers.get("folder"), |error| AppError::Invalid(format!("folder {error}")));
+        let existing = self.roles.list(caller.authorize_admin()?)?.into_iter().find(|role| role.name == name);
+        if let Some(role) = existing {
+            let inside = SecretName::parse(&format!("{folder}/x")).map_err(invalid)?;
+            if answers.is_given("folder") && !Acl::from_role(&role).allows(Operation::Read, &inside) {
+                let message = format!(
+                    "the role {name} exists and cannot read {folder}/; edit it, or choose another name"
+                );
+                return Err(AppError::Conflict(message));
+            }
+            return Ok(None);
+        }
+        let rule = |path: String| {
+            Ok(Rule { action: Action::Read, path: PathPattern::parse(&path).map_err(invalid)? })
+        };
+        let rules = [folder.to_owned(), format!("{folder}/*")]
+            .into_iter()
+            .map(rule)
+            .collect::<Result<_, AppError>>()?;
+        Ok(Some(NewRole { name, description: None, is_admin: false, rules }))
+    }
+}
+
+impl Run<'_> {
+    /// Returns whether the auth method is new.
+    async fn enable(&mut self, provider: Provider, audit: &mut AuditContext) -> Result<bool, AppError> {
+        let method = provider.method();
+        match self.setup.auth_methods.login(self.path.as_str())? {
+            Some(mount) if mount.method == method => return Ok(false),
+            Some(_) => return Err(self.taken("another type")),
+            None => {}
+        }
+        let permit = self.caller.permit(call::EnableAuthMethod(self.path.clone()))?;
+        let kind = (method, provider == Provider::SingleSignOn);
+        self.setup.auth_methods.enable(&permit, kind, &MountChange::default(), audit).await?;
+        self.created.push(format!("the auth method {}", self.path));
+        Ok(true)
+    }
+
+    async fn configure(
+        &mut self,
+        recipe: &Recipe,
+        answers: &Answers,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let (settings, logins, name) = (&self.setup.settings, &self.setup.logins, answers.get("role"));
+        audit.restart();
+        match recipe {
+            Recipe::Kubernetes { config, role } => {
+                let own = SettingName::<KubernetesConfig>::for_mount(self.path.clone());
+                match settings.named(&own)? {
+                    Some(old) if old.host == config.host.trim_end_matches('/') => {}
+                    Some(_) => return Err(self.taken("another API server")),
+                    None => {
+                        logins
+                            .write_kubernetes_config(&settings.permit_write(self.caller, own)?, config, audit)
+                            .await?
+                    }
+                }
+                self.create("login role", name, &**role, audit).await
+            }
+            Recipe::Jwt { config, role, group } => {
+                let own = SettingName::<JwtConfig>::for_mount(self.path.clone());
+                let is_same = |old: &JwtConfig| match (&old.keys, &config.keys) {
+                    (JwtKeys::Discovery(old_url), KeySource::Discovery { url, .. }) => {
+                        old_url == url && old.client_id == config.client_id
+                    }
+                    _ => false,
+                };
+                match settings.named(&own)? {
+                    Some(old) if is_same(&old) => {}
+                    Some(_) => return Err(self.taken("another issuer or client")),
+                    None => {
+                        logins
+                            .write_jwt_config(&settings.permit_write(self.caller, own)?, config, audit)
+                            .await?
+                    }
+                }
+                self.create("login role", config.default_role.as_deref().unwrap_or(name), &**role, audit)
+                    .await?;
+                match group {
+                    Some(group) => self.create("group mapping", answers.get("group"), group, audit).await,
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+
+    /// Creates a setting, unless an equal one exists.
+    async fn create<I: SettingInput<Setting: PartialEq>>(
+        &mut self,
+        noun: &str,
+        name: &str,
+        input: &I,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let (settings, label) = (&self.setup.settings, format!("the {noun} {}/{name}", self.path));
+        let name = SettingName::<I::Setting>::parse(self.path.clone(), name);
+        let name = name.map_err(|error| AppError::Invalid(format!("the name of the {noun} {error}")))?;
+        if settings.named(&name)? == Some(input.apply(None)?) {
+            return Ok(());
+        }
+        let create = |old: Option<I::Setting>| match old {
+            Some(_) => {
+                Err(AppError::Conflict(format!("{label} exists with other settings; edit or delete it")))
+            }
+            None => input.apply(None),
+        };
+        audit.restart();
+        settings.write(&settings.permit_write(self.caller, name)?, audit, create).await?;
+        self.created.push(label);
+        Ok(())
+    }
+
+    fn taken(&self, difference: &str) -> AppError {
+        AppError::Conflict(format!(
+            "the auth method {} exists with {difference}; choose another path",
+            self.path
+        ))
+    }
+}

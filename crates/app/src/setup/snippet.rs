@@ -1,0 +1,81 @@
+//! The text that completes a setup on the other side. Only answers of the style `Word` are substituted.
+
+use super::questions::{Answers, Provider};
+use super::recipe::{POD_AUDIENCE, redirect_uris};
+
+/// Returns the instructions and the snippet.
+pub(super) fn for_answers(answers: &Answers) -> (&'static str, String) {
+    let [url, path, role, folder] = ["vault_url", "path", "role", "folder"].map(|key| answers.get(key));
+    let login = format!("hyperion-vault login --method jwt --mount {path} --role {role}");
+    match answers.provider() {
+        Provider::GitHub => (
+            "Add this job to a workflow. The runner needs hyperion-vault. Replace ./deploy with your command.",
+            format!(
+                r#"jobs:
+  deploy:
+    runs-on: ubuntu-latest
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@v4
+      - env:
+          VAULT_ADDR: "{url}"
+        run: |
+          curl -sSf -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \
+            "$ACTIONS_ID_TOKEN_REQUEST_URL&audience={url}" | jq -r .value |
+            {login}
+          hyperion-vault run --all {folder} -- ./deploy
+"#
+            ),
+        ),
+        Provider::GitLab => (
+            "Add this job to .gitlab-ci.yml. Its image needs hyperion-vault. Replace ./deploy with your command.",
+            format!(
+                r#"deploy:
+  id_tokens:
+    VAULT_ID_TOKEN:
+      aud: "{url}"
+  variables:
+    VAULT_ADDR: "{url}"
+  script:
+    - |
+      echo "$VAULT_ID_TOKEN" | {login}
+      hyperion-vault run --all {folder} -- ./deploy
+"#
+            ),
+        ),
+        Provider::Kubernetes => (
+            "Add this to the pod's spec. Its image needs hyperion-vault. Replace IMAGE and ./app with your own.",
+            pod(answers.get("service_account"), [url, path, role, folder]),
+        ),
+        Provider::SingleSignOn => (
+            "Allow these redirect URIs at the provider. People then sign in to the web UI, or with hyperion-vault login \
+             --method oidc.",
+            redirect_uris(answers).join("\n") + "\n",
+        ),
+    }
+}
+
+fn pod(account: &str, [url, path, role, folder]: [&str; 4]) -> String {
+    format!(
+        r#"serviceAccountName: "{account}"
+containers:
+  - name: app
+    image: IMAGE
+    command: [hyperion-vault, run, --all, "{folder}", --on-rotate, restart, --, ./app]
+    env:
+      - {{name: VAULT_ADDR, value: "{url}"}}
+      - {{name: VAULT_JWT_FILE, value: /var/run/vault/token}}
+      - {{name: VAULT_LOGIN_MOUNT, value: "{path}"}}
+      - {{name: VAULT_LOGIN_ROLE, value: "{role}"}}
+    volumeMounts:
+      - {{name: vault-token, mountPath: /var/run/vault}}
+volumes:
+  - name: vault-token
+    projected:
+      sources:
+        - serviceAccountToken: {{path: token, audience: {POD_AUDIENCE}}}
+"#
+    )
+}

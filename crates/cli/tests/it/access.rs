@@ -1,0 +1,63 @@
+//! Access reviews, people, guided setup and shares, through the native API.
+
+mod people;
+mod review;
+mod setup;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::vault::{Vault, expect};
+
+/// Valid answers for the Kubernetes setup, which contacts nobody.
+pub(crate) fn pod_answers() -> Value {
+    json!({"answers": {"role": "pod", "namespace": "prod", "service_account": "shop", "vault_url": "https://vault.example"}})
+}
+
+fn start() -> Vault {
+    Vault::start(&[("VAULT_READ_AUTH", "token")])
+}
+
+/// Posts as the admin, and expects success.
+async fn post(vault: &Vault, path: &str, body: Value) -> Value {
+    let response = vault.admin(Method::POST, &format!("/v1/{path}")).json(&body).send().await.unwrap();
+    let (status, text) = (response.status(), response.text().await.unwrap());
+    assert!(status.is_success(), "{path}: {status} {text}");
+    serde_json::from_str(&text).unwrap_or_default()
+}
+
+async fn get(vault: &Vault, path: &str) -> Value {
+    vault.expect(Method::GET, &format!("/v1/{path}"), Value::Null, 200).await
+}
+
+async fn put_secret(vault: &Vault, name: &str) {
+    post(vault, "secrets", json!({"name": name, "kind": "manual", "value": "v"})).await;
+}
+
+async fn log_in(vault: &Vault, path: &str, body: Value) -> String {
+    let login = expect(vault.request(Method::POST, &format!("/v1/auth/{path}")).json(&body), 200).await;
+    login["auth"]["client_token"].as_str().unwrap().to_owned()
+}
+
+/// Creates a user whose password is `first`, and returns a token from their login.
+async fn user(vault: &Vault, name: &str, mut fields: Value) -> String {
+    fields["password"] = json!("first");
+    post(vault, &format!("auth/userpass/users/{name}"), fields).await;
+    log_in(vault, &format!("userpass/login/{name}"), json!({"password": "first"})).await
+}
+
+async fn status(vault: &Vault, token: &str, path: &str) -> u16 {
+    vault
+        .request(Method::GET, &format!("/v1/{path}"))
+        .bearer_auth(token)
+        .send()
+        .await
+        .unwrap()
+        .status()
+        .as_u16()
+}
+
+/// Returns the text at `pointer` in each item.
+fn texts<'a>(items: &'a Value, pointer: &str) -> Vec<&'a str> {
+    items.as_array().unwrap().iter().map(|item| item.pointer(pointer).unwrap().as_str().unwrap()).collect()
+}

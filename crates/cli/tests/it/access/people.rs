@@ -1,0 +1,105 @@
+//! Disabling and offboarding people, their own passwords, and their shares.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{get, log_in, post, put_secret, start, status, texts, user};
+use crate::vault::{Vault, expect};
+
+async fn with_userpass() -> Vault {
+    let vault = start();
+    post(&vault, "sys/auth/userpass", json!({"type": "userpass"})).await;
+    vault
+}
+
+async fn post_as(vault: &Vault, token: &str, path: &str, body: Value, status: u16) -> Value {
+    expect(vault.request(Method::POST, &format!("/v1/{path}")).bearer_auth(token).json(&body), status).await
+}
+
+#[tokio::test]
+async fn offboarding_revokes_tokens_and_lists_unchanged_secrets() {
+    let vault = with_userpass().await;
+    for name in ["kept", "changed", "deleted", "batch", "unread"] {
+        put_secret(&vault, name).await;
+    }
+    post(&vault, "sys/mounts/kv", json!({"type": "kv"})).await;
+    post(&vault, "kv/mounted", json!({"a": "b"})).await;
+    let (ada, grace) =
+        (user(&vault, "ada", json!({"token_roles": "admin"})).await, user(&vault, "grace", json!({})).await);
+    for path in ["secret/data/kept", "secrets/changed", "secrets/deleted", "kv/mounted"] {
+        assert_eq!(status(&vault, &ada, path).await, 200, "{path}");
+    }
+    post_as(&vault, &ada, "batch/secrets", json!({"names": ["batch"]}), 200).await;
+    post_as(&vault, &ada, "tokens", json!({"name": "left-behind", "role": "admin"}), 201).await;
+    let child =
+        post_as(&vault, &ada, "auth/token/create", json!({}), 200).await["auth"]["client_token"].take();
+    post_as(&vault, &ada, "admin/people/offboard", json!({"name": "ada"}), 400).await;
+    vault.expect(Method::PUT, "/v1/secrets/changed", json!({"value": "w"}), 200).await;
+    vault.expect(Method::DELETE, "/v1/secrets/deleted", Value::Null, 204).await;
+
+    let report = post(&vault, "admin/people/offboard", json!({"name": "Ada"})).await;
+    assert_eq!(texts(&report["secrets"], "/name"), ["mounted", "batch", "deleted", "kept"], "{report}");
+    assert_eq!(
+        (&report["secrets"][0]["mount"], &report["secrets"][2]["missing"]),
+        (&json!("kv"), &json!(true))
+    );
+    assert_eq!(
+        (&report["revoked_tokens"], &report["remaining_tokens"]),
+        (&json!(2), &json!(["left-behind"]))
+    );
+    post_as(&vault, "", "auth/userpass/login/ada", json!({"password": "first"}), 403).await;
+
+    // Enabling her again must not revive the tokens.
+    post(&vault, "admin/people/enable", json!({"name": "userpass/ada"})).await;
+    for token in [&ada, child.as_str().unwrap()] {
+        assert_eq!(status(&vault, token, "secrets/kept").await, 401);
+    }
+    log_in(&vault, "userpass/login/ada", json!({"password": "first"})).await;
+    assert_eq!(status(&vault, &grace, "auth/token/lookup-self").await, 200);
+}
+
+#[tokio::test]
+async fn disables_a_user_who_has_never_logged_in() {
+    let vault = with_userpass().await;
+    post(&vault, "sys/auth/staff", json!({"type": "userpass"})).await;
+    for method in ["userpass", "staff"] {
+        post(&vault, &format!("auth/{method}/users/ada"), json!({"password": "first"})).await;
+    }
+    let ambiguous = vault.expect(Method::POST, "/v1/admin/people/disable", json!({"name": "ada"}), 400).await;
+    assert!(ambiguous.to_string().contains("staff/ada or userpass/ada"), "{ambiguous}");
+    post(&vault, "admin/people/disable", json!({"name": "staff/ada"})).await;
+    post_as(&vault, "", "auth/staff/login/ada", json!({"password": "first"}), 403).await;
+    let people = get(&vault, "admin/people").await["subjects"].take();
+    assert_eq!([&people[0]["disabled"], &people[1]["disabled"]], [true, false]);
+}
+
+#[tokio::test]
+async fn users_manage_only_their_own_password_and_shares() {
+    let vault = with_userpass().await;
+    let (ada, grace) = (
+        user(&vault, "ada", json!({"token_no_default_policy": true})).await,
+        user(&vault, "grace", json!({})).await,
+    );
+    for (current, new, status) in [("wrong", "second", 403), ("first", "", 400), ("first", "second", 204)] {
+        post_as(
+            &vault,
+            &ada,
+            "account/password",
+            json!({"current_password": current, "new_password": new}),
+            status,
+        )
+        .await;
+    }
+    log_in(&vault, "userpass/login/grace", json!({"password": "first"})).await;
+    let code = post_as(&vault, &ada, "shares", json!({"value": "v"}), 201).await["code"].take();
+
+    let ada = log_in(&vault, "userpass/login/ada", json!({"password": "second"})).await;
+    let shares = get(&vault, "shares").await;
+    assert_eq!(texts(&shares, "/created_by"), ["userpass/ada"]);
+    let path = format!("/v1/shares/{}", shares[0]["id"].as_str().unwrap());
+    for (token, listed, status) in [(&grace, json!([]), 404), (&ada, shares, 204)] {
+        assert_eq!(expect(vault.request(Method::GET, "/v1/shares").bearer_auth(token), 200).await, listed);
+        expect(vault.request(Method::DELETE, &path).bearer_auth(token), status).await;
+    }
+    vault.expect(Method::POST, "/v1/shares/open", json!({"code": code}), 404).await;
+}

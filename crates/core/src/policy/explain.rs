@@ -1,0 +1,53 @@
+//! Names the rules behind an ACL decision, for people who ask why.
+
+use super::capability::CapabilitySet;
+use super::operation::Folder;
+use super::{Acl, Operation};
+use crate::mount::Mount;
+use crate::name::SecretName;
+
+/// The rule that applies to one API path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MatchedRule {
+    /// The rule's path, with templates filled in. `None` for a templated `deny` that lacks a value.
+    pub path: Option<String>,
+    pub capabilities: CapabilitySet,
+    pub has_constraints: bool,
+}
+
+impl Acl {
+    /// Returns the rules on the API paths that `operation` depends on, without duplicates.
+    #[must_use]
+    pub fn rules_for(&self, mount: &Mount, operation: Operation, name: &SecretName) -> Vec<MatchedRule> {
+        let folders: &[Folder] = match operation {
+            Operation::Create
+            | Operation::Update
+            | Operation::Patch
+            | Operation::Read
+            | Operation::DeleteCurrent
+            | Operation::Edit
+            | Operation::Everything => &[Folder::Data],
+            Operation::Delete
+            | Operation::ReadMetadata
+            | Operation::CreateMetadata
+            | Operation::UpdateMetadata
+            | Operation::PatchMetadata => &[Folder::Metadata],
+            Operation::List | Operation::Describe | Operation::Hide | Operation::DeleteRecoverably => {
+                &[Folder::Metadata, Folder::Data]
+            }
+            Operation::ReadSubkeys => &[Folder::Subkeys, Folder::Data],
+            Operation::Rotate => &[Folder::Rotate, Folder::Data],
+            Operation::DeleteVersions => &[Folder::Delete],
+            Operation::UndeleteVersions | Operation::Restore => &[Folder::Undelete, Folder::Data],
+            Operation::DestroyVersions => &[Folder::Destroy],
+        };
+        let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(mount), name].concat();
+        let parent = name.as_str().trim_end_matches(|character| character != '/');
+        let listed = (operation == Operation::List).then(|| path(Folder::Metadata, parent));
+        let mut rules = Vec::new();
+        for path in folders.iter().map(|folder| path(*folder, name.as_str())).chain(listed) {
+            rules.extend(self.matched_rule(&path).filter(|rule| !rules.contains(rule)));
+        }
+        rules
+    }
+}

@@ -1,0 +1,81 @@
+//! Handlers for access reviews.
+
+use axum::http::StatusCode;
+use hyperion_vault_api::access::{AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList};
+use hyperion_vault_app::access_review::{
+    AccessReview, Directory, Finding, Grant, Question, Scope, Subject, SubjectKind,
+};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_pipeline::{Call, respond};
+
+use crate::HandlerResult;
+
+pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerResult {
+    let permit = call.admin_with_query()?;
+    let [who, action, name] = call.query(["who", "action", "name"])?;
+    let (action, name) = (action.as_deref().unwrap_or("read"), name.unwrap_or_default());
+    call.audit.set_name(&name);
+    let question = Question::parse(call.mount().clone(), action, &name, call.reads_without_token())?;
+    let found = match who {
+        Some(who) => review.check(permit, &who, question).await?,
+        None => review.who_can(permit, question, Scope::Everything).await?,
+    };
+    let report =
+        AccessReport { findings: found.findings.iter().map(finding).collect(), partial: found.is_partial };
+    Ok(respond::json(StatusCode::OK, &report))
+}
+
+pub(crate) async fn holders(review: &AccessReview, call: &mut Call) -> HandlerResult {
+    let permit = call.admin_with_query()?;
+    let grant = match call.query(["role", "policy"])? {
+        [Some(name), None] => {
+            RoleName::parse(&name).map(Grant::Role).map_err(|error| format!("role {error}"))
+        }
+        [None, Some(name)] => {
+            PolicyName::parse(&name).map(Grant::Policy).map_err(|error| format!("policy {error}"))
+        }
+        _ => Err("give either role or policy".to_owned()),
+    };
+    let grant = grant.map_err(AppError::Invalid)?;
+    call.audit.set_name(grant.name());
+    Ok(respond::json(StatusCode::OK, &subject_list(&review.holders(permit, &grant).await?)))
+}
+
+pub(crate) fn subject_list(directory: &Directory) -> SubjectList {
+    SubjectList {
+        subjects: directory.subjects.iter().map(subject_info).collect(),
+        partial: directory.is_partial,
+    }
+}
+
+fn subject_info(subject: &Subject) -> SubjectInfo {
+    let grants = subject.grants();
+    let names = |kind| {
+        grants.iter().filter(|grant| grant.kind() == kind).map(|grant| grant.name().to_owned()).collect()
+    };
+    SubjectInfo {
+        kind: subject.kind.as_str().to_owned(),
+        name: subject.name.clone(),
+        description: subject.description.clone(),
+        disabled: subject.is_disabled(),
+        roles: names(SubjectKind::Role),
+        policies: names(SubjectKind::Policy),
+    }
+}
+
+fn finding(finding: &Finding) -> AccessFinding {
+    let reasons = finding.reasons.iter().map(|reason| AccessReason {
+        verdict: reason.verdict.as_str().to_owned(),
+        text: match &reason.grant {
+            Some(grant) => format!("the {} {} {}", grant.kind().as_str(), grant.name(), reason.text),
+            None => reason.text.clone(),
+        },
+    });
+    AccessFinding {
+        subject: subject_info(&finding.subject),
+        allowed: finding.is_allowed,
+        reasons: reasons.collect(),
+    }
+}

@@ -1,0 +1,20 @@
+//! The handler for guided setup.
+
+use axum::http::StatusCode;
+use hyperion_vault_api::access::{SetupReport, SetupRequest};
+use hyperion_vault_app::setup::{Answers, Provider, Setup, SetupResult};
+use hyperion_vault_pipeline::{Call, respond};
+
+use crate::HandlerResult;
+
+pub(crate) async fn run(setup: &Setup, call: &mut Call) -> HandlerResult {
+    let (_, request) = call.admin_with::<SetupRequest>().await?;
+    let answers = request.answers.iter().map(|(key, answer)| (key.as_str(), answer.expose()));
+    let answers = Answers::parse(Provider::parse(&call.parameter)?, answers)?;
+    let SetupResult { created, instructions, snippet } =
+        setup.run(&call.principal()?, &answers, &mut call.audit).await?;
+    Ok(respond::json(
+        StatusCode::OK,
+        &SetupReport { created, instructions: instructions.to_owned(), snippet },
+    ))
+}

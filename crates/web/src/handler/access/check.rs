@@ -1,0 +1,89 @@
+//! The access check: whether one subject can do something and why, or else everyone who can.
+
+use hyperion_vault_app::access_review::{Finding, Findings, Question, Scope, Verdict};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
+
+use crate::failure::{HandlerError, sentence};
+use crate::frontend::WebUi;
+use crate::handler::admin::links;
+use crate::session::User;
+use crate::view::{AccessCheck, AccessResult, Answer, Link, Reason};
+
+/// The page lists no more subjects than this.
+const ANSWERS_MAX: usize = 200;
+
+/// Returns `None` if the form names no secret.
+pub(super) async fn run(
+    ui: &WebUi,
+    user: &User,
+    check: &AccessCheck,
+    is_tokenless: bool,
+) -> Result<Option<AccessResult>, HandlerError> {
+    if check.path.is_empty() {
+        return Ok(None);
+    }
+    let is_listing = check.subject.is_empty();
+    let Findings { findings, is_partial } = match review(ui, user, check, is_tokenless).await {
+        Ok(found) => found,
+        Err(error @ (AppError::NotFound(_) | AppError::Invalid(_))) => {
+            return Ok(Some(AccessResult {
+                is_listing,
+                answers: Vec::new(),
+                notes: vec![sentence(&error.to_string())],
+            }));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let more = findings.len().saturating_sub(ANSWERS_MAX);
+    let notes = [
+        (more > 0)
+            .then(|| format!("{more} more are not shown. hyperion-vault access who-can lists all of them.")),
+        is_partial.then(|| "The vault has too many entities or tokens to examine all of them.".to_owned()),
+    ];
+    let answers = findings.into_iter().take(ANSWERS_MAX).map(|finding| answer(user, finding)).collect();
+    Ok(Some(AccessResult { is_listing, answers, notes: notes.into_iter().flatten().collect() }))
+}
+
+async fn review(
+    ui: &WebUi,
+    user: &User,
+    check: &AccessCheck,
+    is_tokenless: bool,
+) -> Result<Findings, AppError> {
+    let mount = ui.kv_mounts.at(if check.mount.is_empty() { BUILT_IN_MOUNT } else { &check.mount })?;
+    let action = if check.action.is_empty() { "read" } else { &check.action };
+    let question = Question::parse(
+        mount.ok_or(AppError::NotFound("no such mount"))?,
+        action,
+        &check.path,
+        is_tokenless,
+    )?;
+    match check.subject.as_str() {
+        "" => ui.access_review.who_can(user.admin()?, question, Scope::Everything).await,
+        who => ui.access_review.check(user.admin()?, who, question).await,
+    }
+}
+
+fn answer(user: &User, Finding { subject, is_allowed, reasons }: Finding) -> Answer {
+    let reasons = reasons.into_iter().map(|reason| Reason {
+        icon: match reason.verdict {
+            Verdict::Allows => "check",
+            Verdict::Denies => "cross",
+            Verdict::Note => "warn",
+            Verdict::Irrelevant => "",
+        },
+        text: if reason.grant.is_some() { format!("{}.", reason.text) } else { sentence(&reason.text) },
+        // A grant without any effect may not exist.
+        grant: reason.grant.map(|grant| match reason.verdict {
+            Verdict::Irrelevant => (grant.kind().as_str(), Link::plain(grant.name())),
+            _ => (grant.kind().as_str(), links::grant(user, &grant)),
+        }),
+    });
+    Answer {
+        subject: links::subject(user, &subject),
+        kind: subject.kind.as_str(),
+        is_allowed,
+        reasons: reasons.collect(),
+    }
+}

@@ -1,0 +1,104 @@
+//! The tabs of the Access page that list people, machines, groups, auth methods and mounts.
+
+use hyperion_vault_app::access_review::{Subject, SubjectKind};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::setup::Provider;
+use hyperion_vault_core::mount::{KvVersion, Mount};
+use hyperion_vault_core::policy::call::ListDeletedMounts;
+
+use crate::frontend::WebUi;
+use crate::handler::admin::auth_entry::USERPASS;
+use crate::handler::admin::links::{self, Area};
+use crate::handler::admin::setup;
+use crate::session::User;
+use crate::view::{Link, Row, Table};
+
+/// Lists the subjects of one kind.
+pub(super) fn subjects(
+    ui: &WebUi,
+    user: &User,
+    all: &[Subject],
+    kind: SubjectKind,
+) -> Result<Table, AppError> {
+    let (title, column, empty, providers): (_, &[_], _, &[_]) = match kind {
+        SubjectKind::Person => (
+            "People",
+            &["Name", "Signs in with", "Roles and policies"],
+            "There are no users, and nobody has used single sign-on.",
+            &[Provider::SingleSignOn],
+        ),
+        SubjectKind::Group => {
+            ("Groups", &["Name", "Members", "Roles and policies"], "There are no groups.", &[])
+        }
+        _ => (
+            "Login roles",
+            &["Login role", "Logs in with", "Roles and policies"],
+            "There are no login roles.",
+            &[Provider::GitHub, Provider::GitLab, Provider::Kubernetes],
+        ),
+    };
+    let rows = all.iter().filter(|subject| subject.kind == kind).map(|subject| {
+        let state = if subject.is_disabled() { ", disabled" } else { "" };
+        let mut row = Row::new(links::subject(user, subject), [format!("{}{state}", subject.description)]);
+        row.cells.push(links::grants(user, subject, all));
+        row
+    });
+    let mut links = Vec::new();
+    if kind == SubjectKind::Group && user.manages(Area::Groups) {
+        links.push(Link::new("New group", links::address("group", &[])));
+    }
+    if user.manages(Area::AuthMethods) {
+        if kind == SubjectKind::Person {
+            let method = ui.logins.for_passwords()?.map(|mounted| mounted.name().to_string());
+            links.push(Link::new(
+                "New user",
+                links::auth_entry(method.as_deref().unwrap_or(USERPASS), false, ""),
+            ));
+        }
+        links.extend(providers.iter().copied().map(setup::link));
+    }
+    Ok(Table { title, columns: column, rows: rows.collect(), empty, links })
+}
+
+pub(super) fn auth_methods(ui: &WebUi) -> Result<Table, AppError> {
+    let rows = ui.auth_methods.logins()?.into_iter().map(|named| {
+        let link =
+            Link::new(format!("{}/", named.name), links::address("auth-method", &[("path", &named.name)]));
+        Row::new(link, [named.mount.type_name().to_owned(), named.mount.description.to_string()])
+    });
+    let new = Link::new("New auth method", links::address("auth-method", &[]));
+    Ok(Table {
+        title: "Auth methods",
+        columns: &["Path", "Type", "Description"],
+        rows: rows.collect(),
+        empty: "",
+        links: [new].into_iter().chain(Provider::ALL.map(setup::link)).collect(),
+    })
+}
+
+pub(super) fn mounts(ui: &WebUi, user: &User) -> Result<Table, AppError> {
+    let mut rows = Vec::new();
+    for mount in
+        [Mount::default()].into_iter().chain(ui.kv_mounts.enabled()?.iter().map(|stored| stored.mount()))
+    {
+        let link =
+            Link::new(format!("{}/", mount.path()), links::address("kv-mount", &[("path", mount.path())]));
+        let kind = if mount.version() == KvVersion::V1 { "KV version 1" } else { "KV version 2" };
+        let description = ui.kv_mounts.settings(&mount)?.description.unwrap_or_default();
+        rows.push(Row::new(link, [kind.to_owned(), description.to_string()]));
+    }
+    let deleted =
+        user.principal.permit(ListDeletedMounts(())).ok().map(|permit| ui.kv_mounts.deleted(&permit));
+    for mount in deleted.transpose()?.unwrap_or_default() {
+        let link = Link::new(
+            format!("{}/", mount.path),
+            links::address("kv-mount", &[("deleted", &hex::encode(mount.id))]),
+        );
+        rows.push(Row::new(
+            link,
+            ["disabled".to_owned(), mount.settings.description.unwrap_or_default().to_string()],
+        ));
+    }
+    let links = vec![Link::new("New mount", links::address("kv-mount", &[]))];
+    Ok(Table { title: "Mounts", columns: &["Path", "Type", "Description"], rows, empty: "", links })
+}

@@ -1,0 +1,196 @@
+//! `/ui/group`: creates an identity group. With `?name=` it edits or deletes one.
+
+use hyperion_vault_app::access_review::{Scope, Subject, SubjectKind};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::identity::{AliasInput, IdentityDetails, IdentityInput};
+use hyperion_vault_audit::Action;
+use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
+use hyperion_vault_pipeline::Call;
+
+use super::edits::Edits;
+use super::links;
+use crate::failure::{HandlerError, HandlerResult};
+use crate::frontend::WebUi;
+use crate::notice::{Notice, NoticeKind};
+use crate::session::User;
+use crate::view::{AdminPage, Block, Input, Link};
+
+/// The group that a request addresses, and the subjects that can be its members.
+struct Target {
+    group: Option<IdentityDetails>,
+    subjects: Vec<Subject>,
+}
+
+fn path(name: &str) -> IdentityPath {
+    IdentityPath { kind: IdentityKind::Group, selector: Selector::Name(name.to_owned()) }
+}
+
+impl Target {
+    /// People, or identity groups other than this one.
+    fn candidates(&self, kind: SubjectKind) -> impl Iterator<Item = &Subject> {
+        let own = self.group.as_ref().map(|group| group.identity.id);
+        self.subjects.iter().filter(move |subject| {
+            subject.kind == kind
+                && (kind == SubjectKind::Person || subject.id.is_some_and(|id| Some(id) != own))
+        })
+    }
+
+    /// A member that is not a person is shown by its ID.
+    fn names(&self, kind: SubjectKind, members: &[IdentityId]) -> Vec<String> {
+        let name = |id: &IdentityId| self.candidates(kind).find(|subject| subject.id == Some(*id));
+        members
+            .iter()
+            .map(|id| name(id).map_or_else(|| id.to_string(), |subject| subject.name.clone()))
+            .collect()
+    }
+
+    fn member_input(&self, kind: SubjectKind, members: &[IdentityId]) -> Input {
+        let offered: Vec<_> = self.candidates(kind).map(|subject| subject.name.clone()).collect();
+        let (key, label) =
+            if kind == SubjectKind::Person { ("members", "Members") } else { ("groups", "Member groups") };
+        Input::choices(key, label, &offered, self.names(kind, members))
+    }
+}
+
+async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, AdminPage), HandlerError> {
+    let [name] = call.query(["name"])?.map(Option::unwrap_or_default);
+    let subjects = ui.access_review.directory(user.admin()?, Scope::Configured).await?.subjects;
+    let address = links::address("group", &[("name", &name)]);
+    let mut page = AdminPage::new(user, call, links::tab("Groups", "groups"), "New group", address);
+    let mut target = Target { group: None, subjects };
+    let policies = |chosen| Input::choices("policies", "Policies", &ui.assignable_policies(user), chosen);
+    if name.is_empty() {
+        let methods = ui.auth_methods.logins()?;
+        let methods = methods.iter().filter(|named| named.mount.method == AuthMethod::Jwt);
+        let sources: Vec<_> = [("", "This page")]
+            .into_iter()
+            .chain(methods.map(|named| (&*named.name, &*named.name)))
+            .collect();
+        let mut inputs = vec![
+            Input::text("name", "Name", ""),
+            policies(Vec::new()),
+            target.member_input(SubjectKind::Person, &[]),
+        ];
+        if sources.len() > 1 {
+            inputs.push(Input::select("method", "Members are set by", &sources, ""));
+            let hint = "With an auth method, the group's name at the identity provider, if it differs.";
+            inputs.push(Input::text("alias", "Name at the provider", "").hint(hint));
+        }
+        page.add_form("", inputs, ("save", "Create"));
+        return Ok((target, page));
+    }
+    call.audit.set_name(&name);
+    target.group = ui.identities.read(&user.principal.permit(call::ReadIdentity(path(&name)))?)?;
+    let group = target.group.as_ref().ok_or(AppError::NotFound("no such group"))?;
+    page.title = group.identity.name.to_string();
+    let mut inputs = vec![policies(group.identity.policies.iter().map(ToString::to_string).collect())];
+    if group.identity.is_external {
+        let alias = group.identity.aliases.iter().map(|alias| Link::plain(alias.name.as_str())).collect();
+        let members =
+            target.names(SubjectKind::Person, &group.member_entities).into_iter().map(Link::plain).collect();
+        page.blocks.push(Block::Facts(vec![("Name at the provider", alias), ("Members", members)]));
+    } else {
+        inputs.push(target.member_input(SubjectKind::Person, &group.member_entities));
+        inputs.push(target.member_input(SubjectKind::Group, &group.member_groups));
+    }
+    page.add_form("", inputs, ("save", "Save"));
+    page.add_action(("delete", "Delete"), "Its members lose its policies immediately.");
+    Ok((target, page))
+}
+
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    requested(ui, &user, call).await?.1.respond(call)
+}
+
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let form = user.form(call).await?;
+    let (target, page) = requested(ui, &user, call).await?;
+    let list = links::tab_address("groups");
+    if target.group.is_some() && form.button("delete").is_some() {
+        call.audit.set_action(Action::IdentityDelete, 303);
+        ui.identities
+            .delete(&user.principal.permit(call::DeleteIdentity(path(&page.title)))?, &mut call.audit)
+            .await?;
+        return ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &page.title), &list);
+    }
+    let edits = Edits::new(&page, &form, target.group.is_none());
+    let name = edits.text("name").unwrap_or_else(|| page.title.clone());
+    match save(ui, &user, (&target, &name), &edits, call).await {
+        Ok(()) => ui.redirect_with_notice(call, &Notice::new(NoticeKind::Saved, &name), &list),
+        Err(error) => page.reject(error, edits, call),
+    }
+}
+
+async fn save(
+    ui: &WebUi,
+    user: &User,
+    (target, name): (&Target, &str),
+    edits: &Edits<'_>,
+    call: &mut Call,
+) -> Result<(), HandlerError> {
+    edits.check()?;
+    let permit = user.principal.permit(call::WriteIdentity(path(name)))?;
+    if name.is_empty()
+        || (target.group.is_none() && ui.identities.exists(&permit, &IdentityInput::default())?)
+    {
+        return Err(AppError::Conflict("enter a name that no other group has".to_owned()).into());
+    }
+    let mount = ui.auth_methods.login(edits.value("method"))?;
+    let input = IdentityInput {
+        policies: edits.list("policies"),
+        is_external: target.group.is_none().then_some(mount.is_some()),
+        member_entities: member_ids(ui, user, (target, SubjectKind::Person), edits.list("members"), call)
+            .await?,
+        member_groups: member_ids(ui, user, (target, SubjectKind::Group), edits.list("groups"), call).await?,
+        ..IdentityInput::default()
+    };
+    call.audit.set_name(name);
+    let written = ui.identities.write(&permit, &input, &mut call.audit).await?;
+    if mount.is_some() {
+        let alias = Some(edits.value("alias")).filter(|alias| !alias.is_empty()).unwrap_or(name).to_owned();
+        let input = AliasInput {
+            name: Some(alias),
+            mount,
+            owner: Some(written.id.to_string()),
+            ..AliasInput::default()
+        };
+        let aliases = IdentityPath { kind: IdentityKind::Group, selector: Selector::Body };
+        call.audit.restart();
+        let aliased = ui
+            .identities
+            .write_alias(&user.principal.permit(call::WriteAlias(aliases))?, &input, &mut call.audit)
+            .await;
+        if let Err(error) = aliased {
+            ui.identities
+                .delete(&user.principal.permit(call::DeleteIdentity(path(name)))?, &mut call.audit)
+                .await?;
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+async fn member_ids(
+    ui: &WebUi,
+    user: &User,
+    (target, kind): (&Target, SubjectKind),
+    names: Option<Vec<String>>,
+    call: &mut Call,
+) -> Result<Option<Vec<String>>, HandlerError> {
+    let Some(names) = names else { return Ok(None) };
+    let mut ids = Vec::with_capacity(names.len());
+    for name in names {
+        let member = target.candidates(kind).find(|subject| subject.name == name);
+        let id = match member {
+            Some(member) => ui.people.entity_id(&user.principal, member, &mut call.audit).await?,
+            None => IdentityId::parse(&name)
+                .ok_or_else(|| AppError::Invalid(format!("there is no member named {name}")))?,
+        };
+        ids.push(id.to_string());
+    }
+    Ok(Some(ids))
+}

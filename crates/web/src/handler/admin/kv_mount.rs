@@ -1,0 +1,149 @@
+//! `/ui/kv-mount`: enables a KV mount. With `?path=` it edits, moves or disables one, and with `?deleted=ID` it restores
+//! or deletes a disabled one.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::kv_mounts::{KvMountChange, NewKvMount};
+use hyperion_vault_app::mounts::MountChange;
+use hyperion_vault_audit::Action;
+use hyperion_vault_core::auth::KvMount;
+use hyperion_vault_core::mount::{KvVersion, Mount, MountPath};
+use hyperion_vault_core::policy::call;
+use hyperion_vault_pipeline::Call;
+
+use super::edits::Edits;
+use super::links;
+use crate::failure::{HandlerError, HandlerResult};
+use crate::form::Form;
+use crate::frontend::WebUi;
+use crate::notice::{Notice, NoticeKind};
+use crate::response::secret_url;
+use crate::session::User;
+use crate::view::{AdminPage, Block, Input, Link};
+
+const VERSIONS: [(&str, &str); 2] = [("2", "2: keeps versions"), ("1", "1: keeps only the current value")];
+
+enum Target {
+    New,
+    Enabled(Mount),
+    Disabled(Box<KvMount>),
+}
+
+fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, AdminPage), HandlerError> {
+    const MISSING: AppError = AppError::NotFound("no such mount");
+    user.admin()?;
+    let [path, deleted] = call.query(["path", "deleted"])?.map(Option::unwrap_or_default);
+    let address = links::address("kv-mount", &[("path", &path), ("deleted", &deleted)]);
+    let mut page = AdminPage::new(user, call, links::tab("Mounts", "mounts"), "New mount", address);
+    if !deleted.is_empty() {
+        let all = ui.kv_mounts.deleted(&user.principal.permit(call::ListDeletedMounts(()))?)?;
+        let mount = all.into_iter().find(|mount| hex::encode(mount.id) == deleted).ok_or(MISSING)?;
+        page.title = format!("{}/", mount.path);
+        let until = mount.purge_at.map(|at| page.frame.until(&at)).unwrap_or_default();
+        page.blocks.push(Block::Text(format!("This mount is disabled. Its secrets will be purged {until}.")));
+        page.add_form("", vec![Input::text("path", "Path", mount.path.as_str())], ("restore", "Restore"));
+        page.add_action(("delete", "Delete"), "Its secrets and all their versions are deleted permanently.");
+        return Ok((Target::Disabled(Box::new(mount)), page));
+    }
+    if path.is_empty() {
+        let path = Input::text("path", "Path", "").hint("Such as kv or team/kv. Policies refer to it.");
+        let inputs = vec![
+            path,
+            Input::select("version", "KV version", &VERSIONS, "2"),
+            Input::text("description", "Description", ""),
+        ];
+        page.add_form("", inputs, ("save", "Create"));
+        return Ok((Target::New, page));
+    }
+    let mount = ui.kv_mounts.at(&path)?.ok_or(MISSING)?;
+    page.title = format!("{}/", mount.path());
+    page.links.push(Link::new("Secrets", secret_url(mount.path(), "")));
+    let description = ui.kv_mounts.settings(&mount)?.description.unwrap_or_default();
+    let mut inputs = vec![Input::text("description", "Description", description.as_str())];
+    if mount.version() == KvVersion::V1 {
+        let hint = "An upgrade cannot be undone, and changes the paths that clients and policies use.";
+        inputs.push(Input::select("version", "KV version", &VERSIONS, "1").hint(hint));
+    }
+    page.add_form("", inputs, ("save", "Save"));
+    if !mount.is_built_in() {
+        let path =
+            Input::text("path", "New path", mount.path()).hint("Policies and clients are not updated.");
+        page.add_form("Move", vec![path], ("move", "Move"));
+        page.add_action(
+            ("disable", "Disable"),
+            "Its secrets can no longer be read. You can restore it until it is purged.",
+        );
+    }
+    Ok((Target::Enabled(mount), page))
+}
+
+pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    requested(ui, &user, call)?.1.respond(call)
+}
+
+pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
+    let user = ui.authenticate(call)?;
+    let form = user.form(call).await?;
+    let (target, page) = requested(ui, &user, call)?;
+    let edits = Edits::new(&page, &form, matches!(target, Target::New));
+    match apply(ui, &user, target, (&form, &edits), call).await {
+        Ok(done) => {
+            ui.redirect_with_notice(call, &Notice::new(done, "the mount"), &links::tab_address("mounts"))
+        }
+        Err(error) => page.reject(error, edits, call),
+    }
+}
+
+async fn apply(
+    ui: &WebUi,
+    user: &User,
+    target: Target,
+    (form, edits): (&Form, &Edits<'_>),
+    call: &mut Call,
+) -> Result<NoticeKind, HandlerError> {
+    let (caller, audit, mounts) = (&user.principal, &mut call.audit, &ui.kv_mounts);
+    let path = || MountPath::parse(edits.value("path")).map_err(|error| AppError::Invalid(error.to_string()));
+    edits.check()?;
+    let settings = KvMountChange {
+        tuning: MountChange { description: edits.description()?, ..MountChange::default() },
+        options: Vec::from_iter(edits.text("version").map(|version| ("version".to_owned(), version))),
+    };
+    let mut record = |action, name: &str| {
+        audit.set_action(action, 303);
+        audit.set_name(name);
+    };
+    Ok(match target {
+        Target::New => {
+            let path = path()?;
+            record(Action::MountEnable, path.as_str());
+            let new = NewKvMount { is_generic: false, settings };
+            mounts.enable(&caller.permit(call::EnableMount(path.as_str()))?, &new, audit).await?;
+            NoticeKind::Created
+        }
+        Target::Enabled(mount) if form.button("disable").is_some() => {
+            record(Action::MountDisable, mount.path());
+            mounts.disable(&caller.permit(call::DisableMount(mount.path()))?, audit).await?;
+            NoticeKind::Disabled
+        }
+        Target::Enabled(mount) if form.button("move").is_some() => {
+            record(Action::MountMove, mount.path());
+            mounts.remount(&caller.permit(call::MoveMount((mount, path()?)))?, audit).await?;
+            NoticeKind::Moved
+        }
+        Target::Enabled(mount) => {
+            record(Action::MountUpdate, mount.path());
+            mounts.tune(&caller.permit(call::TuneMount(mount))?, &settings, audit).await?;
+            NoticeKind::Saved
+        }
+        Target::Disabled(mount) if form.button("delete").is_some() => {
+            record(Action::MountDestroy, mount.path.as_str());
+            mounts.destroy(&caller.permit(call::DestroyMount(mount.id))?, audit).await?;
+            NoticeKind::Deleted
+        }
+        Target::Disabled(mount) => {
+            record(Action::MountRecover, mount.path.as_str());
+            mounts.recover(&caller.permit(call::RecoverMount(mount.id))?, Some(&path()?), audit).await?;
+            NoticeKind::Undeleted
+        }
+    })
+}

@@ -1,0 +1,96 @@
+//! The addresses of the management pages, and links to those that the user can open.
+
+use hyperion_vault_app::access_review::{Grant, Subject, SubjectKind};
+use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_core::policy::Capability;
+
+use crate::response::resource_url;
+use crate::session::User;
+use crate::view::{Link, query_string};
+
+/// Pages that need more than admin access. A policy can grant that without the Vault API paths that they use.
+#[derive(Clone, Copy)]
+pub(crate) enum Area {
+    AuthMethods,
+    Groups,
+    Mounts,
+    Policies,
+}
+
+impl User {
+    pub(crate) fn manages(&self, area: Area) -> bool {
+        let folders: &[&str] = match area {
+            Area::AuthMethods => &["sys/auth/", "auth/userpass/"],
+            Area::Groups => &["identity/group/"],
+            Area::Mounts => &["sys/mounts/"],
+            Area::Policies => &["sys/policies/acl/"],
+        };
+        self.is_admin()
+            && folders.iter().all(|folder| self.principal.acl.grants_under(folder, Capability::Update))
+    }
+}
+
+pub(crate) fn address(page: &str, query: &[(&str, &str)]) -> String {
+    format!("/ui/{page}{}", query_string(query).trim_end_matches('?'))
+}
+
+pub(crate) fn tab(label: &str, code: &str) -> Link {
+    Link::new(label, tab_address(code))
+}
+
+pub(crate) fn tab_address(code: &str) -> String {
+    address("access", &[("show", code)])
+}
+
+pub(crate) fn auth_entry(method: &str, is_group: bool, name: &str) -> String {
+    address(
+        "auth-entry",
+        &[("method", method), ("kind", if is_group { "group" } else { "" }), ("name", name)],
+    )
+}
+
+pub(crate) fn grant(user: &User, grant: &Grant) -> Link {
+    let address = match grant {
+        Grant::Role(name) => Some(resource_url("/ui/roles/", name.as_str())),
+        Grant::Policy(name) => {
+            user.manages(Area::Policies).then(|| resource_url("/ui/policies/", name.as_str()))
+        }
+    };
+    Link { text: grant.name().to_owned(), address }
+}
+
+pub(crate) fn grants(user: &User, subject: &Subject, all: &[Subject]) -> Vec<Link> {
+    existing(user, &subject.grants(), all)
+}
+
+/// Only links to the roles and policies that are among `all` subjects, because a token may name others.
+pub(crate) fn existing(user: &User, grants: &[Grant], all: &[Subject]) -> Vec<Link> {
+    let exists = |grant: &Grant| {
+        all.binary_search_by(|other| (other.kind, other.name.as_str()).cmp(&(grant.kind(), grant.name())))
+            .is_ok()
+    };
+    let link = |each: &Grant| match exists(each) {
+        true => grant(user, each),
+        false => Link::plain(format!("{} (missing)", each.name())),
+    };
+    grants.iter().map(link).collect()
+}
+
+pub(crate) fn subject(user: &User, subject: &Subject) -> Link {
+    let name = subject.name.as_str();
+    let address = match (subject.kind, &subject.method) {
+        (SubjectKind::Tokenless, _) | (SubjectKind::LoginRole, Some((_, AuthMethod::Token))) => None,
+        (SubjectKind::Person, _) => Some(address("person", &[("name", name)])),
+        (SubjectKind::Group, None) => user.manages(Area::Groups).then(|| address("group", &[("name", name)])),
+        (kind @ (SubjectKind::Group | SubjectKind::LoginRole), Some((method, _))) => user
+            .manages(Area::AuthMethods)
+            .then(|| auth_entry(method.as_str(), kind == SubjectKind::Group, subject.short_name())),
+        (SubjectKind::Role, _) => Some(resource_url("/ui/roles/", name)),
+        (SubjectKind::Policy, _) => user.manages(Area::Policies).then(|| resource_url("/ui/policies/", name)),
+        _ => Some(address(
+            "audit",
+            &[("actor", &subject.id.map_or_else(|| name.to_owned(), |id| id.to_string()))],
+        )),
+    };
+    Link { text: name.to_owned(), address }
+}
