@@ -3,7 +3,7 @@
 //! That API creates or replaces a record with the same request, and refers to people by ID. This crate separates creating
 //! from editing, preserves the fields that an edit doesn't name, and resolves names.
 //!
-//! The API has no conditional writes for these records. Each check is a read directly before the write, so a
+//! Only policies have conditional writes. For the other records, each check is a read directly before the write, so a
 //! change by someone else between the two requests is not detected.
 
 mod auth_methods;
@@ -56,6 +56,11 @@ impl Admin {
     #[must_use]
     pub fn new(client: Client, on_warning: impl Fn(&str) + Send + Sync + 'static) -> Admin {
         Admin { client, on_warning: Box::new(on_warning) }
+    }
+
+    #[must_use]
+    pub fn client(&self) -> &Client {
+        &self.client
     }
 
     fn warn(&self, warning: &str) {

@@ -1,10 +1,14 @@
 //! ACL policies.
 
+use hyperion_vault_core::token::TokenFingerprint;
+
 use crate::listing::text;
 use crate::resource::Kind;
 use crate::{Admin, AdminError, Body, ListChange, Resource, Result};
 
 const FOLDER: &str = "sys/policies/acl";
+/// Makes the server repeat the check atomically.
+const EXPECTED: &str = "expected_sha256";
 
 impl Resource {
     pub fn policy(name: &str) -> Result<Resource> {
@@ -23,7 +27,7 @@ impl Admin {
 
     pub async fn create_policy(&self, policy: &Resource, text: &str) -> Result<()> {
         self.expect_absent(policy).await?;
-        self.put(&policy.path(), &Body::default().with("policy", text)).await
+        self.put(&policy.path(), &Body::default().with("policy", text).with(EXPECTED, "")).await
     }
 
     /// Replaces an existing policy. Fails with [`AdminError::Changed`] if its text is no longer `expected`.
@@ -33,7 +37,8 @@ impl Admin {
             Some(expected) if self.policy_text(policy).await? == expected => {}
             Some(_) => return Err(AdminError::Changed { item: policy.to_string() }),
         }
-        self.put(&policy.path(), &Body::default().with("policy", text)).await
+        let hash = expected.map(|text| hex::encode(TokenFingerprint::of(text.as_bytes()).as_bytes()));
+        self.put(&policy.path(), &Body::default().with("policy", text).with_optional(EXPECTED, hash)).await
     }
 
     /// The server accepts any policy name. Errors are ignored, because the change has already been made.

@@ -1,5 +1,6 @@
-//! The commands that administer a vault through the Vault-compatible API.
+//! The commands that administer people, logins, policies and mounts.
 
+pub(crate) mod access;
 mod assignments;
 mod auth;
 mod details;
@@ -7,9 +8,14 @@ mod group;
 mod mount;
 mod password;
 mod path;
+mod person;
 mod policy;
+mod sessions;
+mod setup;
 mod token_flags;
 mod user;
+
+use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use hyperion_vault_admin::{Admin, Resource};
@@ -30,14 +36,22 @@ pub(crate) enum AdminCommand {
     Policy(policy::PolicyArgs),
     Auth(auth::AuthArgs),
     Mount(mount::MountArgs),
+    Setup(setup::SetupArgs),
+    Access(access::AccessArgs),
+    Session(sessions::SessionArgs),
+    Share(sessions::ShareArgs),
     Read(path::ReadArgs),
     Write(path::WriteArgs),
     List(path::ListArgs),
     Delete(path::DeleteArgs),
 }
 
-pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<()> {
-    match command {
+pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<ExitCode> {
+    let result = match command {
+        AdminCommand::Access(args) => return access::run(args),
+        AdminCommand::Setup(args) => setup::run(args),
+        AdminCommand::Session(args) => sessions::run_session(args),
+        AdminCommand::Share(args) => sessions::run_share(args),
         AdminCommand::User(args) => user::run(args),
         AdminCommand::Group(args) => group::run(args),
         AdminCommand::Policy(args) => policy::run(args),
@@ -47,7 +61,8 @@ pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<()> {
         AdminCommand::Write(args) => path::write(args),
         AdminCommand::List(args) => path::list(args),
         AdminCommand::Delete(args) => path::delete(args),
-    }
+    };
+    result.map(|()| ExitCode::SUCCESS)
 }
 
 /// Connects, runs `work`, and adds hints and exit codes to its errors.

@@ -20,7 +20,7 @@ const INVALID: u16 = 400;
 const CONFLICT: u16 = 409;
 pub(crate) const PRECONDITION_FAILED: u16 = 412;
 /// The token is invalid or lacks permission, or the client is locked out.
-const DENIED: u8 = 4;
+pub(crate) const DENIED: u8 = 4;
 /// The cluster is unreachable or temporarily unavailable.
 const UNAVAILABLE: u8 = 5;
 /// Shells use 126 for a program that cannot be executed and 127 for one that is not found.

@@ -15,6 +15,7 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_server::adapters::clock::SystemClock;
 
+use crate::admin::access::show_holders;
 use crate::confirm::confirm;
 use crate::duration::parse_secs;
 use crate::failure::with_hint;
@@ -105,7 +106,7 @@ struct SetRole {
     format: Format,
 }
 
-/// Delete a role that no active token uses.
+/// Delete a role that no named token uses, after showing who loses access.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault role delete shop --yes")]
@@ -145,6 +146,7 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
                 output::print(format, &changed, |role| format!("updated role {}", role.name))
             }
             RoleCommand::Delete(DeleteRole { name, yes }) => {
+                show_holders(client.role_holders(name).await);
                 confirm(*yes, &format!("Role {name} will be deleted."), name)?;
                 client.delete_role(name).await.map_err(with_hint)?;
                 line(&format!("deleted role {name}"))
@@ -291,7 +293,7 @@ async fn list(client: &Client, args: &ListTokens) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn service_tokens_table(tokens: &[GivenTokenInfo]) -> String {
+pub(crate) fn service_tokens_table(tokens: &[GivenTokenInfo]) -> String {
     let rows = tokens.iter().map(|token| {
         let grants: Vec<_> = token.policies.iter().chain(&token.roles).map(String::as_str).collect();
         [

@@ -116,7 +116,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Secret(args) => return secret::run(&args),
         Command::Role(args) => grants::run_role(&args)?,
         Command::Token(args) => grants::run_token(&args)?,
-        Command::Admin(command) => admin::run(&command)?,
+        Command::Admin(command) => return admin::run(&command),
         Command::Run(args) => return run::run(&args),
         Command::Login(args) => login::run(&args)?,
         Command::Vaults(args) => vaults::run(&args)?,

@@ -10,6 +10,7 @@ use hyperion_vault_core::policy::POLICY_BYTES_MAX;
 use hyperion_vault_core::text_file;
 use serde_json::json;
 
+use super::access::show_holders;
 use super::details::print_text;
 use super::{Confirmation, administer, report, say};
 use crate::editor::{Editor, wait_for_enter};
@@ -95,7 +96,7 @@ struct EditPolicy {
     format: Format,
 }
 
-/// Delete a policy.
+/// Delete a policy, after showing who loses access.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault policy delete shop --yes")]
@@ -117,7 +118,10 @@ pub(super) fn run(args: &PolicyArgs) -> anyhow::Result<()> {
         PolicyCommand::Delete(args) => {
             let consequence =
                 "Its rules, including any that deny, will stop applying to all tokens immediately.";
-            args.confirmation.remove(admin, &Resource::policy(&args.name)?, consequence).await
+            let policy = Resource::policy(&args.name)?;
+            admin.reject_missing(&policy).await?;
+            show_holders(admin.client().policy_holders(&args.name).await);
+            args.confirmation.remove(admin, &policy, consequence).await
         }
     })
 }

@@ -7,22 +7,23 @@ use serde::Serialize;
 
 use super::details::{self, grants_table};
 use super::password::PasswordSource;
+use super::person::{self, PersonCommand};
 use super::token_flags::{GrantEdits, NewGrants};
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, report, warn};
 use crate::output::{self, Format, printable};
 use crate::remote::Remote;
 use crate::server::report_error;
 
-/// Manage users who log in with a password
+/// Manage users who log in with a password, and disable or offboard anyone
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault user create ada --policy shop --generate")]
 pub(crate) struct UserArgs {
     #[command(subcommand)]
     command: UserCommand,
-    /// Path of the userpass auth method
-    #[arg(long, default_value = USERPASS, global = true)]
-    path: String,
+    /// Path of the auth method [default: userpass]
+    #[arg(long, global = true)]
+    path: Option<String>,
     #[command(flatten)]
     remote: Remote,
 }
@@ -35,6 +36,8 @@ enum UserCommand {
     Edit(EditUser),
     ResetPassword(ResetPassword),
     Delete(DeleteUser),
+    #[command(flatten)]
+    Person(PersonCommand),
 }
 
 /// Create a user.
@@ -118,7 +121,7 @@ struct DeleteUser {
 }
 
 pub(super) fn run(args: &UserArgs) -> anyhow::Result<()> {
-    let path = args.path.as_str();
+    let path = args.path.as_deref().unwrap_or(USERPASS);
     administer(&args.remote, async |admin| match &args.command {
         UserCommand::Create(args) => create(admin, path, args).await,
         UserCommand::List(args) => {
@@ -127,6 +130,7 @@ pub(super) fn run(args: &UserArgs) -> anyhow::Result<()> {
         UserCommand::Show(args) => show(admin, path, args).await,
         UserCommand::Edit(args) => edit(admin, path, args).await,
         UserCommand::ResetPassword(args) => reset_password(admin, path, args).await,
+        UserCommand::Person(command) => person::run(admin.client(), args.path.as_deref(), command).await,
         UserCommand::Delete(args) => delete(admin, path, args).await,
     })
 }

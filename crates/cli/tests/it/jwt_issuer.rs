@@ -43,6 +43,14 @@ impl JwtIssuer {
         url
     }
 
+    /// Returns the ID token of a GitHub Actions job for a push to `main` in `org/shop`.
+    pub(crate) fn github_token(&self, issuer: &str, audience: &str) -> String {
+        self.sign(json!({
+            "iss": issuer, "aud": audience, "sub": "repo:org/shop:ref:refs/heads/main", "repository": "org/shop",
+            "ref": "refs/heads/main", "event_name": "push",
+        }))
+    }
+
     /// Returns a JWT that is valid until 2100.
     pub(crate) fn sign(&self, mut claims: Value) -> String {
         claims["exp"] = json!(4_102_444_800_u64);

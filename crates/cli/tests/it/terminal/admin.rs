@@ -1,6 +1,7 @@
 //! The administration commands. Each test covers one topic on one server, to save starting more.
 
 mod auth;
+mod first_week;
 mod least_privilege;
 mod mounts;
 mod paths;

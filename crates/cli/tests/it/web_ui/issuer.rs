@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use crate::validators::root;
 use crate::vault::Vault;
 
-pub(super) struct Issuer {
+pub(crate) struct Issuer {
     child: Child,
-    pub(super) address: String,
+    pub(crate) address: String,
 }
 
 impl Drop for Issuer {
@@ -26,7 +26,7 @@ impl Drop for Issuer {
 
 impl Issuer {
     /// Starts a provider that accepts the given redirect URIs.
-    pub(super) fn start(redirects: &[String]) -> Issuer {
+    pub(crate) fn start(redirects: &[String]) -> Issuer {
         let port = free_port().to_string();
         let script = root().join("crates/cli/tests/oidc-provider/provider.mjs");
         let mut command = Command::new("node");

@@ -184,7 +184,7 @@ async fn cli_logs_in_with_oidc() {
 }
 
 /// Runs a login command, signs in at the URL it prints, and returns its remaining output.
-async fn signed_in(mut command: Command, home: &TempDir, stdout: Stdio, stderr: Stdio) -> String {
+pub(crate) async fn signed_in(mut command: Command, home: &TempDir, stdout: Stdio, stderr: Stdio) -> String {
     command.env("HOME", home.path()).env_remove("XDG_CONFIG_HOME").stdin(Stdio::null());
     let mut child = command.stdout(stdout).stderr(stderr).spawn().unwrap();
     let output: Box<dyn Read> = match (child.stdout.take(), child.stderr.take()) {

@@ -1,0 +1,158 @@
+//! `hyperion-vault setup`: guided setup of a login. Its flags and prompts are generated from the server's questions.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, IsTerminal, Write};
+use std::path::Path;
+
+use anyhow::{Context, bail};
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use hyperion_vault_api::access::SetupRequest;
+use hyperion_vault_api::text::SecretText;
+use hyperion_vault_app::setup::{Provider, Question, Style};
+use zeroize::Zeroizing;
+
+use crate::failure::with_hint;
+use crate::input::read_text;
+use crate::output::{self, Format, printable};
+use crate::remote::{Remote, block_on};
+use crate::server::report_error;
+use crate::value_input::{self, InputMode};
+
+const PEM_BYTES_MAX: u64 = 256 * 1024;
+
+/// Set up a login for CI jobs, pods or people, and print the snippet to paste
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault setup github --repository org/shop --role shop")]
+pub(crate) struct SetupArgs {
+    #[command(subcommand)]
+    flags: Flags,
+    #[command(flatten)]
+    remote: Remote,
+}
+
+/// The chosen provider and the values of its flags.
+struct Flags {
+    provider: Provider,
+    given: BTreeMap<&'static str, String>,
+    format: Format,
+}
+
+/// Secrets and certificates come from files.
+fn flag(question: &Question) -> String {
+    let suffix = if matches!(question.style, Style::Pem | Style::Secret) { "-file" } else { "" };
+    // `--ca-file` is the CA of the connection to the vault.
+    let prefix = if question.style == Style::Pem { "server-" } else { "" };
+    format!("{prefix}{}{suffix}", question.key.replace('_', "-"))
+}
+
+fn command(provider: Provider) -> Command {
+    let arguments = provider.questions().iter().map(|question| {
+        let default = question
+            .default
+            .filter(|default| !default.is_empty())
+            .map(|default| format!(" [default: {default}]"));
+        let value = if matches!(question.style, Style::Pem | Style::Secret) { "FILE" } else { "TEXT" };
+        Arg::new(question.key)
+            .long(flag(question))
+            .value_name(value)
+            .help(question.hint.to_owned() + &default.unwrap_or_default())
+    });
+    let example = match provider {
+        Provider::GitHub => "--repository org/shop",
+        Provider::GitLab => "--project org/shop",
+        Provider::Kubernetes => "--namespace prod --service-account shop",
+        Provider::SingleSignOn => "--issuer https://issuer.example --client-id vault --group ops",
+    };
+    Format::augment_args(Command::new(provider.name()).args(arguments))
+        .about(format!("Set up {}. On a terminal, it asks for missing answers", provider.title()))
+        .long_about(None)
+        .after_help(format!("Example:\n  hyperion-vault setup {} {example} --role shop", provider.name()))
+}
+
+impl Subcommand for Flags {
+    fn augment_subcommands(parent: Command) -> Command {
+        parent.subcommands(Provider::ALL.map(command))
+    }
+
+    fn augment_subcommands_for_update(parent: Command) -> Command {
+        Flags::augment_subcommands(parent)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        Provider::parse(name).is_ok()
+    }
+}
+
+impl FromArgMatches for Flags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Flags, clap::Error> {
+        let chosen =
+            matches.subcommand().and_then(|(name, matches)| Some((Provider::parse(name).ok()?, matches)));
+        let (provider, matches) =
+            chosen.ok_or_else(|| clap::Error::new(clap::error::ErrorKind::MissingSubcommand))?;
+        let keys = provider.questions().iter().map(|question| question.key);
+        let given = keys.filter_map(|key| Some((key, matches.get_one::<String>(key)?.clone()))).collect();
+        Ok(Flags { provider, given, format: Format::from_arg_matches(matches)? })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Flags::from_arg_matches(matches).map(|flags| *self = flags)
+    }
+}
+
+pub(super) fn run(SetupArgs { flags, remote }: &SetupArgs) -> anyhow::Result<()> {
+    let (client, own_address) = (remote.client()?, remote.addresses().into_iter().next().unwrap_or_default());
+    let mut answers = BTreeMap::new();
+    for question in flags.provider.questions() {
+        let default = if question.key == "vault_url" { Some(own_address.as_str()) } else { question.default };
+        answers.insert(question.key.to_owned(), answer(question, default, flags)?);
+    }
+    let request = SetupRequest { answers };
+    let report =
+        block_on(async { client.set_up_login(flags.provider.name(), &request).await.map_err(with_hint) })?;
+    if !flags.format.json {
+        report.created.iter().for_each(|created| report_error(&printable(&format!("created {created}"))));
+        report_error(&printable(&report.instructions));
+    }
+    output::print(&flags.format, &report, |report| {
+        report.snippet.lines().map(printable).collect::<Vec<_>>().join("\n")
+    })
+}
+
+/// Without any flag, a terminal user is asked every question. Otherwise only those that have no default are asked.
+fn answer(question: &Question, default: Option<&str>, flags: &Flags) -> anyhow::Result<SecretText> {
+    let text = |text: &str| SecretText::new(Zeroizing::new(text.to_owned()));
+    let read_file = |path: &str| match question.style {
+        Style::Word | Style::Line => Ok(text(path)),
+        _ if path.is_empty() => Ok(text("")),
+        Style::Pem => read_text(Path::new(path), PEM_BYTES_MAX).map(SecretText::new),
+        Style::Secret => value_input::read(question.label, Some(Path::new(path)), InputMode::Text, false, ""),
+    };
+    match (flags.given.get(question.key), default, io::stdin().is_terminal()) {
+        (Some(value), ..) => read_file(value),
+        (None, None, true) if question.style == Style::Secret => {
+            value_input::read(question.label, None, InputMode::Text, false, "")
+        }
+        (None, Some(default), true) if flags.given.is_empty() => read_file(&ask(question, default)?),
+        (None, Some(default), _) => Ok(text(default)),
+        (None, None, true) => read_file(&ask(question, "")?),
+        (None, None, false) => bail!("--{} is required: {}", flag(question), question.hint),
+    }
+}
+
+fn ask(question: &Question, default: &str) -> anyhow::Result<String> {
+    let file = if matches!(question.style, Style::Pem | Style::Secret) { " file" } else { "" };
+    let shown = if question.default.is_some() || !default.is_empty() {
+        format!(" [{default}]")
+    } else {
+        String::new()
+    };
+    let (mut out, mut line) = (io::stderr().lock(), String::new());
+    write!(out, "{}.\n{}{file}{shown}: ", question.hint, question.label)
+        .and_then(|()| out.flush())
+        .context("standard error")?;
+    if io::stdin().lock().read_line(&mut line).context("standard input")? == 0 {
+        bail!("nothing was changed");
+    }
+    Ok(Some(line.trim()).filter(|line| !line.is_empty()).unwrap_or(default).to_owned())
+}
