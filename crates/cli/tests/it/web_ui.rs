@@ -1,5 +1,6 @@
 //! End-to-end tests of the web UI, using Chromium and the server binary.
 
+mod administration;
 mod browser;
 mod clipboard;
 mod compare;

@@ -8,6 +8,7 @@ use hyperion_vault_api::material::{CreateSecretBody, JsonText, UpdateSecretBody}
 use hyperion_vault_api::rotation::{GeneratorInfo, TargetInfo};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::authorize_target;
 use hyperion_vault_app::secrets::{
     ExpectedVersion, ListQuery, NewSecret, NewSecretValue, SecretChange, SecretMap,
 };
@@ -84,14 +85,7 @@ pub(crate) fn parse_change(
 
 /// Requires read access to the secret and its login secret, because the server sends their values to the target.
 fn parse_target(target: &TargetInfo, name: &SecretName, principal: &Principal) -> Result<Target, AppError> {
-    let mut target = target.parse().map_err(|error| AppError::Invalid(error.to_string()))?;
-    target.login_secret = target.login_secret.map(|login| login.in_mount(name.mount()));
-    for used in target.login_secret.iter().chain([name]) {
-        let message =
-            "permission denied: setting a target requires `read` on the secret and on its login_secret";
-        principal.authorize(Action::Read, used).map_err(|_| AppError::Denied { message })?;
-    }
-    Ok(target)
+    authorize_target(principal, name, target.parse().map_err(|error| AppError::Invalid(error.to_string()))?)
 }
 
 fn parse_generator(generator: &GeneratorInfo) -> Result<Generator, AppError> {

@@ -16,7 +16,7 @@ pub(crate) mod shares;
 use axum::http::StatusCode;
 use hyperion_vault_pipeline::Call;
 
-use crate::failure::{HandlerError, HandlerResult};
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Confirmed, Input, InputForm, Link, Row, Table};
@@ -55,8 +55,8 @@ impl AdminPage {
 
     /// Shows the page again with the error and the user's input.
     fn reject(mut self, error: HandlerError, edits: Edits<'_>, call: &Call) -> HandlerResult {
-        let status = error.status();
-        self.problem = Some(error.into_form_message()?);
+        let Problem { status, message } = error.into_problem()?;
+        self.problem = Some(message);
         edits.restore(&mut self);
         render_view(status, &self, render_mode(&call.headers))
     }

@@ -13,7 +13,7 @@ use hyperion_vault_core::policy::{Acl, Operation, Policy};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_pipeline::Call;
 
-use crate::failure::{HandlerError, HandlerResult};
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
@@ -150,14 +150,15 @@ async fn save(
             &resource_url("/ui/policies/", &name),
         ),
         Err(failure) => {
-            let wrong = Field::with_error(text, failure.into_form_message()?);
+            let Problem { status, message } = failure.into_problem()?;
+            let wrong = Field::with_error(text, message);
             let stored = existing.as_ref().map(|name| ui.policy_text(user, name).ok());
             let revision: String =
                 stored.iter().flatten().map(|text| revision::of(text.as_bytes())).collect();
             let newer_text = stored.filter(|_| revision != seen).map(Option::unwrap_or_default);
             let again =
                 Role { name: Field::new(name), revision, newer_text, ..policy(user, existing, wrong, call) };
-            render_view(StatusCode::BAD_REQUEST, &again, render_mode(&call.headers))
+            render_view(status, &again, render_mode(&call.headers))
         }
     }
 }

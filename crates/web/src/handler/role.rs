@@ -12,7 +12,7 @@ use hyperion_vault_core::token::Token;
 use hyperion_vault_pipeline::Call;
 
 use super::admin::links;
-use crate::failure::{HandlerError, HandlerResult, sentence};
+use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
@@ -122,8 +122,8 @@ impl WebUi {
 
 /// Renders the form again with the error.
 fn render_errors(role: Role, error: AppError, call: &Call) -> HandlerResult {
-    let problem = Some(HandlerError::from(error).into_form_message()?);
-    render_view(StatusCode::BAD_REQUEST, &Role { problem, ..role }, render_mode(&call.headers))
+    let Problem { status, message } = HandlerError::from(error).into_problem()?;
+    render_view(status, &Role { problem: Some(message), ..role }, render_mode(&call.headers))
 }
 
 fn parse_name(call: &mut Call) -> Result<RoleName, AppError> {

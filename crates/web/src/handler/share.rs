@@ -10,7 +10,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
 use super::secret::read_secret;
-use crate::failure::{HandlerError, HandlerResult, sentence};
+use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::html::RenderMode;
@@ -35,14 +35,17 @@ pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
     match share(ui, &user, &form, call).await {
         Ok(link) => show(&user, Field::new(secret), None, lifetime, Some(link), call),
         Err(failure) => {
-            let reason = match failure {
+            let Problem { status, message } = match failure {
                 HandlerError::Request(RequestError::App(AppError::NotFound(_))) => {
-                    "Secret not found.".to_owned()
+                    Problem::invalid("Secret not found.")
                 }
-                other => other.into_form_message()?,
+                other => other.into_problem()?,
             };
             let input = Zeroizing::new(form.text("text").as_bytes().to_vec());
-            show(&user, Field::with_error(secret, reason), Some(Plaintext::new(input)), lifetime, None, call)
+            let secret = Field::with_error(secret, message);
+            let mut response = show(&user, secret, Some(Plaintext::new(input)), lifetime, None, call)?;
+            *response.status_mut() = status;
+            Ok(response)
         }
     }
 }

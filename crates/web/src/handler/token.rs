@@ -10,7 +10,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
 
-use crate::failure::{HandlerError, HandlerResult, sentence};
+use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::response::{render_mode, render_view};
@@ -53,8 +53,9 @@ pub(crate) async fn issue(ui: &WebUi, call: &mut Call) -> HandlerResult {
             render_view(StatusCode::OK, &issue, render_mode(&call.headers))
         }
         Err(failure) => {
-            issue.problem = Some(failure.into_form_message()?);
-            render_view(StatusCode::BAD_REQUEST, &issue, render_mode(&call.headers))
+            let Problem { status, message } = failure.into_problem()?;
+            issue.problem = Some(message);
+            render_view(status, &issue, render_mode(&call.headers))
         }
     }
 }

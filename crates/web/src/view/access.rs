@@ -112,8 +112,9 @@ pub struct TokenRow {
 /// A login token or child token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoginRow {
-    /// Identifies the token in the audit trail.
     pub accessor: String,
+    /// The name under which the audit log records the token's requests.
+    pub actor: String,
     pub holder: String,
     pub grants: Vec<Link>,
     /// The path that created the token, such as `auth/github/login`.

@@ -151,6 +151,7 @@ fn tokens(text: Text, count: usize) -> Vec<TokenRow> {
 fn logins(text: Text) -> Vec<LoginRow> {
     let login = |holder: &str, grants: &[&str], creation_path: &str, expires_at| LoginRow {
         accessor: text("7f3a0d5c9e1b48a2b6d4f0813c5e7a92"),
+        actor: text(holder),
         holder: text(holder),
         grants: grants.iter().map(|name| link(text, name, "/ui/roles/shop")).collect(),
         creation_path: text(creation_path),

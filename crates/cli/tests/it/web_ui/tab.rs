@@ -92,7 +92,7 @@ fn fields(form: &str) -> Vec<(String, String)> {
         let html: &str = &form[at..];
         let name = attribute(html, "name")?;
         let value = match html.split_once(' ')?.0 {
-            "<input" if attribute(html, "type").as_deref() == Some("radio") => {
+            "<input" if matches!(attribute(html, "type").as_deref(), Some("radio" | "checkbox")) => {
                 attribute(html, "checked").and(attribute(html, "value"))?
             }
             // Browsers strip newlines from text fields.
