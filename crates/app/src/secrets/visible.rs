@@ -9,28 +9,25 @@ use hyperion_vault_core::state::table::secrets;
 use super::{DescribedSecret, Secrets};
 use crate::error::AppError;
 
-/// Maximum number of secrets scanned, in name order.
-const SCANNED_MAX: usize = 200_000;
 /// Page size for scanning the state.
 const CHUNK: usize = 1_000;
 
 impl Secrets {
-    /// Returns the secrets under `prefix` that `principal` may list, sorted by name and without history settings. May
-    /// block on a long scan.
+    /// Returns all secrets under `prefix` that `principal` may list, sorted by name and without history settings.
+    /// Callers count and compare them, so the scan has no limit and may block for long.
     pub fn visible(&self, principal: &Principal, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let view = self.replica.view();
         let mut visible = Vec::new();
         let mut after: Option<String> = None;
-        for _ in 0..SCANNED_MAX / CHUNK {
+        loop {
             let chunk = secrets::page(&*view, principal.scope(prefix), after.as_deref(), CHUNK)?;
             let is_last = chunk.len() < CHUNK;
             after = chunk.last().map(|secret| secret.name.to_string());
             visible.extend(chunk.into_iter().filter(|secret| principal.may(Operation::List, &secret.name)));
             if is_last {
-                break;
+                return Ok(visible);
             }
         }
-        Ok(visible)
     }
 
     /// Looks up one secret, without its value, for a principal that is about to perform `operation`.

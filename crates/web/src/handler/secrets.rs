@@ -37,8 +37,6 @@ use crate::view::{
 /// Maximum number of audit records searched for the "Recently used" list.
 const USED_RECORDS_MAX: usize = 200;
 const USED_SECRETS_MAX: usize = 5;
-/// Covers as many deleted secrets as a listing covers live ones.
-const DELETED_PAGES_MAX: usize = 20;
 
 /// Listing parameters parsed from the URL.
 struct ListQuery {
@@ -252,15 +250,14 @@ impl WebUi {
         let mut query = DeletedQuery { prefix: prefix.to_owned(), after: None, limit: PAGE_ITEMS_MAX };
         let deleted = tokio::task::spawn_blocking(move || {
             let mut deleted = Vec::new();
-            for _ in 0..DELETED_PAGES_MAX {
+            loop {
                 let page = secrets.list_deleted(&principal, &query)?;
                 deleted.extend(page.secrets);
                 query.after = page.next_after;
                 if query.after.is_none() {
-                    break;
+                    return Ok::<_, AppError>(deleted);
                 }
             }
-            Ok::<_, AppError>(deleted)
         });
         let mut deleted = deleted.await.map_err(AppError::internal)??;
         deleted.sort_by_key(|secret| std::cmp::Reverse(secret.hidden.as_ref().map(|hidden| hidden.since)));

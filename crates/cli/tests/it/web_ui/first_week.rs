@@ -53,7 +53,7 @@ async fn first_week() {
     // A rotating database password.
     browser.open(&page("new?as=userpass"));
     browser.submit(
-        &[("name", "shop/db"), ("username", "app"), ("interval", "86400")],
+        &[("name", "shop/db"), ("username-username", "app"), ("interval", "86400")],
         "Create",
         "db created",
     );
