@@ -89,7 +89,7 @@ impl Migration<'_> {
         for mount in &mounts {
             secrets::copy(&run, mount).await?;
         }
-        removed::report(&run).await?;
+        removed::report(&run, &mounts).await?;
         unsupported::report(&run).await?;
 
         if was_token_accepted && !run.source.accepts_token().await? {

@@ -40,10 +40,14 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>) -> St
         ));
     }
     let text = replace_accessors(run, &path, text, methods)?;
-    if let Err(error) = Policy::parse(&text) {
+    let policy = Policy::parse(&text).map_err(|error| {
         let problem =
             format!("These policies were not copied, so their deny rules don't apply either: {error}");
-        return Err(Category::Limit.at(&path, problem, "Change them at the source and run again.").into());
+        Category::Limit.at(&path, problem, "Change them at the source and run again.")
+    })?;
+    if policy.has_templated_denial() {
+        let problem = "A templated deny rule without a value denies every path that it could match. The source ignores it.";
+        run.report(Category::Manual.at(&path, problem, "Check that every holder has the value."));
     }
     let as_fields = |text: &str| fields::object(json!({ "policy": text }));
     let initial = (name == DEFAULT_POLICY).then(|| as_fields(Policy::built_in_default().text()));

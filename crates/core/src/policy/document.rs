@@ -163,6 +163,14 @@ impl Policy {
         templates.flat_map(|template| template.placeholders())
     }
 
+    /// Whether a `deny` rule has a template. Without a value, it denies more here than in Vault.
+    #[must_use]
+    pub fn has_templated_denial(&self) -> bool {
+        self.rules
+            .iter()
+            .any(|(path, granted)| matches!(path, PathSource::Template(_)) && granted.capabilities.denies())
+    }
+
     /// Whether builds below level [`IDENTITY_SINCE`](crate::state::IDENTITY_SINCE) would reject the policy.
     #[must_use]
     pub fn needs_identity_level(&self) -> bool {

@@ -285,6 +285,30 @@ async fn missing_permissions_are_reported(servers: &mut Servers) {
     expect_code(&run(&|migrate| migrate.arg("--rename-mount=typo=a")), 1, "cannot rename typo/");
 }
 
+#[tokio::test]
+async fn reports_templated_denials_but_no_deletions_after_an_upgrade() {
+    let source = Source::start(OpenBao::program());
+    source.post("sys/mounts/legacy", json!({"type": "kv"})).await;
+    source.post("legacy/plain", json!({"key": "value"})).await;
+    let rule = r#"path "secret/{{identity.entity.metadata.team}}/*" { capabilities = ["deny"] }"#;
+    source.post("sys/policies/acl/teams", json!({"policy": rule})).await;
+    let servers = Servers::start(source).await;
+    let report = servers.migrate(&[], 0);
+    assert!(paths(&report, "manual").contains(&"sys/policies/acl/teams"), "{report}");
+
+    let upgrade = json!({"options": {"version": "2"}});
+    servers.source.post("sys/mounts/legacy/tune", upgrade.clone()).await;
+    let response = servers.vault.request(Method::POST, "/v1/sys/mounts/legacy/tune").json(&upgrade);
+    assert!(response.send().await.unwrap().status().is_success());
+    wait::until("the source has upgraded the mount", async || {
+        let response = servers.source.request(Method::GET, "legacy/data/plain").send().await.unwrap();
+        response.status().is_success().then_some(())
+    })
+    .await;
+    let report = servers.migrate(&["--overwrite=legacy/*"], 0);
+    assert_eq!(paths(&report, "removed"), Vec::<&str>::new());
+}
+
 #[test]
 fn refuses_tokenless_reads_unless_accepted() {
     let vault = Vault::start(&[]);
