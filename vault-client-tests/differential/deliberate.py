@@ -236,7 +236,7 @@ def shown_values(case: Case) -> bool:
         return bool((case.vault or 0) < (case.openbao or 0))
     if case.name == "auth.orphan" and case.at(RENEWAL):
         # OpenBao repeats the value from the token's creation, also after `revoke-orphan`.
-        return bool(case.vault and not case.world.issued[subject(case.step)]["orphan"])
+        return bool(case.vault) and case.world.issued.get(subject(case.step), {}).get("orphan") is False
     if case.name == "data.oldest_version":
         # Both values mean that nothing was pruned.
         return (case.openbao, case.vault) == (1, None)

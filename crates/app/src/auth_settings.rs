@@ -10,7 +10,8 @@ use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, Meth
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::command::{DeleteAuthSetting, PutAuthSetting};
 use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
-use hyperion_vault_core::state::{Command, Refusal};
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Refusal};
 
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
@@ -134,7 +135,10 @@ impl AuthSettings {
             let found =
                 self.grants.verified(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
             let replaces = found.as_ref().map(|found| found.mac);
-            let setting = make(found.map(|found| found.setting))?;
+            let mut setting = make(found.map(|found| found.setting))?;
+            if meta::feature_level(&*self.replica.view())? < MOUNTS_SINCE {
+                setting.clear_inert_token_fields();
+            }
             let (mount, name) = (mount.clone(), name.clone());
             let mut put =
                 PutAuthSetting { mount, name, setting, mac: GrantMac::from_bytes([0; 32]), replaces };

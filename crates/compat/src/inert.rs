@@ -21,6 +21,8 @@ pub(crate) enum Kind {
     /// The allowed values, of which the first is the default.
     Choice(&'static [&'static str]),
     List,
+    /// An object of strings.
+    Map,
     Number(i64),
     /// Seconds or a duration, which may be negative.
     Leeway,
@@ -33,6 +35,7 @@ impl Kind {
             Kind::Text => json!(""),
             Kind::Choice(values) => json!(values.first()),
             Kind::List => json!([]),
+            Kind::Map => json!({}),
             Kind::Number(default) => json!(default),
             Kind::Leeway => json!(0),
         }
@@ -53,6 +56,7 @@ impl Kind {
             Kind::List => {
                 fields.strings(name)?.map(|list| list.into_iter().filter(|text| !text.is_empty()).collect())
             }
+            Kind::Map => fields.string_map(name)?.map(Value::from_iter),
             Kind::Number(_) => fields.number(name)?.map(Value::from),
             Kind::Leeway => fields.signed_seconds(name)?.map(Value::from),
         })

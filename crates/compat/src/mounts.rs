@@ -31,6 +31,7 @@ const SUPPORTED: &str = "supported";
 const KV_DESCRIPTION: &str = "key/value secret storage";
 
 const INERT_TUNING: &inert::Table = &[
+    ("allowed_managed_keys", Kind::List),
     ("allowed_response_headers", Kind::List),
     ("audit_non_hmac_request_keys", Kind::List),
     ("audit_non_hmac_response_keys", Kind::List),

@@ -16,11 +16,13 @@ use crate::error::invalid;
 use crate::fields::{Fields, InvalidFields};
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
-use crate::unknown_fields;
+use crate::{inert, unknown_fields};
 
-/// Fields that clients send but that are ignored with a warning. A token inherits its entity, and its TTL and policies
-/// come from the request that creates it.
-const IGNORED_FIELDS: [&str; 4] = ["allowed_entity_aliases", "token_max_ttl", "token_policies", "token_ttl"];
+/// Fields that clients send but that are ignored with a warning. A token's TTL and policies come from the request that
+/// creates it.
+const IGNORED_FIELDS: [&str; 3] = ["token_max_ttl", "token_policies", "token_ttl"];
+/// A token always inherits its entity.
+const INERT: &inert::Table = &[("allowed_entity_aliases", inert::Kind::List)];
 
 #[derive(Serialize)]
 struct RoleResponse {
@@ -40,6 +42,8 @@ struct RoleResponse {
     token_num_uses: u64,
     token_period: u64,
     token_type: String,
+    #[serde(flatten)]
+    inert: inert::Values,
 }
 
 impl RoleResponse {
@@ -48,6 +52,7 @@ impl RoleResponse {
         let secs = |ttl: Option<Seconds>| ttl.unwrap_or(Seconds::ZERO).get();
         let TokenSettings { explicit_max_ttl, period, no_default_policy, uses_max, .. } = role.token;
         RoleResponse {
+            inert: inert::stored_values(INERT, role.token.inert.as_ref()),
             allowed_policies: names(&role.allowed_policies),
             allowed_policies_glob: names(&role.allowed_policies_glob),
             disallowed_policies: names(&role.disallowed_policies),
@@ -93,8 +98,12 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let (caller, body) = matched.body(call).await?;
     let permit = api.auth_settings.permit_write(&caller, role_name(call)?)?;
     let fields = Fields::parse(&body)?;
-    let change =
-        |role: Option<TokenRole>| apply_fields(role.unwrap_or_else(TokenRole::unrestricted), &fields);
+    let inert = inert::read(INERT, &fields)?;
+    let change = |role: Option<TokenRole>| {
+        let mut role = apply_fields(role.unwrap_or_else(TokenRole::unrestricted), &fields)?;
+        role.token.inert = inert.apply(role.token.inert);
+        Ok(role)
+    };
     // A dry run validates the fields and marks them as read before the check for unknown ones.
     apply_fields(TokenRole::default(), &fields)?;
     let warnings = unknown_fields::check(&fields, &IGNORED_FIELDS)?;

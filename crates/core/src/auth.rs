@@ -133,6 +133,19 @@ impl AuthSetting {
         }
     }
 
+    /// Removes what only affects how a role or user reads back, for a cluster that can't store it yet.
+    pub fn clear_inert_token_fields(&mut self) {
+        if let AuthSetting::TokenRole(TokenRole { token, .. })
+        | AuthSetting::AppRole(AppRole { token, .. })
+        | AuthSetting::JwtRole(JwtRole { token, .. })
+        | AuthSetting::KubernetesRole(KubernetesRole { token, .. })
+        | AuthSetting::User(User { token, .. })
+        | AuthSetting::CertificateRole(CertificateRole { token, .. }) = self
+        {
+            token.inert = None;
+        }
+    }
+
     /// Whether the setting has a field that builds before feature level 11 would drop.
     pub(crate) const fn needs_inert_fields(&self) -> bool {
         match self {
@@ -156,6 +169,7 @@ impl AuthSetting {
     /// Whether builds before feature level 12 can't represent this setting of `mount`.
     pub(crate) fn needs_mounts(&self, mount: &AuthName) -> bool {
         mount.as_str().contains('/')
+            || self.token_settings().is_some_and(|token| token.inert.is_some())
             || matches!(self, AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_))
             || matches!(self, AuthSetting::SecretsMount(settings) if settings.options.is_some())
     }

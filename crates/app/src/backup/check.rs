@@ -113,7 +113,9 @@ fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result
 fn check_prefix(covered: &RestoreSize) -> Result<(), AppError> {
     let hint = "use a longer prefix to restore in smaller batches";
     if covered.secrets == 0 {
-        return Err(AppError::Invalid("the backup has no secret under this prefix".to_owned()));
+        return Err(AppError::Invalid(
+            "the backup has no secret under this prefix or in this mount".to_owned(),
+        ));
     }
     if covered.secrets > PREFIX_RESTORE_SECRETS_MAX {
         return Err(AppError::Invalid(format!(

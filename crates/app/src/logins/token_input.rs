@@ -1,7 +1,7 @@
 //! Validates the token settings shared by the roles of all auth methods.
 
 use hyperion_vault_core::allowlist::Allowlist;
-use hyperion_vault_core::auth::TokenSettings;
+use hyperion_vault_core::auth::{InertChange, TokenSettings};
 use hyperion_vault_core::limits::{PERIOD_MAX, TOKEN_ALLOWED_IPS_MAX, TOKEN_ROLES_MAX};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
@@ -30,6 +30,7 @@ pub struct TokenSettingsInput {
     pub uses_max: Option<u64>,
     pub allowed_ips: Option<Vec<String>>,
     pub token_type: Option<String>,
+    pub inert: InertChange,
 }
 
 impl TokenSettingsInput {
@@ -37,6 +38,7 @@ impl TokenSettingsInput {
     pub(super) fn apply(&self, old: TokenSettings) -> Result<TokenSettings, AppError> {
         let uses_max = self.uses_max.map_or(old.uses_max, |uses| Some(uses).filter(|uses| *uses > 0));
         let settings = TokenSettings {
+            inert: self.inert.apply(old.inert),
             policies: self.policies.as_deref().map_or(Ok(old.policies), policies)?,
             roles: self.roles.as_deref().map_or(Ok(old.roles), roles)?,
             no_default_policy: self.no_default_policy.unwrap_or(old.no_default_policy),

@@ -58,6 +58,31 @@ async fn honors_deprecated_field_names() {
     expect(login, 400).await;
 }
 
+/// Terraform compares what it wrote with what it reads, so any difference is a change in every plan.
+#[tokio::test]
+async fn reads_fields_back_as_written() {
+    let vault = Vault::start(&[]);
+    for kind in ["approle", "jwt", "userpass"] {
+        vault.expect(Method::POST, &format!("/v1/sys/auth/{kind}"), json!({"type": kind}), 204).await;
+    }
+    let claims = json!({"ref": "main", "repository": ["org/a", "org/b"]});
+    let records = [
+        ("auth/userpass/users/ada", json!({"password": "right", "policies": ["shop"], "ttl": 60})),
+        ("auth/approle/role/shop", json!({"token_policies": ["z", "a"], "alias_metadata": {"team": "a"}})),
+        ("auth/jwt/role/shop", json!({"role_type": "jwt", "user_claim": "sub", "bound_claims": claims})),
+        ("auth/token/roles/shop", json!({"allowed_entity_aliases": ["ci"]})),
+    ];
+    for (path, fields) in records {
+        let path = format!("/v1/{path}");
+        let written = vault.request(Method::POST, &path).json(&fields).send().await.unwrap();
+        assert!(written.status().is_success(), "{path}: {}", written.text().await.unwrap());
+        let read = vault.expect(Method::GET, &path, Value::Null, 200).await;
+        for (name, value) in fields.as_object().unwrap().iter().filter(|(name, _)| *name != "password") {
+            assert_eq!(read["data"][name], *value, "{path}: {name}");
+        }
+    }
+}
+
 /// `bao auth disable` is documented to revoke the method's tokens immediately.
 #[tokio::test]
 async fn disabling_method_revokes_tokens() {

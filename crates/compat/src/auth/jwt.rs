@@ -11,6 +11,7 @@ use hyperion_vault_core::auth::{Group, JwtConfig, JwtKeys, JwtRole};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::RequestError;
 use serde::Serialize;
+use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::token_fields::{self, TokenFields};
@@ -27,6 +28,14 @@ const INERT_CONFIG: &inert::Table = &[
     ("oidc_response_mode", Kind::Choice(&["", "query", "form_post"])),
     ("oidc_response_types", Kind::List),
 ];
+const PROVIDER_CONFIG: &str = "provider_config";
+/// The key of `provider_config` that can hold a credential. Vault doesn't return it either.
+const PROVIDER_CREDENTIAL: &str = "gsuite_service_account";
+const PROVIDER_WARNING: &str =
+    "provider_config has no effect: groups come only from the token and the userinfo endpoint";
+const BOUND_CLAIMS: &str = "bound_claims";
+/// Longer `bound_claims` are not stored a second time, and read back as lists of strings.
+const WRITTEN_CLAIMS_BYTES_MAX: usize = 4_096;
 /// Vault uses the two leeways only to derive a missing `exp` or `nbf` claim.
 const INERT_ROLE: &inert::Table = &[
     ("expiration_leeway", Kind::Leeway),
@@ -66,12 +75,14 @@ impl ConfigResponse {
                 ..ConfigResponse::default()
             },
         };
+        let mut inert = inert::values(INERT_CONFIG, config.inert.as_ref());
+        inert.extend(inert::stored_values(&[(PROVIDER_CONFIG, Kind::Map)], config.inert.as_ref()));
         ConfigResponse {
             bound_issuer: config.bound_issuer.unwrap_or_default(),
             default_role: config.default_role.map(|role| role.to_string()).unwrap_or_default(),
             jwt_supported_algs: config.algorithms,
             oidc_client_id: config.client_id.unwrap_or_default(),
-            inert: inert::values(INERT_CONFIG, config.inert.as_ref()),
+            inert,
             ..keys
         }
     }
@@ -82,7 +93,7 @@ struct RoleResponse {
     #[serde(skip_serializing_if = "Option::is_none")]
     allowed_redirect_uris: Option<Vec<String>>,
     bound_audiences: Vec<String>,
-    bound_claims: Option<BTreeMap<String, Vec<String>>>,
+    bound_claims: Option<Value>,
     bound_claims_type: &'static str,
     bound_subject: String,
     claim_mappings: Option<BTreeMap<String, String>>,
@@ -102,11 +113,21 @@ struct RoleResponse {
 
 impl RoleResponse {
     fn new(role: JwtRole) -> RoleResponse {
+        // Another frontend may have changed the claims since they were written.
+        let is_current = |text: &&str| {
+            Fields::parse(text.as_bytes())
+                .is_ok_and(|claims| bound_claims(&claims).is_ok_and(|claims| claims == role.bound_claims))
+        };
+        let written =
+            role.token.inert.as_ref().and_then(|stored| stored.get(BOUND_CLAIMS)).filter(is_current);
+        let claims = written
+            .and_then(|text| serde_json::from_str(text).ok())
+            .unwrap_or_else(|| json!(role.bound_claims));
         RoleResponse {
             allowed_redirect_uris: role.allowed_redirect_uris,
             oidc_scopes: role.scopes,
             bound_audiences: role.bound_audiences,
-            bound_claims: Some(role.bound_claims).filter(|claims| !claims.is_empty()),
+            bound_claims: (!role.bound_claims.is_empty()).then_some(claims),
             bound_claims_type: if role.bound_claims_are_globs { "glob" } else { "string" },
             bound_subject: role.bound_subject.unwrap_or_default(),
             claim_mappings: Some(role.claim_mappings).filter(|claims| !claims.is_empty()),
@@ -166,9 +187,22 @@ pub(super) async fn manage(request: &ManagementRequest<'_>, audit: &mut AuditCon
 
 async fn write_config(request: &ManagementRequest<'_>, audit: &mut AuditContext) -> HandlerResult {
     let permit = request.permit_write(request.mount_setting())?;
-    let (input, warnings) = (config_input(request.fields)?, request.warnings(audit)?);
+    let (mut input, provider) = (config_input(request.fields)?, provider_config(request.fields)?);
+    let mut warnings = request.warnings(audit)?;
+    if provider.is_some() {
+        warnings.push(PROVIDER_WARNING.to_owned());
+        audit.set_success_status(200);
+    }
+    input.inert.0.push((PROVIDER_CONFIG, provider));
     request.api.logins.write_jwt_config(&permit, &input, audit).await?;
     Ok(Reply::no_content().with_warnings(warnings))
+}
+
+/// Returns the JSON text to store, or `None` if it would be empty.
+fn provider_config(fields: &Fields<'_>) -> Result<Option<String>, RequestError> {
+    let Some(config) = fields.object(PROVIDER_CONFIG)? else { return Ok(None) };
+    let kept: BTreeMap<_, _> = config.iter().filter(|(key, _)| *key != PROVIDER_CREDENTIAL).collect();
+    Ok(serde_json::to_string(&kept).ok().filter(|_| !kept.is_empty()))
 }
 
 fn group_input(fields: &Fields<'_>) -> Result<GroupInput, RequestError> {
@@ -203,7 +237,14 @@ fn config_input(fields: &Fields<'_>) -> Result<JwtConfigInput, RequestError> {
 }
 
 fn role_input(fields: &Fields<'_>) -> Result<JwtRoleInput, RequestError> {
-    let bound = fields.object("bound_claims")?.map(|claims| bound_claims(&claims)).transpose()?;
+    let bound = fields.object(BOUND_CLAIMS)?.map(|claims| bound_claims(&claims)).transpose()?;
+    let mut token = token_fields::read(fields)?;
+    if let Some(written) = fields.raw(BOUND_CLAIMS).filter(|_| bound.is_some()).map(|json| json.get()) {
+        token
+            .inert
+            .0
+            .push((BOUND_CLAIMS, (written.len() <= WRITTEN_CLAIMS_BYTES_MAX).then(|| written.to_owned())));
+    }
     Ok(JwtRoleInput {
         role_type: fields.text("role_type")?,
         user_claim: fields.text("user_claim")?,
@@ -216,7 +257,7 @@ fn role_input(fields: &Fields<'_>) -> Result<JwtRoleInput, RequestError> {
         allowed_redirect_uris: fields.strings("allowed_redirect_uris")?,
         scopes: fields.strings("oidc_scopes")?,
         clock_skew: fields.signed_seconds("clock_skew_leeway")?,
-        token: token_fields::read(fields)?,
+        token,
         inert: inert::read(INERT_ROLE, fields)?,
     })
 }
@@ -225,11 +266,11 @@ fn role_input(fields: &Fields<'_>) -> Result<JwtRoleInput, RequestError> {
 fn bound_claims(claims: &Fields<'_>) -> Result<BTreeMap<String, Vec<String>>, RequestError> {
     let invalid_field = || invalid("bound_claims must have a string, or a list of strings, for each claim");
     let values = |json: &str| {
-        let value: serde_json::Value = serde_json::from_str(json).map_err(|_| invalid_field())?;
-        let values = if let serde_json::Value::Array(values) = value { values } else { vec![value] };
-        let text = |value: serde_json::Value| match value {
-            serde_json::Value::String(text) => Ok(text),
-            serde_json::Value::Number(_) | serde_json::Value::Bool(_) => Ok(value.to_string()),
+        let value: Value = serde_json::from_str(json).map_err(|_| invalid_field())?;
+        let values = if let Value::Array(values) = value { values } else { vec![value] };
+        let text = |value: Value| match value {
+            Value::String(text) => Ok(text),
+            Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
             _ => Err(invalid_field()),
         };
         values.into_iter().map(text).collect::<Result<Vec<_>, RequestError>>()

@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use super::InertFields;
 use crate::name::RoleName;
 use crate::policy_name::PolicyNames;
 use crate::service_token::TokenText;
@@ -32,4 +33,7 @@ pub struct TokenSettings {
     /// Stored and reported as submitted. Issued tokens are always service tokens.
     #[n(9)]
     pub token_type: Option<TokenText>,
+    /// Also records how the other fields were written. Requires feature level [`MOUNTS_SINCE`](crate::state::MOUNTS_SINCE).
+    #[n(10)]
+    pub inert: Option<InertFields>,
 }

@@ -17,7 +17,7 @@ use hyperion_vault_core::history::{CustomMetadata, HistoryError, VersionsMax};
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, PAGE_ITEMS_MAX};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Action, Principal};
+use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::state::command::Setting;
 use hyperion_vault_core::target::Target;

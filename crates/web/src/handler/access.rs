@@ -183,7 +183,8 @@ fn last_admin(Subjects { roles, tokens, .. }: &Subjects) -> Option<&TokenName> {
 
 fn login(user: &User, token: ServiceToken, existing: &[Subject]) -> LoginRow {
     let holder = session::token_identity(&token).unwrap_or(token.grant.display_name.as_str()).to_owned();
-    let actor = session::token_identity(&token).map_or_else(|| token.grant.accessor.to_string(), str::to_owned);
+    let actor =
+        session::token_identity(&token).map_or_else(|| token.grant.accessor.to_string(), str::to_owned);
     let TokenGrant { accessor, policies, roles, created_at, path, expires_at, .. } = token.grant;
     let grants = roles.into_iter().map(Grant::Role).chain(policies.iter().cloned().map(Grant::Policy));
     LoginRow {

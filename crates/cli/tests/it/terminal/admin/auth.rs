@@ -45,7 +45,7 @@ fn jwt_role(cli: &Cli<'_>) {
     cli.expect("auth role create ci/a shop user_claim=sub", 1, "already exists");
     let mut expected = cli.json("auth role show ci/a shop");
     cli.ok("auth role edit ci/a shop bound_claims.ref=a bound_claims.ref=b bound_claims.env:=null --add-role admin");
-    expected["bound_claims"] = json!({"repository": ["org/shop"], "ref": ["a", "b"]});
+    expected["bound_claims"] = json!({"repository": "org/shop", "ref": ["a", "b"]});
     expected["token_roles"] = json!(["admin"]);
     assert_eq!(cli.json("auth role list ci/a"), json!([expected]));
     cli.expect("auth role edit ci/a shop token_ttl=1m --ttl 2m", 1, "token_ttl is given twice");

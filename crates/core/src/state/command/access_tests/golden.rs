@@ -188,6 +188,7 @@ fn some_roles() -> Vec<RoleName> {
 fn token_settings() -> TokenSettings {
     let ttl = Some(Seconds::new(60));
     TokenSettings {
+        inert: None,
         policies: some_policies(),
         roles: some_roles(),
         no_default_policy: true,

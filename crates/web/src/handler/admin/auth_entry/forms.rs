@@ -90,7 +90,8 @@ async fn write<I: SettingInput>(
 
 impl Entry for User {
     const NOUN: &str = "user";
-    const DELETION: &str = "Their tokens stop working immediately. A new user with this name would get the same groups.";
+    const DELETION: &str =
+        "Their tokens stop working immediately. A new user with this name would get the same groups.";
 
     fn inputs(stored: Option<&User>, assignable: &Assignable) -> Vec<Input> {
         let password = match stored {
