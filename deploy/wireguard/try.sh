@@ -43,7 +43,7 @@ done
 # The overlay: 10.77.0.0/24, with one key and address per node. Interface names must differ, because all namespaces share
 # the directory of wireguard-go's control sockets.
 for node in 1 2 3; do
-    inside "$node" env WG_PROCESS_FOREGROUND=1 wireguard-go "wg$$n$node" >> "$home/wg$node.log" 2>&1 &
+    WG_PROCESS_FOREGROUND=1 ip netns exec "$tag-$node" wireguard-go "wg$$n$node" >> "$home/wg$node.log" 2>&1 &
     echo $! > "$home/wg$node.pid"
     until inside "$node" wg show "wg$$n$node" > "$home/show.log" 2>&1; do sleep 0.1; done
     inside "$node" wg set "wg$$n$node" listen-port 51820 private-key "$home/$node.key"
