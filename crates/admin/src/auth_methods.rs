@@ -182,10 +182,11 @@ impl Admin {
     /// The server replaces the whole configuration, so the current fields are sent again.
     async fn edit_config(&self, path: &str, config: Body) -> Result<()> {
         let config_path = format!("auth/{path}/config");
-        let mut current: Fields = match self.get(&config_path).await {
+        let revision = match self.revision(&config_path).await {
             Err(error) if error.is_unsupported() => return Err(no_config(path)),
-            current => current?.unwrap_or_default(),
+            revision => revision?,
         };
+        let mut current: Fields = self.get(&config_path).await?.unwrap_or_default();
         let has_reviewer = current.remove(REVIEWER_JWT_SET) == Some(Value::Bool(true));
         // The response doesn't say whether a client has a secret.
         let has_client = !text(&current, "oidc_client_id").is_empty();
@@ -194,7 +195,7 @@ impl Admin {
                 return Err(AdminError::SecretRequired { field });
             }
         }
-        self.put(&config_path, &config.with_defaults(&current)).await
+        self.put_if(&config_path, &revision, &config.with_defaults(&current)).await.map(drop)
     }
 
     /// Prefers the route that needs no `sudo`.

@@ -1,6 +1,7 @@
 //! Changes to lists and to the token settings that users and login roles share.
 
 use crate::listing::strings;
+use crate::revision::Revision;
 use crate::{Admin, AdminError, Body, Fields, Resource, Result};
 
 /// A change to a list of names. The default changes nothing.
@@ -98,20 +99,20 @@ impl Admin {
     pub async fn create(&self, resource: &Resource, change: &TokenChange, mut body: Body) -> Result<()> {
         body.merge(change.body(&Fields::new(), resource)?)?;
         self.expect_absent(resource).await?;
-        self.put(&resource.path(), &body).await?;
+        self.put_if(&resource.path(), &Revision::absent(), &body).await?;
         self.warn_of_missing_policies(&change.policies).await;
         Ok(())
     }
 
     /// Changes the named settings of an existing user or login role.
     pub async fn edit(&self, resource: &Resource, change: &TokenChange, mut body: Body) -> Result<()> {
-        let current = match change.needs_current() || body.has_single_keys() {
-            true => self.fields(resource).await?,
-            false => self.expect_present(resource).await.map(|()| Fields::new())?,
+        let (revision, current) = match change.needs_current() || body.has_single_keys() {
+            true => (self.revision(&resource.path()).await?, self.fields(resource).await?),
+            false => self.expect_present(resource).await.map(|()| Default::default())?,
         };
         body.keep_other_keys(&current);
         body.merge(change.body(&current, resource)?)?;
-        self.put(&resource.path(), &body).await?;
+        self.put_if(&resource.path(), &revision, &body).await?;
         self.warn_of_missing_policies(&change.policies).await;
         Ok(())
     }

@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::error::invalid;
 use crate::listing::{strings, text};
 use crate::resource::Kind;
+use crate::revision::Revision;
 use crate::{Admin, AdminError, Body, Fields, ListChange, Login, Member, Resource, Result};
 
 const FOLDER: &str = "identity/group/name";
@@ -121,8 +122,8 @@ impl Admin {
             .with_optional("policies", change.policies.apply(Vec::new(), group, "policy")?)
             .with_optional(MEMBERS, (!members.is_empty()).then_some(members));
         self.expect_absent(group).await?;
-        // The response has no data if the write updated a group that someone else has just created.
-        let created: Option<Fields> = self.post(&group.path(), &body).await?;
+        let created: Option<Fields> =
+            self.put_if(&group.path(), &Revision::absent(), &body).await?.data().ok().flatten();
         let created = created.ok_or_else(|| AdminError::Changed { item: group.to_string() })?;
         if let Some(alias) = alias
             && let Err(error) = self.put(ALIASES, &alias.with("canonical_id", text(&created, "id"))).await
@@ -139,18 +140,22 @@ impl Admin {
         let alias = self.group_alias(group, &change.external, sso(&before)).await?;
         let members = self.member_change(group, &strings(&before, MEMBERS), change).await?;
         // The write replaces whole lists, and resolving the names took time.
-        let current = if members.is_empty() { before } else { self.fields(group).await? };
+        let (revision, current) = (self.revision(&group.path()).await?, self.fields(group).await?);
         let policies = change.policies.lowercase().apply(strings(&current, "policies"), group, "policy")?;
         let body = Body::default()
             .with_optional("policies", policies)
             .with_optional(MEMBERS, members.apply(strings(&current, MEMBERS), group, "member")?);
-        // The alias goes first, so that its failure leaves the group unchanged.
-        if let Some(alias) = alias {
-            self.put(ALIASES, &alias.with("canonical_id", text(&current, "id"))).await?;
-        }
         if !body.is_empty() {
             // Another spelling of the name would rename the group.
-            self.put(&Resource::group(text(&current, "name"))?.path(), &body).await?;
+            self.put_if(&Resource::group(text(&current, "name"))?.path(), &revision, &body).await?;
+        }
+        // Writing the alias changes the group's revision, so it comes second.
+        if let Some(alias) = alias {
+            let written = self.put(ALIASES, &alias.with("canonical_id", text(&current, "id"))).await;
+            if written.is_err() && !body.is_empty() {
+                self.warn("only the policies were changed");
+            }
+            written?;
         }
         self.warn_of_missing_policies(&change.policies).await;
         Ok(())

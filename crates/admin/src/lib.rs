@@ -20,6 +20,7 @@ mod policies;
 mod request;
 mod resource;
 mod response;
+mod revision;
 mod secret_ids;
 mod users;
 

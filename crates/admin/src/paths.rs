@@ -70,7 +70,7 @@ impl Admin {
         self.send_to_path(PathVerb::Delete, path, &[], None).await
     }
 
-    async fn send_to_path(
+    pub(crate) async fn send_to_path(
         &self,
         verb: PathVerb,
         path: &str,

@@ -5,7 +5,7 @@ use hyperion_vault_api::text::SecretText;
 use crate::auth_methods::auth_path;
 use crate::error::unless_denied;
 use crate::resource::Kind;
-use crate::{Admin, AdminError, AuthTuning, Body, Fields, Record, Resource, Result, TokenChange};
+use crate::{Admin, AdminError, AuthTuning, Body, Record, Resource, Result, TokenChange};
 
 /// The type of the auth method, and its usual path.
 pub const USERPASS: &str = "userpass";
@@ -63,8 +63,12 @@ impl Admin {
             Err(error) if error.is_denied() && change.affects_only_policies() => error,
             result => return result,
         };
-        let current = if change.needs_current() { self.fields(user).await? } else { Fields::new() };
-        let written = self.put(&format!("{}/policies", user.path()), &change.body(&current, user)?).await;
+        let (revision, current) = match change.needs_current() {
+            true => (self.revision(&user.path()).await?, self.fields(user).await?),
+            false => Default::default(),
+        };
+        let written =
+            self.put_if(&format!("{}/policies", user.path()), &revision, &change.body(&current, user)?).await;
         unless_denied(written.map_err(|error| error.missing_if(UNKNOWN_USER, user)))?.ok_or(denied)?;
         self.warn_of_missing_policies(&change.policies).await;
         Ok(())

@@ -15,7 +15,8 @@ use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Refusal};
 
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
-use crate::replica::{ChangeError, Replica};
+use crate::replica::{ChangeError, Replica, request};
+use crate::revision;
 
 /// Page size for scanning settings.
 const PAGE_SETTINGS: usize = 1_000;
@@ -130,12 +131,14 @@ impl AuthSettings {
         make: impl Fn(Option<AuthSetting>) -> Result<AuthSetting, AppError>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        let expected = request::take_expected_revision();
         let _lock = self.replica.lock_grants().await;
         for _ in 0..PUT_TRIES_MAX {
             let found =
                 self.grants.verified(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
             let replaces = found.as_ref().map(|found| found.mac);
             let mut setting = make(found.map(|found| found.setting))?;
+            revision::check_record(expected.as_deref(), replaces.as_ref())?;
             if meta::feature_level(&*self.replica.view())? < MOUNTS_SINCE {
                 setting.clear_inert_token_fields();
             }

@@ -1,6 +1,7 @@
-//! Optimistic concurrency for roles and policies, so that an edit doesn't overwrite a change that its author hasn't seen.
+//! Optimistic concurrency for access control records, so that an edit doesn't overwrite a change that its author hasn't seen.
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::command::Conditional;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Command, Effect, Refusal};
@@ -19,6 +20,21 @@ const TRIES_MAX: usize = 8;
 #[must_use]
 pub fn of(content: &[u8]) -> String {
     hex::encode(TokenFingerprint::of(content).as_bytes())
+}
+
+/// Returns the revision of a record from its MAC, which covers all its fields.
+pub(crate) fn of_record(mac: Option<&GrantMac>) -> String {
+    mac.map_or_else(|| ABSENT.to_owned(), |mac| of(mac.as_bytes()))
+}
+
+/// Fails with [`AppError::Conflict`] if the record with this MAC is not at the `expected` revision.
+pub(crate) fn check_record(expected: Option<&str>, mac: Option<&GrantMac>) -> Result<(), AppError> {
+    match expected.is_none_or(|expected| expected == of_record(mac)) {
+        true => Ok(()),
+        false => Err(AppError::Conflict(
+            "nothing was saved, because someone else has just changed this; try again".to_owned(),
+        )),
+    }
 }
 
 impl Replica {

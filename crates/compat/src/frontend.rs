@@ -30,7 +30,7 @@ use crate::query::is_list_query;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Endpoint, Mounted, resolve};
 use crate::route_match::RouteMatch;
-use crate::{auth, constraints, error, wrapping};
+use crate::{auth, constraints, error, revision, wrapping};
 
 const X_VAULT_TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
@@ -105,7 +105,9 @@ impl VaultApi {
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
         constraints::supply_parameters(endpoint, call).await?;
         let matched = RouteMatch::new(endpoint, call)?;
+        revision::apply_condition(call);
         let reply = endpoint.operation.handle(self, &matched, call).await?;
+        let reply = revision::reply(endpoint, call).unwrap_or(reply);
         match wrap_ttl {
             Some(wrap_ttl) => wrapping::wrap_reply(self, reply, wrap_ttl, &matched, call).await,
             None => Ok(reply),

@@ -22,6 +22,7 @@ mod operator;
 mod policies;
 mod query;
 mod reply;
+mod revision;
 pub mod route;
 mod route_match;
 mod status;

@@ -35,6 +35,7 @@ const INERT_TUNING: &inert::Table = &[
     ("allowed_response_headers", Kind::List),
     ("audit_non_hmac_request_keys", Kind::List),
     ("audit_non_hmac_response_keys", Kind::List),
+    ("delegated_auth_accessors", Kind::List),
     ("listing_visibility", Kind::Choice(&["", "hidden", "unauth"])),
     ("passthrough_request_headers", Kind::List),
 ];

@@ -3,9 +3,12 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthSetting, MethodSetting, SettingName};
 use hyperion_vault_core::policy::{ApiCall, Permit, Principal, call};
+use hyperion_vault_core::state::table::auth_settings;
 
 use super::AuthSettings;
 use crate::error::AppError;
+use crate::replica::request;
+use crate::revision;
 
 impl AuthSettings {
     /// Returns the sorted names.
@@ -22,7 +25,15 @@ impl AuthSettings {
         &self,
         permit: &Permit<call::ReadSetting<S>>,
     ) -> Result<Option<S>, AppError> {
-        self.named(permit.target())
+        let name = permit.target();
+        let found = self.grants.verified(auth_settings::get(
+            &*self.replica.view(),
+            name.mount(),
+            S::KIND,
+            name.name(),
+        )?)?;
+        request::set_seen_revision(revision::of_record(found.as_ref().map(|found| &found.mac)));
+        Ok(found.and_then(|found| S::from_setting(found.setting)))
     }
 
     /// Authorizes a write against the current state, so that a denied caller gets no validation errors and causes no password

@@ -10,6 +10,8 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 
 use super::{Identities, IdentityReader, ResolveError, invalid};
 use crate::error::AppError;
+use crate::replica::request;
+use crate::revision;
 
 /// An entity or group with its relations.
 pub struct IdentityDetails {
@@ -71,7 +73,9 @@ impl Identities {
     pub fn read(&self, permit: &Permit<call::ReadIdentity>) -> Result<Option<IdentityDetails>, AppError> {
         let (view, target) = (self.replica.view(), permit.target());
         let reader = IdentityReader::new(&view, &self.grants);
-        reader.select(target.kind, &target.selector)?.map(|found| details(&reader, found)).transpose()
+        let found = reader.select(target.kind, &target.selector)?;
+        request::set_seen_revision(revision::of_record(found.as_ref().map(|found| &found.mac)));
+        found.map(|found| details(&reader, found)).transpose()
     }
 
     /// Finds an entity or group by its ID, its name or one of its aliases.

@@ -11,6 +11,8 @@ use super::draft::Draft;
 use super::members::Members;
 use super::{Identities, IdentityReader, invalid};
 use crate::error::AppError;
+use crate::replica::request;
+use crate::revision;
 
 /// An update to an entity or group. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
@@ -85,8 +87,10 @@ impl Identities {
             return Err(AppError::Denied { message: "permission denied: import_id requires sudo" });
         }
         let (kind, selector) = (permit.target().kind, input.selector(permit.target()));
+        let expected = request::take_expected_revision();
         let plan = |draft: &mut Draft<'_>| {
             let old = draft.reader.select(kind, &selector)?;
+            revision::check_record(expected.as_deref(), old.as_ref().map(|old| &old.mac))?;
             let mut new = starting_point(draft, kind, &selector, old.as_ref(), input)?;
             input.apply(&selector, &mut new)?;
             let written = WrittenIdentity { id: new.id, name: new.name.clone(), is_new: old.is_none() };

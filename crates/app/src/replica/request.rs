@@ -1,5 +1,5 @@
 //! Per-request state that [`Replica`](super::Replica) enforces for every use case: how current the request's reads are, how
-//! long it may still wait for the cluster, and its idempotency key.
+//! long it may still wait for the cluster, its idempotency key, and the revision of the record that it edits.
 //!
 //! The state is task-local, so a use case can't forget to pass it on. Workers run without it.
 
@@ -22,6 +22,8 @@ struct Request {
     basis: Basis,
     wait_left: Duration,
     key: Option<IdempotencyKey>,
+    seen_revision: Option<String>,
+    expected_revision: Option<String>,
 }
 
 /// How current the state is from which a request makes its decisions.
@@ -41,7 +43,14 @@ pub enum Basis {
 
 /// Runs one request, starting at [`Basis::Local`].
 pub fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
-    REQUEST.scope(RefCell::new(Request { basis: Basis::Local, wait_left: PROPOSE_TIMEOUT, key: None }), work)
+    let request = Request {
+        basis: Basis::Local,
+        wait_left: PROPOSE_TIMEOUT,
+        key: None,
+        seen_revision: None,
+        expected_revision: None,
+    };
+    REQUEST.scope(RefCell::new(request), work)
 }
 
 fn with<T>(access: impl FnOnce(&mut Request) -> T) -> Option<T> {
@@ -62,6 +71,25 @@ pub fn set_basis(basis: Basis) {
 /// Makes the request's secret writes conditional on `key` being unused.
 pub fn set_idempotency_key(key: IdempotencyKey) {
     with(|request| request.key = Some(key));
+}
+
+/// Returns the [revision](crate::revision) of the auth setting, entity or group that the request read last.
+#[must_use]
+pub fn seen_revision() -> Option<String> {
+    with(|request| request.seen_revision.clone())?
+}
+
+pub(crate) fn set_seen_revision(revision: String) {
+    with(|request| request.seen_revision = Some(revision));
+}
+
+/// Makes the request's next write of an auth setting, entity or group conditional on its revision.
+pub fn expect_revision(revision: Option<String>) {
+    with(|request| request.expected_revision = revision);
+}
+
+pub(crate) fn take_expected_revision() -> Option<String> {
+    with(|request| request.expected_revision.take())?
 }
 
 /// How long the request may still wait for the cluster. Time spent on its body or on the KMS does not count.

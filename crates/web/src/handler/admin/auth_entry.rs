@@ -7,6 +7,7 @@ mod secret_ids;
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::MountChange;
+use hyperion_vault_app::replica::request;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::{
     self, AppRole, AuthKind, AuthMethod, AuthName, CertificateRole, Group, JwtRole, KubernetesRole,
@@ -156,5 +157,6 @@ async fn save<S: Entry>(
         call.audit.restart();
     }
     let permit = ui.auth_settings.permit_write(&user.principal, target.setting::<S>(name)?)?;
+    request::expect_revision(request::seen_revision());
     Ok(S::save(ui, &permit, edits, &mut call.audit).await?)
 }

@@ -4,6 +4,7 @@ use hyperion_vault_app::access_review::{Scope, SubjectKind};
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::MountChange;
+use hyperion_vault_app::replica::request;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::{AuthMethod, AuthName};
 use hyperion_vault_core::policy::call::{self, TuneRoute};
@@ -148,6 +149,7 @@ async fn apply(
         return Ok((NoticeKind::Disabled, path));
     }
     if form.button("configure").is_some() {
+        request::expect_revision(request::seen_revision());
         audit.set_action(Action::LoginSettingWrite, 303);
         method_config::save(ui, user, (&path, method), edits, audit).await?;
     } else {

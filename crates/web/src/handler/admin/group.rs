@@ -3,6 +3,8 @@
 use hyperion_vault_app::access_review::{Scope, Subject, SubjectKind};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::identity::{AliasInput, IdentityDetails, IdentityInput};
+use hyperion_vault_app::replica::request;
+use hyperion_vault_app::revision;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
@@ -149,6 +151,7 @@ async fn save(
         ..IdentityInput::default()
     };
     call.audit.set_name(name);
+    request::expect_revision(request::seen_revision().or(Some(revision::ABSENT.to_owned())));
     let written = ui.identities.write(&permit, &input, &mut call.audit).await?;
     if mount.is_some() {
         let alias = Some(edits.value("alias")).filter(|alias| !alias.is_empty()).unwrap_or(name).to_owned();
