@@ -157,7 +157,14 @@ impl AccessReview {
     /// Returns the subjects that hold a role or policy, directly or through a group or an earlier login.
     pub async fn holders(&self, permit: AdminPermit, grant: &Grant) -> Result<Directory, AppError> {
         let mut directory = self.directory(permit, Scope::Everything).await?;
+        let exists = directory
+            .subjects
+            .iter()
+            .any(|subject| subject.kind == grant.kind() && subject.name == grant.name());
         directory.subjects.retain(|subject| subject.holds(grant));
+        if !exists && directory.subjects.is_empty() {
+            return Err(AppError::NotFound("no such role or policy"));
+        }
         Ok(directory)
     }
 

@@ -31,6 +31,7 @@ pub use approle::{AppRoleInput, IssuedSecretId, SecretIdInput};
 pub use certificate::{CertificateRoleInput, CrlInput, PresentedCertificates, decimal_serials};
 pub use default_method::SingleSignOn;
 pub use identity_provider::{IdentityProvider, KubernetesApi, OAuthError, ProviderError, ProviderRequest};
+pub(crate) use jwt::with_group_rights;
 pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignOnCallback};
 pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
 pub use settings::{MountedAuthMethod, SettingInput};

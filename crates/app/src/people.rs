@@ -21,6 +21,7 @@ use crate::identity::Identities;
 use crate::kv_mounts::KvMounts;
 use crate::mounts::Mounts;
 use crate::replica::{ChangeError, Replica};
+use crate::shares::Shares;
 
 pub struct People {
     pub replica: Arc<Replica>,
@@ -29,6 +30,7 @@ pub struct People {
     pub auth_methods: Mounts,
     pub kv_mounts: Arc<KvMounts>,
     pub audit_trails: AuditTrails,
+    pub shares: Shares,
 }
 
 /// The result of offboarding a person.
@@ -90,7 +92,7 @@ impl People {
         }
     }
 
-    /// Disables a person, revokes their tokens and lists what they may still know or hold. It can be repeated.
+    /// Disables a person, revokes their tokens and shares, and lists what they may still know or hold. It can be repeated.
     pub async fn offboard(
         &self,
         caller: &Principal,
@@ -111,6 +113,15 @@ impl People {
                 // A child token ends with its parent.
                 Ok(_) | Err(ChangeError::Refused(Refusal::TokenNotFound)) => revoked_tokens += 1,
                 Err(other) => return Err(other.into()),
+            }
+        }
+        for share in self.shares.list(caller).await? {
+            if share.created_by.eq_ignore_ascii_case(&person.name) {
+                audit.restart();
+                match self.shares.revoke(caller, &share.accessor.to_string(), audit).await {
+                    Ok(()) | Err(AppError::NotFound(_)) => audit.set_name(&person.name),
+                    Err(other) => return Err(other),
+                }
             }
         }
         let actors = ids.iter().map(ToString::to_string).chain([person.name.clone()]);

@@ -37,6 +37,7 @@ pub use rotate::{
 };
 pub use tag::{ExpectedVersion, VersionTag};
 pub use versioned::{FoundVersion, HistoryChange, SecretState, VersionedSecret, VersionsChange};
+pub use visible::{VISIBLE_SCANNED_MAX, too_many_to_list};
 
 use crate::error::AppError;
 use crate::replica::Replica;

@@ -27,6 +27,7 @@ use zeroize::Zeroizing;
 pub(crate) use create::signed_issue;
 pub use create::{SESSION_PATH, TokenRequest};
 pub use listing::ListedTokens;
+pub(crate) use permissions::role_offers;
 pub(crate) use renew::renewal_refused;
 
 use crate::auth_settings::{AuthSettings, auth_name};

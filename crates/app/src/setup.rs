@@ -59,7 +59,7 @@ impl Setup {
         audit: &mut AuditContext,
     ) -> Result<SetupResult, AppError> {
         let (recipe, path) = (Recipe::new(answers)?, auth_name(answers.get("path"))?);
-        audit.set_name(&format!("{path}/{}", answers.get("role")));
+        audit.set_name(&format!("{path}/{}", answers.get("login_role")));
         let role = self.missing_role(caller, answers)?;
         let mut run = Run { setup: self, caller, path, created: Vec::new() };
         let is_new = run.enable(answers.provider(), audit).await?;
@@ -132,7 +132,7 @@ impl Run<'_> {
         answers: &Answers,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let (settings, logins, name) = (&self.setup.settings, &self.setup.logins, answers.get("role"));
+        let (settings, logins, name) = (&self.setup.settings, &self.setup.logins, answers.get("login_role"));
         audit.restart();
         match recipe {
             Recipe::Kubernetes { config, role } => {
@@ -190,9 +190,9 @@ impl Run<'_> {
             return Ok(());
         }
         let create = |old: Option<I::Setting>| match old {
-            Some(_) => {
-                Err(AppError::Conflict(format!("{label} exists with other settings; edit or delete it")))
-            }
+            Some(_) => Err(AppError::Conflict(format!(
+                "{label} exists with other settings; choose another name, or edit it"
+            ))),
             None => input.apply(None),
         };
         audit.restart();

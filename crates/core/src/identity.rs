@@ -12,6 +12,7 @@ use minicbor::{Decode, Encode};
 
 pub use id::IdentityId;
 
+use crate::auth::AuthName;
 use crate::grant::{self, GrantMac};
 use crate::limits::{ALIAS_NAME_BYTES_MAX, IDENTITY_NAME_BYTES_MAX};
 use crate::policy_name::PolicyNames;
@@ -144,6 +145,9 @@ pub struct Alias {
     /// The entities that owned the alias before they were merged, oldest first.
     #[n(7)]
     pub merged_from: Vec<IdentityId>,
+    /// The group mappings of the latest login, if it had any. Only access reviews use them.
+    #[n(8)]
+    pub mapped_groups: Option<Vec<AuthName>>,
 }
 
 impl Alias {
@@ -159,6 +163,7 @@ impl Alias {
             created_at: now,
             updated_at: now,
             merged_from: Vec::new(),
+            mapped_groups: None,
         }
     }
 }

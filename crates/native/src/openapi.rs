@@ -285,16 +285,7 @@ impl EndpointDoc {
                 .query("prefix", text_schema(), "Filter by name prefix")
                 .query("limit", number_schema(1, 10_000), "Maximum number of results")
                 .query("after", text_schema(), "Cursor from X-Next-After"),
-            Endpoint::Restore => self
-                .query("dry_run", flag_schema(), "Return RestoreEffects without making changes")
-                .query("prefix", text_schema(), "Restore only secrets with this name prefix")
-                .query("revive_tokens", flag_schema(), "Reinstate tokens that were revoked after the backup")
-                .query("unreadable", flag_schema(), "Restore even if the KMS cannot decrypt some values")
-                .query(
-                    "other_cluster",
-                    flag_schema(),
-                    "Allow a backup from another cluster to replace existing secrets",
-                ),
+            Endpoint::Restore => self.with_restore_options(),
             Endpoint::ReadAudit => self.with_audit_filters(),
             Endpoint::RemoveNode => self.query(
                 "force",
@@ -303,6 +294,18 @@ impl EndpointDoc {
             ),
             _ => self,
         }
+    }
+
+    fn with_restore_options(self) -> EndpointDoc {
+        self.query("dry_run", flag_schema(), "Return RestoreEffects without making changes")
+            .query("prefix", text_schema(), "Restore only secrets with this name prefix")
+            .query("revive_tokens", flag_schema(), "Reinstate tokens that were revoked after the backup")
+            .query("unreadable", flag_schema(), "Restore even if the KMS cannot decrypt some values")
+            .query(
+                "other_cluster",
+                flag_schema(),
+                "Allow a backup from another cluster to replace existing secrets",
+            )
     }
 
     fn with_audit_filters(self) -> EndpointDoc {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, TokenSettings};
+use hyperion_vault_core::auth::{
+    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, Group, TokenRole, TokenSettings,
+};
 use hyperion_vault_core::identity::{
     Alias, AliasName, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity,
 };
@@ -19,7 +21,9 @@ use super::AccessReview;
 use super::subject::{Grant, Rights, Subject, SubjectKind};
 use crate::error::AppError;
 use crate::identity::{IdentityReader, ResolveError};
+use crate::logins::with_group_rights;
 use crate::ports::View;
+use crate::service_tokens::role_offers;
 
 const PAGE_ROWS: usize = 1_000;
 /// The most entities, and the most service tokens, that one review examines.
@@ -81,6 +85,7 @@ pub(super) struct Collector<'a> {
     pub mounts: BTreeMap<AuthName, AuthMount>,
     /// The token settings of each JWT and Kubernetes role, and whether it is for single sign-on.
     login_roles: BTreeMap<(AuthName, String), (TokenSettings, bool)>,
+    group_mappings: BTreeMap<(AuthName, AuthName), Group>,
 }
 
 impl AccessReview {
@@ -93,6 +98,7 @@ impl AccessReview {
             by_alias: BTreeMap::new(),
             mounts: BTreeMap::new(),
             login_roles: BTreeMap::new(),
+            group_mappings: BTreeMap::new(),
         })
     }
 
@@ -159,6 +165,17 @@ impl Collector<'_> {
         Ok(())
     }
 
+    /// A token's creator can pick any one of the policies that a token role allows.
+    fn single_policies(&self, role: &TokenRole) -> Vec<Rights> {
+        let policies = self.subjects.iter().filter(|subject| subject.kind == SubjectKind::Policy);
+        let rights =
+            policies.flat_map(|subject| &subject.rights).filter(|rights| !rights.policies.contains_root());
+        let allowed = rights.filter(|rights| rights.policies.iter().all(|name| role_offers(role, name)));
+        allowed
+            .map(|rights| Rights { allowed_ips: role.token.allowed_ips.clone(), ..rights.clone() })
+            .collect()
+    }
+
     /// A mount's own row sorts before its other settings.
     fn add_setting(&mut self, row: StoredSetting) -> Result<(), AppError> {
         let Some(StoredSetting { mount: path, name, setting, .. }) = self.review.grants.authentic(row)?
@@ -175,6 +192,7 @@ impl Collector<'_> {
             AuthSetting::AppRole(role) => (SubjectKind::LoginRole, Some(&role.role_id)),
             AuthSetting::Group(group) => {
                 (rights.roles, rights.policies) = (group.roles.clone(), group.policies.clone());
+                self.group_mappings.insert((path.clone(), name.clone()), group.clone());
                 (SubjectKind::Group, None)
             }
             AuthSetting::TokenRole(role) => {
@@ -204,7 +222,10 @@ impl Collector<'_> {
             };
         }
         self.by_alias.extend(id.map(|id| ((id, path.clone()), self.subjects.len())));
-        let subject = Subject::new(kind, &format_args!("{path}/{name}"), rights);
+        let mut subject = Subject::new(kind, &format_args!("{path}/{name}"), rights);
+        if let AuthSetting::TokenRole(role) = &setting {
+            subject.rights.extend(self.single_policies(role));
+        }
         self.subjects.push(Subject {
             method: Some((path, method)),
             description: describe(&setting),
@@ -241,7 +262,7 @@ impl Collector<'_> {
         Ok(())
     }
 
-    /// Adds a subject for each alias that is not a user or an `AppRole`, with the login role of its last login.
+    /// Adds a subject for each alias that is not a user or an `AppRole`, with the login role and groups of its last login.
     fn add_entity(&mut self, id: IdentityId) -> Result<(), AppError> {
         let Some(resolved) = self.resolve(id)? else { return Ok(()) };
         for (path, mount) in &self.mounts {
@@ -251,7 +272,12 @@ impl Collector<'_> {
             let role_name = alias.metadata.get("role").unwrap_or_default();
             let role = self.login_roles.get(&(path.clone(), role_name.to_owned()));
             let is_person = role.map_or(mount.is_oidc(), |(_, is_interactive)| *is_interactive);
-            let rights = role.map(|(token, _)| Rights::of_login(token)).unwrap_or_default();
+            let groups = alias.mapped_groups.iter().flatten();
+            let groups =
+                groups.filter_map(|name| self.group_mappings.get(&(path.clone(), name.clone())).cloned());
+            // A login that exceeds the limits on roles or policies is refused.
+            let token = role.and_then(|(token, _)| with_group_rights(token.clone(), groups).ok());
+            let rights = token.as_ref().map(Rights::of_login).unwrap_or_default();
             let rights = Rights { entity: Some(Arc::clone(&resolved)), ..rights };
             let account =
                 ["service_account_namespace", "service_account_name"].map(|key| alias.metadata.get(key));

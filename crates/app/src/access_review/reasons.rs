@@ -80,7 +80,7 @@ impl AccessReview {
         }
         let is_jwt = matches!(subject.method, Some((_, AuthMethod::Jwt)));
         if allowing.is_none() && is_jwt && subject.kind != SubjectKind::Group && !subject.is_disabled() {
-            let text = "a new login also gets the rights of the mapped groups that the identity provider then reports";
+            let text = "the identity provider may report other groups at the next login";
             reasons.push(Reason::new(Verdict::Note, text));
         }
         Ok(Finding { is_allowed: allowing.is_some(), subject, reasons })
@@ -198,8 +198,8 @@ impl AccessReview {
     }
 }
 
-fn allows(acl: &Acl, question: &Question) -> bool {
-    acl.allows_in(&question.mount, question.operation, &question.name)
+fn allows(acl: &Arc<Acl>, question: &Question) -> bool {
+    acl.allows_some_request(&question.mount, question.operation, &question.name)
 }
 
 /// Lists the rules of a role that would each allow the operation.
@@ -212,7 +212,7 @@ fn role_reasons(role: &Role, is_allowed: bool, question: &Question) -> Vec<(Verd
     let mut reasons = Vec::new();
     for rule in role.rules.iter().filter(|rule| covers(rule.path.as_str())) {
         let alone = Role { rules: vec![rule.clone()], ..role.clone() };
-        if allows(&Acl::compile(&[&alone], &[]), question) {
+        if allows(&Arc::new(Acl::compile(&[&alone], &[])), question) {
             let action = if rule.action == Action::Any { "everything" } else { rule.action.as_str() };
             let text = format!("grants {action} on {}", rule.path.as_str());
             reasons.push(match is_allowed {

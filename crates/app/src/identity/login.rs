@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hyperion_vault_core::auth::AuthMount;
+use hyperion_vault_core::auth::{AuthMount, AuthName};
 use hyperion_vault_core::identity::{Alias, AliasName, Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::limits::PERMANENT_ENTITIES_MAX;
 use hyperion_vault_core::ports::Entropy;
@@ -46,22 +46,27 @@ pub(crate) struct EntityLogin<'a> {
     alias: &'a LoginAlias<'a>,
     name: AliasName,
     mount_accessor: TokenText,
-    metadata: TokenMetadata,
-    /// The alias metadata that the first attempt found.
-    first_seen: Option<TokenMetadata>,
+    reported: Reported,
+    /// What the first attempt found in the alias.
+    first_seen: Option<Reported>,
 }
+
+/// The alias metadata and the group mappings of a login.
+type Reported = (TokenMetadata, Option<Vec<AuthName>>);
 
 impl<'a> EntityLogin<'a> {
     pub(crate) fn new(
         alias: &'a LoginAlias<'a>,
         mount: &AuthMount,
         token_metadata: &TokenMetadata,
+        mapped_groups: &[AuthName],
     ) -> Result<EntityLogin<'a>, AppError> {
+        let metadata = if alias.has_metadata { token_metadata.clone() } else { TokenMetadata::default() };
         Ok(EntityLogin {
             alias,
             name: alias_name(alias.name)?,
             mount_accessor: TokenText::parse(&mount.api_accessor()).map_err(AppError::internal)?,
-            metadata: if alias.has_metadata { token_metadata.clone() } else { TokenMetadata::default() },
+            reported: (metadata, (!mapped_groups.is_empty()).then(|| mapped_groups.to_vec())),
             first_seen: None,
         })
     }
@@ -106,10 +111,11 @@ impl<'a> EntityLogin<'a> {
     fn update_metadata(&mut self, entity: &mut Identity, draft: &Draft<'_>) {
         let alias = entity.aliases.iter_mut().find(|alias| alias.mount_accessor == self.mount_accessor);
         let Some(alias) = alias else { return };
-        let first_seen = self.first_seen.get_or_insert_with(|| alias.metadata.clone());
-        let is_superseded = *first_seen != alias.metadata && entity.revision > 0;
-        if !is_superseded && alias.metadata != self.metadata {
-            (alias.metadata, alias.updated_at) = (self.metadata.clone(), draft.now);
+        let stored = (alias.metadata.clone(), alias.mapped_groups.clone());
+        let is_superseded =
+            *self.first_seen.get_or_insert_with(|| stored.clone()) != stored && entity.revision > 0;
+        if !is_superseded && stored != self.reported {
+            ((alias.metadata, alias.mapped_groups), alias.updated_at) = (self.reported.clone(), draft.now);
         }
     }
 

@@ -75,7 +75,8 @@ impl Logins {
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.set_name(&accessor.to_string());
-        let login = EntityLogin::new(&identity.alias, mounted.mount(), &grant.metadata)?;
+        let mapped = identity.groups.as_ref().map_or(&[][..], |groups| &groups.mapped);
+        let login = EntityLogin::new(&identity.alias, mounted.mount(), &grant.metadata, mapped)?;
         match self.commit_login(login, &grant, audit, command).await {
             Ok(Effect::ServiceToken(row)) => {
                 Ok(IssuedServiceToken { token, row: *row, warnings: Vec::new() })

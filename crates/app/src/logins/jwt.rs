@@ -22,6 +22,7 @@ use hyperion_vault_core::state::Command;
 use zeroize::Zeroizing;
 
 pub use group::GroupInput;
+pub(crate) use group::with_group_rights;
 pub(super) use issuer_keys::IssuerKeys;
 pub use role::JwtRoleInput;
 pub use sign_on::{SignOn, SignOnCallback};

@@ -52,8 +52,20 @@ pub struct Exposure {
     pub is_partial: bool,
 }
 
-/// The time of the last disclosure of a secret, and the highest version. A missing version stands for any.
-type Seen = BTreeMap<(String, String), (Timestamp, u64)>;
+/// The disclosures of one secret.
+#[derive(Clone, Copy)]
+struct Disclosed {
+    first: Timestamp,
+    last: Timestamp,
+    /// When the name last had a known version.
+    known_at: Timestamp,
+    /// The highest version. A record without one stands for any.
+    version: u64,
+}
+
+/// The disclosures by mount and name.
+#[derive(Default)]
+struct Seen(BTreeMap<(String, String), Disclosed>);
 
 impl People {
     pub(super) async fn exposure(
@@ -61,34 +73,50 @@ impl People {
         caller: &Principal,
         actors: Vec<String>,
     ) -> Result<Exposure, AppError> {
-        let (mut exposure, mut seen, mut issued) = (Exposure::default(), Seen::new(), BTreeSet::new());
+        let (mut exposure, mut seen, mut issued) = (Exposure::default(), Seen::default(), BTreeSet::new());
         let actions: Vec<_> = DISCLOSURES.into_iter().chain([Action::TokenIssue]).collect();
         for actor in actors {
-            let (actor, actions, outcomes) = (Some(actor), actions.clone(), vec![Outcome::Ok]);
-            let query = Query { actor, actions, outcomes, limit: PAGE_RECORDS_MAX, ..Query::default() };
-            let mut next = Some(Cursor::default());
-            for _ in 0..PAGES_MAX {
-                let Some(cursor) = next else { break };
-                let found = self.audit_trails.search(caller.authorize_admin()?, &query, &cursor).await?;
-                exposure.unreachable.extend(found.unreachable);
-                for record in found.records {
-                    match record.action {
-                        Action::TokenIssue => issued.extend(record.name),
-                        _ => note(&mut seen, record),
-                    }
-                }
-                next = found.next;
-            }
-            exposure.is_partial |= next.is_some();
+            let visit = |record: Record| match record.action {
+                Action::TokenIssue => issued.extend(record.name),
+                _ => seen.note(record),
+            };
+            self.search(caller, (Some(actor), actions.clone()), &mut exposure, visit).await?;
         }
-        for ((mount, name), (at, version)) in seen {
-            let Some(is_missing) = self.is_missing(&mount, &name, (at, version))? else { continue };
+        let mut moves = Vec::new();
+        let actions = vec![Action::SecretMove, Action::SecretCopy];
+        self.search(caller, (None, actions), &mut exposure, |record| moves.push(record)).await?;
+        moves.sort_by_key(|record| (record.time, record.seq));
+        moves.iter().for_each(|record| seen.follow(record));
+        for ((mount, name), Disclosed { last: at, known_at, version, .. }) in seen.0 {
+            let Some(is_missing) = self.is_missing(&mount, &name, (known_at, version))? else { continue };
             exposure.secrets.push(KnownSecret { mount, name, at, is_missing });
         }
         for name in issued {
             exposure.tokens.extend(self.is_live_token(&name)?.then_some(name));
         }
         Ok(exposure)
+    }
+
+    /// Visits the records of successful requests, and notes in `exposure` if some are missing.
+    async fn search(
+        &self,
+        caller: &Principal,
+        (actor, actions): (Option<String>, Vec<Action>),
+        exposure: &mut Exposure,
+        mut visit: impl FnMut(Record),
+    ) -> Result<(), AppError> {
+        let outcomes = vec![Outcome::Ok];
+        let query = Query { actor, actions, outcomes, limit: PAGE_RECORDS_MAX, ..Query::default() };
+        let mut next = Some(Cursor::default());
+        for _ in 0..PAGES_MAX {
+            let Some(cursor) = next else { break };
+            let found = self.audit_trails.search(caller.authorize_admin()?, &query, &cursor).await?;
+            exposure.unreachable.extend(found.unreachable);
+            found.records.into_iter().for_each(&mut visit);
+            next = found.next;
+        }
+        exposure.is_partial |= next.is_some();
+        Ok(())
     }
 
     /// Returns `None` if the secret has a version that is newer than the one seen.
@@ -118,16 +146,42 @@ impl People {
     }
 }
 
-fn note(seen: &mut Seen, record: Record) {
-    let mount = record.mount.unwrap_or_else(|| BUILT_IN_MOUNT.to_owned());
-    // A batch has no version for a secret that it didn't return, and its own name is that of a folder.
-    let single =
-        record.name.filter(|_| record.secrets.is_empty() && record.action != Action::SecretBatchRead);
-    let batch = record.secrets.into_iter().filter_map(|secret| Some((secret.name, secret.version?)));
-    for (name, version) in
-        single.map(|name| (name, record.version.unwrap_or(u64::MAX))).into_iter().chain(batch)
-    {
-        let (at, highest) = seen.entry((mount.clone(), name)).or_insert((record.time, version));
-        (*at, *highest) = (record.time.max(*at), version.max(*highest));
+impl Seen {
+    fn note(&mut self, record: Record) {
+        let mount = record.mount.unwrap_or_else(|| BUILT_IN_MOUNT.to_owned());
+        // A batch has no version for a secret that it didn't return, and its own name is that of a folder.
+        let single =
+            record.name.filter(|_| record.secrets.is_empty() && record.action != Action::SecretBatchRead);
+        let single = single.map(|name| (name, record.version.unwrap_or(u64::MAX)));
+        let batch = record.secrets.into_iter().filter_map(|secret| Some((secret.name, secret.version?)));
+        for (name, version) in single.into_iter().chain(batch) {
+            self.add(
+                (mount.clone(), name),
+                Disclosed { first: record.time, last: record.time, known_at: record.time, version },
+            );
+        }
+    }
+
+    fn add(&mut self, secret: (String, String), new: Disclosed) {
+        let all = self.0.entry(secret).or_insert(new);
+        *all = Disclosed {
+            first: all.first.min(new.first),
+            last: all.last.max(new.last),
+            known_at: all.known_at.max(new.known_at),
+            version: all.version.max(new.version),
+        };
+    }
+
+    /// A move or copy takes the known versions to another name.
+    fn follow(&mut self, record: &Record) {
+        let [from, to] = record.secrets.as_slice() else { return };
+        let key =
+            |name: &str| (record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT).to_owned(), name.to_owned());
+        let known = self.0.get(&key(&from.name)).filter(|known| known.first <= record.time);
+        let Some(&known) = known else { return };
+        if record.action == Action::SecretMove && known.last <= record.time {
+            self.0.remove(&key(&from.name));
+        }
+        self.add(key(&to.name), Disclosed { known_at: record.time, ..known });
     }
 }

@@ -9,17 +9,30 @@ use hyperion_vault_core::state::table::secrets;
 use super::{DescribedSecret, Secrets};
 use crate::error::AppError;
 
+/// Twice the largest state that is tested.
+pub const VISIBLE_SCANNED_MAX: usize = 2_000_000;
 /// Page size for scanning the state.
 const CHUNK: usize = 1_000;
 
+/// The error for a scan that reaches [`VISIBLE_SCANNED_MAX`].
+#[must_use]
+pub fn too_many_to_list() -> AppError {
+    AppError::Invalid(format!(
+        "cannot list {VISIBLE_SCANNED_MAX} or more secrets at once; use `hyperion-vault secret list`"
+    ))
+}
+
 impl Secrets {
     /// Returns all secrets under `prefix` that `principal` may list, sorted by name and without history settings.
-    /// Callers count and compare them, so the scan has no limit and may block for long.
+    /// May block on a long scan.
+    ///
+    /// # Errors
+    /// [`too_many_to_list`] instead of a partial list, because callers count, compare and move the secrets.
     pub fn visible(&self, principal: &Principal, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let view = self.replica.view();
         let mut visible = Vec::new();
         let mut after: Option<String> = None;
-        loop {
+        for _ in 0..VISIBLE_SCANNED_MAX / CHUNK {
             let chunk = secrets::page(&*view, principal.scope(prefix), after.as_deref(), CHUNK)?;
             let is_last = chunk.len() < CHUNK;
             after = chunk.last().map(|secret| secret.name.to_string());
@@ -28,6 +41,7 @@ impl Secrets {
                 return Ok(visible);
             }
         }
+        Err(too_many_to_list())
     }
 
     /// Looks up one secret, without its value, for a principal that is about to perform `operation`.

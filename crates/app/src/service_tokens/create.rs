@@ -121,6 +121,10 @@ impl ServiceTokens {
     ) -> Result<IssuedServiceToken, AppError> {
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let (grant, warning) = self.grant(issuer, request, TokenFingerprint::of(token.as_bytes()))?;
+        if issuer.path != SESSION_PATH {
+            // Offboarding finds a person's orphan tokens through this.
+            audit.set_name(&grant.accessor.to_string());
+        }
         let mut warnings = Vec::from_iter(warning);
         for name in grant.policies.iter().filter(|name| !name.is_built_in()) {
             if policies::get(&*self.replica.view(), name)?.is_none() {

@@ -92,6 +92,11 @@ pub(super) fn check_role_allows(role: &TokenRole, policies: &[PolicyName]) -> Re
     Ok(())
 }
 
+/// Whether the role lets a creator who lacks the policy add it to a token.
+pub(crate) fn role_offers(role: &TokenRole, name: &PolicyName) -> bool {
+    matches(&role.allowed_policies, &role.allowed_policies_glob, name) && !is_disallowed(role, name)
+}
+
 fn has_allowlist(role: &TokenRole) -> bool {
     role.allowed_policies.iter().chain(role.allowed_policies_glob.iter()).next().is_some()
 }

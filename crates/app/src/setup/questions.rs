@@ -51,6 +51,8 @@ use Style::{Line, Pem, Secret, Word};
 
 const ROLE: Question =
     required("role", Word, "Role", "The role to grant. It is created if it does not exist");
+const LOGIN_ROLE: Question =
+    required("login_role", Word, "Login role", "Needed if another login already grants the role").or("");
 const FOLDER: Question = required(
     "folder",
     Word,
@@ -74,6 +76,7 @@ const GITHUB: &[Question] = &[
     required("repository", Word, "Repository", "The owner and name, such as org/shop"),
     BRANCH,
     ROLE,
+    LOGIN_ROLE,
     FOLDER,
     VAULT_URL,
     required("issuer", Line, "Issuer", "Differs on GitHub Enterprise Server")
@@ -85,6 +88,7 @@ const GITLAB: &[Question] = &[
     required("project", Word, "Project", "The project's path, such as org/shop"),
     Question { hint: "Only jobs on this protected branch can log in", ..BRANCH },
     ROLE,
+    LOGIN_ROLE,
     FOLDER,
     VAULT_URL,
     required("issuer", Line, "GitLab address", "The address of your GitLab instance")
@@ -96,6 +100,7 @@ const KUBERNETES: &[Question] = &[
     required("namespace", Word, "Namespace", "The namespace of the pods"),
     required("service_account", Word, "Service account", "The service account of the pods"),
     ROLE,
+    LOGIN_ROLE,
     FOLDER,
     VAULT_URL,
     required("host", Line, "API server", "The default is for a vault in the same cluster")
@@ -233,7 +238,7 @@ impl Answers {
         let default = || self.provider.questions().iter().find(|question| question.key == key)?.default;
         match self.given.get(key) {
             Some(answer) => answer,
-            None if key == FOLDER.key => self.get(ROLE.key),
+            None if key == FOLDER.key || key == LOGIN_ROLE.key => self.get(ROLE.key),
             None => default().unwrap_or_default(),
         }
     }

@@ -5,7 +5,7 @@ use super::recipe::{POD_AUDIENCE, redirect_uris};
 
 /// Returns the instructions and the snippet.
 pub(super) fn for_answers(answers: &Answers) -> (&'static str, String) {
-    let [url, path, role, folder] = ["vault_url", "path", "role", "folder"].map(|key| answers.get(key));
+    let [url, path, role, folder] = ["vault_url", "path", "login_role", "folder"].map(|key| answers.get(key));
     let login = format!("hyperion-vault login --method jwt --mount {path} --role {role}");
     match answers.provider() {
         Provider::GitHub => (

@@ -1,5 +1,7 @@
 //! Names the rules behind an ACL decision, for people who ask why.
 
+use std::sync::Arc;
+
 use super::capability::CapabilitySet;
 use super::operation::Folder;
 use super::{Acl, Operation};
@@ -16,6 +18,27 @@ pub struct MatchedRule {
 }
 
 impl Acl {
+    /// Whether some request to one of the APIs can perform `operation`. Unlike the other frontends, the Vault API can
+    /// satisfy parameter constraints, and lists and undeletes without access to the data path.
+    #[must_use]
+    pub fn allows_some_request(
+        self: &Arc<Acl>,
+        mount: &Mount,
+        operation: Operation,
+        name: &SecretName,
+    ) -> bool {
+        let operation = if operation == Operation::Restore { Operation::UndeleteVersions } else { operation };
+        let parent = name.as_str().trim_end_matches(|character| character != '/');
+        let with_parameters = |folder: Folder| {
+            let path = [mount.path(), folder.path_in(mount), name.as_str()].concat();
+            let acl = Arc::clone(self).for_request(&path, |_| true);
+            acl.is_ok_and(|acl| acl.allows_in(mount, operation, name))
+        };
+        self.allows_in(mount, operation, name)
+            || (operation == Operation::List && self.can_list_in(mount, parent))
+            || (operation != Operation::Rotate && Folder::ALL.into_iter().any(with_parameters))
+    }
+
     /// Returns the rules on the API paths that `operation` depends on, without duplicates.
     #[must_use]
     pub fn rules_for(&self, mount: &Mount, operation: Operation, name: &SecretName) -> Vec<MatchedRule> {

@@ -232,6 +232,7 @@ impl Components {
                 auth_methods: self.auth_methods(),
                 kv_mounts: self.kv_mounts(),
                 audit_trails: self.audit_trails(settings),
+                shares: Shares::new(Arc::clone(replica), Arc::clone(&self.entropy)),
             },
             setup: Setup {
                 logins: Arc::clone(&logins),

@@ -186,6 +186,7 @@ impl Parts {
             (Arc::new(logins), || Mounts::new(replica.clone(), settings.clone(), entropy.clone()));
         NativeApi {
             people: People {
+                shares: Shares::new(replica.clone(), entropy.clone()),
                 replica: replica.clone(),
                 review: review.clone(),
                 identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),

@@ -59,11 +59,11 @@ impl Logins {
             mapped: mapped.keys().cloned().collect(),
             unmapped: (unmapped_bytes <= UNMAPPED_NAMES_BYTES_MAX).then_some(unmapped),
         };
-        Ok((joined(settings, mapped.into_values())?, memberships))
+        Ok((with_group_rights(settings, mapped.into_values())?, memberships))
     }
 }
 
-fn joined(
+pub(crate) fn with_group_rights(
     mut settings: TokenSettings,
     groups: impl Iterator<Item = Group>,
 ) -> Result<TokenSettings, AppError> {
@@ -102,9 +102,9 @@ mod tests {
         let group = |policy: &str, role| Group { policies: names(&[policy]), roles: vec![role] };
         let own = TokenSettings { policies: names(&["own"]), ..TokenSettings::default() };
         let groups = [group("b", role("ops")), group("a", role("ops"))];
-        let settings = joined(own, groups.into_iter()).unwrap();
+        let settings = with_group_rights(own, groups.into_iter()).unwrap();
         assert_eq!((settings.policies, settings.roles), (names(&["a", "b", "own"]), vec![role("ops")]));
         let many = (0..=TOKEN_ROLES_MAX).map(|number| group("a", role(&number.to_string())));
-        assert!(joined(TokenSettings::default(), many).is_err());
+        assert!(with_group_rights(TokenSettings::default(), many).is_err());
     }
 }

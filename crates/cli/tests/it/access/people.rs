@@ -59,6 +59,27 @@ async fn offboarding_revokes_tokens_and_lists_unchanged_secrets() {
 }
 
 #[tokio::test]
+async fn offboarding_follows_moves_and_finds_orphans_and_shares() {
+    let vault = with_userpass().await;
+    for name in ["known", "other"] {
+        put_secret(&vault, name).await;
+    }
+    vault.expect(Method::PUT, "/v1/secrets/other", json!({"value": "w"}), 200).await;
+    let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
+    assert_eq!(status(&vault, &ada, "secrets/known").await, 200);
+    let orphan = post_as(&vault, &ada, "auth/token/create-orphan", json!({}), 200).await;
+    let code = post_as(&vault, &ada, "shares", json!({"value": "v"}), 201).await["code"].take();
+    for (path, to) in [("known/copy", "copied"), ("known/move", "moved"), ("other/move", "known")] {
+        post(&vault, &format!("secrets/{path}"), json!({"to": to})).await;
+    }
+
+    let report = post(&vault, "admin/people/offboard", json!({"name": "ada"})).await;
+    assert_eq!(texts(&report["secrets"], "/name"), ["copied", "moved"], "{report}");
+    assert_eq!(report["remaining_tokens"], json!([orphan["auth"]["accessor"]]));
+    vault.expect(Method::POST, "/v1/shares/open", json!({"code": code}), 404).await;
+}
+
+#[tokio::test]
 async fn disables_a_user_who_has_never_logged_in() {
     let vault = with_userpass().await;
     post(&vault, "sys/auth/staff", json!({"type": "userpass"})).await;

@@ -97,6 +97,26 @@ async fn agrees_with_real_reads_and_names_the_rules() {
 }
 
 #[tokio::test]
+async fn counts_what_only_the_vault_api_allows() {
+    let vault = start();
+    let text = r#"path "secret/data/*" { capabilities = ["read"] allowed_parameters = { data = [] } }"#;
+    post(&vault, "sys/policies/acl/web-read", json!({"policy": text})).await;
+    policy(&vault, "lister", "secret/metadata/*", "list").await;
+    post(&vault, "auth/token/roles/web", json!({"allowed_policies_glob": "web-*"})).await;
+    for (query, expected) in [
+        ("who=web-read", true),
+        ("who=web-read&action=update", false),
+        ("who=lister&action=list", true),
+        ("who=token/web", true),
+        ("who=token/web&action=list", false),
+    ] {
+        let found = get(&vault, &format!("admin/access?name=shop/a&{query}")).await;
+        assert_eq!(found["findings"][0]["allowed"], expected, "{query}: {found}");
+    }
+    vault.expect(Method::GET, "/v1/admin/access/holders?role=typo", Value::Null, 404).await;
+}
+
+#[tokio::test]
 async fn tokenless_reads_and_roles_cover_only_the_built_in_mount() {
     let vault = Vault::start(&[("VAULT_READ_AUTH", "none")]);
     create_role(&vault, "all", &[("*", "*")]).await;

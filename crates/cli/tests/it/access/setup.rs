@@ -74,5 +74,8 @@ async fn leaves_existing_settings_alone() {
     for (key, value) in [("branch", "next"), ("issuer", "https://issuer.example"), ("folder", "billing")] {
         run(with(answers.clone(), key, value), 409).await;
     }
+    let second = run(with(with(answers.clone(), "repository", "org/two"), "login_role", "two"), 200).await;
+    assert_eq!(second["created"], json!(["the login role github/two"]));
+    assert!(second["snippet"].as_str().unwrap().contains("--role two"), "{second}");
     assert_eq!(run(with(answers, "role", "billing"), 200).await["created"].as_array().unwrap().len(), 2);
 }
