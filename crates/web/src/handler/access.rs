@@ -119,7 +119,7 @@ pub(crate) async fn revoke(ui: &WebUi, call: &mut Call) -> HandlerResult {
         ui.service_tokens.revoke_listed(user.admin()?, accessor, &mut call.audit).await?;
         return ui.redirect_with_notice(
             call,
-            &Notice::new(NoticeKind::Revoked, "the token"),
+            &Notice::new(NoticeKind::Revoked, "Token"),
             "/ui/access?show=logins",
         );
     }

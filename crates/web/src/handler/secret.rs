@@ -244,6 +244,8 @@ async fn difference(
 ) -> Result<Option<Difference>, HandlerError> {
     let Some(from) = from.filter(|from| *from != current.version) else { return Ok(None) };
     let before = read_secret(ui, user, &current.secret.name, Some(from), call).await?;
+    call.audit.version(current.version.get());
+    call.audit.set_affected_versions(&current.secret.name, &[from.get(), current.version.get()]);
     let (was, is) = ((from.get(), &before.payload), (current.version.get(), &current.payload));
     Ok(Some(payload::difference(was, is, is_open)))
 }

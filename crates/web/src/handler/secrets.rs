@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use axum::http::header::ACCEPT;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::DeletedQuery;
+use hyperion_vault_app::secrets::{DeletedQuery, VISIBLE_SCANNED_MAX, too_many_to_list};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, PAGE_ITEMS_MAX};
 use hyperion_vault_core::mount::Mount;
@@ -250,14 +250,15 @@ impl WebUi {
         let mut query = DeletedQuery { prefix: prefix.to_owned(), after: None, limit: PAGE_ITEMS_MAX };
         let deleted = tokio::task::spawn_blocking(move || {
             let mut deleted = Vec::new();
-            loop {
+            for _ in 0..VISIBLE_SCANNED_MAX / PAGE_ITEMS_MAX {
                 let page = secrets.list_deleted(&principal, &query)?;
                 deleted.extend(page.secrets);
                 query.after = page.next_after;
                 if query.after.is_none() {
-                    return Ok::<_, AppError>(deleted);
+                    return Ok(deleted);
                 }
             }
+            Err(too_many_to_list())
         });
         let mut deleted = deleted.await.map_err(AppError::internal)??;
         deleted.sort_by_key(|secret| std::cmp::Reverse(secret.hidden.as_ref().map(|hidden| hidden.since)));

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::tab::Tab;
+use crate::audit_log::records;
 use crate::callers::create_role;
 use crate::jwt_issuer::JwtIssuer;
 use crate::vault::Vault;
@@ -100,4 +101,31 @@ async fn manages_groups_auth_methods_and_mounts() {
     let id = tab.html.split_once("?deleted=").unwrap().1[..32].to_owned();
     tab.open(&format!("/ui/kv-mount?deleted={id}")).await.press("restore", &[]).await;
     assert_eq!(tab.api.json("GET /v1/team/kv/data/a").await["data"]["data"], json!({"key": "1"}));
+}
+
+#[tokio::test]
+async fn rejected_forms_and_comparisons_hide_nothing() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    let fields = [("name", "ada"), ("password", "first"), ("addresses", "invalid")];
+    tab.open("/ui/auth-entry?method=userpass")
+        .await
+        .press("save", &fields)
+        .await
+        .expect(400, "Enter it again");
+
+    tab.api.json(r#"POST /v1/sys/auth/jwt {"type":"jwt"}"#).await;
+    tab.api
+        .json(
+            r#"POST /v1/auth/jwt/role/ci {"role_type":"jwt","user_claim":"sub","bound_claims":{"a=b":"c"}}"#,
+        )
+        .await;
+    tab.open("/ui/auth-entry?method=jwt&name=ci").await.shows("Edit them with the CLI");
+
+    for value in ["old", "new"] {
+        tab.api.json(&format!(r#"POST /v1/secret/data/a {{"data":{{"key":"{value}"}}}}"#)).await;
+    }
+    tab.open("/ui/secrets/a?compare=1").await;
+    let read = records(&vault).into_iter().rfind(|record| record["name"] == "a").unwrap();
+    assert_eq!(read["secrets"], json!([{"name": "a", "version": 1}, {"name": "a", "version": 2}]));
 }

@@ -2,6 +2,7 @@
 
 use hyperion_vault_app::access_review::{Finding, Findings, Question, Scope, Verdict};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::replica::request::{self, Basis};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
 use crate::failure::{HandlerError, sentence};
@@ -40,6 +41,8 @@ pub(super) async fn run(
         (more > 0)
             .then(|| format!("{more} more are not shown. hyperion-vault access who-can lists all of them.")),
         is_partial.then(|| "The vault has too many entities or tokens to examine all of them.".to_owned()),
+        (request::basis() != Some(Basis::Current))
+            .then(|| "This node cannot reach the leader, so the answer may be out of date.".to_owned()),
     ];
     let answers = findings.into_iter().take(ANSWERS_MAX).map(|finding| answer(user, finding)).collect();
     Ok(Some(AccessResult { is_listing, answers, notes: notes.into_iter().flatten().collect() }))

@@ -104,7 +104,10 @@ impl<'a> Edits<'a> {
             if value != seen {
                 let is_conflict = !is_new && seen != input.seen && value != input.seen;
                 let stored = input.seen.replace('\n', ", ");
-                let error = is_conflict.then(|| format!("Someone else has changed this to “{stored}”."));
+                let error = is_conflict.then(|| match stored.is_empty() {
+                    true => "Someone else has cleared this.".to_owned(),
+                    false => format!("Someone else has changed this to “{stored}”."),
+                });
                 input.field = Field { value, error };
             }
         }
@@ -165,7 +168,13 @@ impl<'a> Edits<'a> {
     }
 
     /// Puts the user's input back into the page's form.
-    pub(super) fn restore(self, page: &mut AdminPage) {
+    pub(super) fn restore(mut self, page: &mut AdminPage) {
+        // A page never contains a submitted password.
+        for input in self.inputs.iter_mut().filter(|input| input.kind == InputKind::Password) {
+            if !self.form.text(input.key).is_empty() {
+                input.field.error = Some("This was not saved. Enter it again.".to_owned());
+            }
+        }
         for block in &mut page.blocks {
             if let Block::Form(own) = block
                 && self.form.button(own.button.0).is_some()

@@ -87,9 +87,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let (target, page) = requested(ui, &user, call)?;
     let edits = Edits::new(&page, &form, matches!(target, Target::New));
     match apply(ui, &user, target, (&form, &edits), call).await {
-        Ok(done) => {
-            ui.redirect_with_notice(call, &Notice::new(done, "the mount"), &links::tab_address("mounts"))
-        }
+        Ok(done) => ui.redirect_with_notice(call, &Notice::new(done, "Mount"), &links::tab_address("mounts")),
         Err(error) => page.reject(error, edits, call),
     }
 }

@@ -38,5 +38,5 @@ pub(crate) async fn revoke(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     ui.shares.revoke(&user.principal, form.text("revoke"), &mut call.audit).await?;
-    ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, "the link"), ADDRESS)
+    ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, "Link"), ADDRESS)
 }

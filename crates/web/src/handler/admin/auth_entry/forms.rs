@@ -149,10 +149,13 @@ impl Entry for JwtRole {
     fn inputs(stored: Option<&JwtRole>, assignable: &Assignable) -> Vec<Input> {
         let role =
             stored.cloned().unwrap_or_else(|| JwtRole { user_claim: "sub".to_owned(), ..JwtRole::default() });
-        let claims = role
+        let lines = role
             .bound_claims
             .iter()
             .flat_map(|(claim, values)| values.iter().map(move |value| format!("{claim}={value}")));
+        let lines: Vec<_> = lines.collect();
+        let is_editable = !lines.iter().any(|line| line.contains(['\r', '\n']))
+            && claims(&lines).is_ok_and(|parsed| parsed == role.bound_claims);
         let types = [("jwt", "A JWT, as from a CI job"), ("oidc", "Single sign-on")];
         let matching = [("string", "Exactly"), ("glob", "With * as a wildcard")];
         let own = vec![
@@ -160,8 +163,12 @@ impl Entry for JwtRole {
             Input::text("user_claim", "User claim", &role.user_claim),
             Input::lines("audiences", "Allowed audiences", &role.bound_audiences),
             Input::text("subject", "Required subject", role.bound_subject.as_deref().unwrap_or_default()),
-            Input::lines("claims", "Required claims", &claims.collect::<Vec<_>>())
-                .hint("One NAME=VALUE per line. Repeat a name to allow several values."),
+            match is_editable {
+                true => Input::lines("claims", "Required claims", &lines)
+                    .hint("One NAME=VALUE per line. Repeat a name to allow several values."),
+                false => Input::select("fixed_claims", "Required claims", &[("", "Unchanged")], "")
+                    .hint("These claims cannot be written as NAME=VALUE lines. Edit them with the CLI."),
+            },
             Input::select(
                 "matching",
                 "Claims match",
