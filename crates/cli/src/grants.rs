@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::roles::{Permission, RoleInfo};
@@ -142,6 +142,11 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
                 output::print(format, &role, |role| roles_table(std::slice::from_ref(role)))
             }
             RoleCommand::Set(SetRole { name, allow, nothing: _, format }) => {
+                if client.read_role(name).await.map_err(with_hint)?.is_admin {
+                    bail!(
+                        "{name} is an admin role and always has full access; create another role for its holders"
+                    );
+                }
                 let changed = client.set_permissions(name, allow).await.map_err(with_hint)?;
                 output::print(format, &changed, |role| format!("updated role {}", role.name))
             }

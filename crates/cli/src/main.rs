@@ -36,7 +36,7 @@ mod vaults;
 
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 
 /// Audit records and responses are often freed on another thread, which takes a lock in the system allocator.
@@ -83,11 +83,30 @@ enum Command {
 
 fn main() -> ExitCode {
     let Cli { remote, command } =
-        Cli::try_parse().unwrap_or_else(|error| suggest_nested_command(error).exit());
+        Cli::try_parse().unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
     run(&remote, command).unwrap_or_else(|error| {
         server::report_error(&format!("{error:#}"));
         failure::exit_code(&error)
     })
+}
+
+/// A stray argument may be a password, and an invalid accessor a token. Standard error often ends up in a log.
+fn hide_misplaced_secret(mut error: clap::Error) -> clap::Error {
+    let text = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let argument = text(ContextKind::InvalidArg);
+    let hidden = match error.kind() {
+        ErrorKind::UnknownArgument
+            if !argument.starts_with('-') && text(ContextKind::Usage).contains(" user ") =>
+        {
+            ContextKind::InvalidArg
+        }
+        ErrorKind::ValueValidation if matches!(argument.as_str(), "<ACCESSOR>" | "<ID>") => {
+            ContextKind::InvalidValue
+        }
+        _ => return error,
+    };
+    error.insert(hidden, ContextValue::String("(not shown)".to_owned()));
+    error
 }
 
 /// Suggests nested commands, such as `secret get` for `get`.

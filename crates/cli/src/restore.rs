@@ -14,8 +14,9 @@ use tokio_util::io::ReaderStream;
 use crate::backup_file;
 use crate::confirm::confirm;
 use crate::failure::with_hint;
-use crate::output::{bytes_bar, ignore_broken_pipe};
+use crate::output::{bytes_bar, ignore_broken_pipe, printable};
 use crate::remote::{MountRemote, block_on};
+use crate::server::report_error;
 
 const CONFIRMATION_WORD: &str = "restore";
 /// Maximum number of names printed for each kind of change.
@@ -63,6 +64,9 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
     let options = RestoreOptions { prefix: args.prefix.clone(), revive_tokens, unreadable, other_cluster };
     let file = UploadedFile::open(&args.file)?;
     block_on(async {
+        if args.prefix.is_none() {
+            warn_about_disabled_people(&client).await;
+        }
         if !args.yes || args.dry_run {
             let effects = client.effects_of_restore(&options, &|| file.upload()).await;
             file.progress.finish_and_clear();
@@ -76,6 +80,17 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
         }
         restore(&client, &options, &file).await
     })
+}
+
+/// An older server has no such list, and the restore itself reports any other error.
+async fn warn_about_disabled_people(client: &Client) {
+    let people = client.list_people().await.map(|list| list.subjects).unwrap_or_default();
+    let disabled: Vec<_> =
+        people.into_iter().filter(|person| person.disabled).map(|person| person.name).collect();
+    if !disabled.is_empty() {
+        let warning = "warning: the restore enables these people if they were disabled after the backup; offboard them again";
+        report_error(&printable(&format!("{warning}: {}", disabled.join(", "))));
+    }
 }
 
 async fn restore(client: &Client, options: &RestoreOptions, file: &UploadedFile) -> anyhow::Result<()> {

@@ -7,6 +7,7 @@ mod export;
 mod get;
 mod history;
 mod import;
+mod omissions;
 mod precondition;
 mod put;
 mod relocate;

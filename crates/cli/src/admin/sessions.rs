@@ -89,11 +89,13 @@ enum ShareCommand {
     },
     /// Revoke a share, so that its code no longer works.
     #[command(after_help = "Example:
-  hyperion-vault share revoke 7f3a0d5c9e1b48a2b6d4f0813c5e7a92")]
+  hyperion-vault share revoke 7f3a0d5c9e1b48a2b6d4f0813c5e7a92 --yes")]
     Revoke {
         /// ID from `share list`
         #[arg(value_parser = parse_accessor)]
         id: String,
+        #[command(flatten)]
+        confirmation: Confirmation,
     },
 }
 
@@ -114,7 +116,8 @@ pub(super) fn run_share(args: &ShareArgs) -> anyhow::Result<()> {
                     table(["ID", "CREATED BY", "CREATED", "EXPIRES"], rows)
                 })
             }
-            ShareCommand::Revoke { id } => {
+            ShareCommand::Revoke { id, confirmation } => {
+                confirmation.require("The share will be revoked.", "revoke")?;
                 client.revoke_share(id).await.map_err(with_hint)?;
                 say(&format!("revoked share {id}"))
             }

@@ -190,7 +190,7 @@ async fn reset_password(admin: &Admin, path: &str, args: &ResetPassword) -> anyh
 
 async fn delete(admin: &Admin, path: &str, args: &DeleteUser) -> anyhow::Result<()> {
     let user = Resource::user(path, &args.name)?;
-    args.confirmation.remove(admin, &user, "The user's tokens and web UI sessions will be revoked.").await?;
+    args.confirmation.remove(admin, &user, "The user's tokens and web UI sessions will be revoked. To list the secrets that they know, use `user offboard` first.").await?;
     if let Some(access) = lasting_access(admin, path, &user).await {
         warn(&format!("a new user named {} would inherit: {access}", user.name()));
     }

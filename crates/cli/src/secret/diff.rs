@@ -8,6 +8,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::VersionState;
 
 use super::compare::{Change, Fields, compare};
+use super::omissions;
 use crate::collection::{Collection, ReadError};
 use crate::failure::with_hint;
 use crate::field::all_fields;
@@ -43,10 +44,12 @@ pub(super) async fn diff(client: &Client, args: &DiffArgs) -> anyhow::Result<()>
     if args.version.len() > VERSIONS_MAX {
         bail!("--version can be given at most twice");
     }
+    let mut is_complete = true;
     let (before, after) = match &args.second {
-        Some(second) => {
-            (collection_fields(client, &args.first).await?, collection_fields(client, second).await?)
-        }
+        Some(second) => (
+            collection_fields(client, &args.first, &mut is_complete).await?,
+            collection_fields(client, second, &mut is_complete).await?,
+        ),
         None => {
             let earlier = match args.version.first() {
                 Some(version) => *version,
@@ -59,11 +62,17 @@ pub(super) async fn diff(client: &Client, args: &DiffArgs) -> anyhow::Result<()>
             )
         }
     };
-    print(&before, &after, args.reveal)
+    match (print(&before, &after, args.reveal)?, is_complete) {
+        (false, _) => Ok(()),
+        (true, true) => line("no difference"),
+        (true, false) => line("no difference in the secrets that this token can read"),
+    }
 }
 
-async fn collection_fields(client: &Client, name: &str) -> anyhow::Result<Fields> {
-    Ok(Collection::read(client, name).await.map_err(ReadError::hinted)?.parts()?.into_iter().collect())
+async fn collection_fields(client: &Client, name: &str, is_complete: &mut bool) -> anyhow::Result<Fields> {
+    let collection = Collection::read(client, name).await.map_err(ReadError::hinted)?;
+    *is_complete &= omissions::warn(client, &collection, "compared").await;
+    Ok(collection.parts()?.into_iter().collect())
 }
 
 async fn version_fields(client: &Client, name: &str, version: Option<u64>) -> anyhow::Result<Fields> {
@@ -78,7 +87,8 @@ async fn previous_version(client: &Client, name: &str) -> anyhow::Result<u64> {
     older.map(|version| version.version).max().with_context(|| format!("{name} has no older version"))
 }
 
-fn print(before: &Fields, after: &Fields, reveal: bool) -> anyhow::Result<()> {
+/// Returns whether there was no difference.
+fn print(before: &Fields, after: &Fields, reveal: bool) -> anyhow::Result<bool> {
     let mut is_same = true;
     for (name, change) in compare(before, after) {
         let (sign, colour) = match change {
@@ -97,7 +107,7 @@ fn print(before: &Fields, after: &Fields, reveal: bool) -> anyhow::Result<()> {
             }
         }
     }
-    if is_same { line("no difference") } else { Ok(()) }
+    Ok(is_same)
 }
 
 /// Prefixes each line of the value with `sign`.

@@ -1,13 +1,13 @@
 //! `secret export`: prints secrets in configuration file formats.
 
-use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
-use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::client::Client;
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 
+use super::omissions;
 use crate::collection::{Collection, Environment, ReadError};
 use crate::output;
 use crate::server::report_error;
@@ -55,11 +55,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> anyhow::Result
         bail!("refusing to print secret values to a terminal; pass --reveal or redirect standard output");
     }
     let collection = Collection::read(client, &args.name).await.map_err(ReadError::hinted)?;
-    if collection.name().ends_with('/')
-        && let Err(error) = warn_about_omissions(client, collection.name()).await
-    {
-        report_error(&format!("warning: could not check that the export is complete: {error}"));
-    }
+    omissions::warn(client, &collection, "exported").await;
     let entries = match args.format {
         FormatArg::Env | FormatArg::DockerEnv => variables(&collection)?,
         _ => collection.entries()?,
@@ -78,37 +74,6 @@ pub(super) async fn export(client: &Client, args: &ExportArgs) -> anyhow::Result
         report_error(&format!("{} is read differently by {}", misread.key, misread.by.as_str()));
     }
     output::secret(written.text.as_bytes())
-}
-
-/// The native listing silently omits inaccessible secrets, but Vault's `LIST` names every child of a folder.
-async fn warn_about_omissions(client: &Client, root: &str) -> Result<(), ClientError> {
-    let visible: BTreeSet<_> =
-        client.list_secrets(root).await?.into_iter().map(|secret| secret.name).collect();
-    let mut folders = vec![root.to_owned()];
-    while let Some(folder) = folders.pop() {
-        let children = match client.list_folder(&folder).await {
-            Ok(children) => children,
-            Err(error) if error.status() == Some(403) => {
-                report_error(&format!(
-                    "warning: the export may be incomplete: this token cannot list all of {folder}"
-                ));
-                continue;
-            }
-            // The Vault-compatible API is disabled, or the folder was just deleted.
-            Err(error) if error.status() == Some(404) => continue,
-            Err(error) => return Err(error),
-        };
-        for child in children {
-            let path = format!("{folder}{child}");
-            let next_visible = visible.range(path.clone()..).next();
-            if path.ends_with('/') && next_visible.is_some_and(|name| name.starts_with(&path)) {
-                folders.push(path);
-            } else if next_visible != Some(&path) {
-                report_error(&format!("warning: {path} was not exported: this token cannot list or read it"));
-            }
-        }
-    }
-    Ok(())
 }
 
 fn variables(collection: &Collection) -> anyhow::Result<Entries> {

@@ -22,6 +22,7 @@ use crate::duration::parse_secs;
 use crate::failure::{use_flag_names, with_hint};
 use crate::input::{read_bytes, read_text};
 use crate::output::Format;
+use crate::server::report_error;
 use crate::value_input;
 
 const TARGET_FILE_BYTES_MAX: u64 = 1 << 16;
@@ -105,6 +106,9 @@ enum KindArg {
     Automatic,
 }
 
+const SINGLE_ROLE_GRACE: &str = "warning: the database rejects an old password immediately, also in its grace period; \
+    alternate between two roles to keep the previous login working";
+
 /// Tries an update first and falls back to creating the secret.
 pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     let client = &args.precondition.apply(client);
@@ -128,6 +132,9 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
         target: args.target.as_deref().map(read_target).transpose()?.map(Some),
         generator: generator.map(Some),
     };
+    if args.grace > Some(0) && request.target.iter().flatten().any(|target| target.roles.is_none()) {
+        report_error(SINGLE_ROLE_GRACE);
+    }
     let may_create = !args.keep_value && args.precondition.allows_create();
     let is_new = match args.kind {
         Some(kind) => !exists(client, &args.name, kind.into()).await? && may_create,

@@ -74,7 +74,7 @@ async fn reads_fields_back_as_written() {
     ];
     for (path, fields) in records {
         let path = format!("/v1/{path}");
-        let written = vault.request(Method::POST, &path).json(&fields).send().await.unwrap();
+        let written = vault.admin(Method::POST, &path).json(&fields).send().await.unwrap();
         assert!(written.status().is_success(), "{path}: {}", written.text().await.unwrap());
         let read = vault.expect(Method::GET, &path, Value::Null, 200).await;
         for (name, value) in fields.as_object().unwrap().iter().filter(|(name, _)| *name != "password") {

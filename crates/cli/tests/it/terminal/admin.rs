@@ -1,7 +1,9 @@
 //! The administration commands. Each test covers one topic on one server, to save starting more.
 
 mod auth;
+mod concurrent;
 mod first_week;
+mod honest_results;
 mod least_privilege;
 mod mounts;
 mod paths;

@@ -298,7 +298,7 @@ async fn reports_templated_denials_but_no_deletions_after_an_upgrade() {
 
     let upgrade = json!({"options": {"version": "2"}});
     servers.source.post("sys/mounts/legacy/tune", upgrade.clone()).await;
-    let response = servers.vault.request(Method::POST, "/v1/sys/mounts/legacy/tune").json(&upgrade);
+    let response = servers.vault.admin(Method::POST, "/v1/sys/mounts/legacy/tune").json(&upgrade);
     assert!(response.send().await.unwrap().status().is_success());
     wait::until("the source has upgraded the mount", async || {
         let response = servers.source.request(Method::GET, "legacy/data/plain").send().await.unwrap();

@@ -56,7 +56,7 @@ async fn first_week() {
     admin.expect("access check grace read billing/key", 4, "the role shop has no matching rule");
     grace.ok("secret share shop/db --field password");
     let share = admin.json("share list")[0]["id"].take();
-    admin.expect(&format!("share revoke {}", share.as_str().unwrap()), 0, "revoked share");
+    admin.expect(&format!("share revoke {} --yes", share.as_str().unwrap()), 0, "revoked share");
 
     // A CI login.
     let github = JwtIssuer::generate();

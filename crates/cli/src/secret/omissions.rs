@@ -1,0 +1,50 @@
+//! Finds the secrets of a folder that a token cannot read.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_api::client::{Client, ClientError};
+
+use crate::collection::Collection;
+use crate::server::report_error;
+
+/// Prints a warning for each secret that was not `done`, such as "exported". Returns whether the collection is complete.
+pub(super) async fn warn(client: &Client, collection: &Collection, done: &str) -> bool {
+    if !collection.name().ends_with('/') {
+        return true;
+    }
+    let warnings = find(client, collection.name(), done).await;
+    let warnings = warnings
+        .unwrap_or_else(|error| vec![format!("could not check that every secret was {done}: {error}")]);
+    warnings.iter().for_each(|warning| report_error(&format!("warning: {warning}")));
+    warnings.is_empty()
+}
+
+/// The native listing silently omits inaccessible secrets, but Vault's `LIST` names every child of a folder.
+async fn find(client: &Client, root: &str, done: &str) -> Result<Vec<String>, ClientError> {
+    let visible: BTreeSet<_> =
+        client.list_secrets(root).await?.into_iter().map(|secret| secret.name).collect();
+    let (mut folders, mut warnings) = (vec![root.to_owned()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        let children = match client.list_folder(&folder).await {
+            Ok(children) => children,
+            Err(error) if error.status() == Some(403) => {
+                warnings
+                    .push(format!("the result may be incomplete: this token cannot list all of {folder}"));
+                continue;
+            }
+            // The Vault-compatible API is disabled, or the folder was just deleted.
+            Err(error) if error.status() == Some(404) => continue,
+            Err(error) => return Err(error),
+        };
+        for child in children {
+            let path = format!("{folder}{child}");
+            let next_visible = visible.range(path.clone()..).next();
+            if path.ends_with('/') && next_visible.is_some_and(|name| name.starts_with(&path)) {
+                folders.push(path);
+            } else if next_visible != Some(&path) {
+                warnings.push(format!("{path} was not {done}: this token cannot list or read it"));
+            }
+        }
+    }
+    Ok(warnings)
+}
