@@ -191,7 +191,7 @@ impl Run<'_> {
         }
         let create = |old: Option<I::Setting>| match old {
             Some(_) => Err(AppError::Conflict(format!(
-                "{label} exists with other settings; choose another name, or edit it"
+                "{label} exists with other settings; edit it, or name another {noun}"
             ))),
             None => input.apply(None),
         };

@@ -90,22 +90,28 @@ fn main() -> ExitCode {
     })
 }
 
-/// A stray argument may be a password, and an invalid accessor a token. Standard error often ends up in a log.
+/// A stray argument may be a password or a token, and standard error often ends up in a log.
 fn hide_misplaced_secret(mut error: clap::Error) -> clap::Error {
-    let text = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
-    let argument = text(ContextKind::InvalidArg);
-    let hidden = match error.kind() {
-        ErrorKind::UnknownArgument
-            if !argument.starts_with('-') && text(ContextKind::Usage).contains(" user ") =>
-        {
-            ContextKind::InvalidArg
+    let text = |error: &clap::Error, kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let argument = text(&error, ContextKind::InvalidArg);
+    let takes_password = text(&error, ContextKind::Usage).contains(" user ");
+    let suspect = match error.kind() {
+        ErrorKind::UnknownArgument if takes_password && !argument.starts_with('-') => {
+            Some(ContextKind::InvalidArg)
         }
+        ErrorKind::TooManyValues if takes_password => Some(ContextKind::InvalidValue),
         ErrorKind::ValueValidation if matches!(argument.as_str(), "<ACCESSOR>" | "<ID>") => {
-            ContextKind::InvalidValue
+            Some(ContextKind::InvalidValue)
         }
-        _ => return error,
+        _ => None,
     };
-    error.insert(hidden, ContextValue::String("(not shown)".to_owned()));
+    for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand] {
+        if suspect == Some(kind) || ["hvt_", "hvs."].iter().any(|prefix| text(&error, kind).contains(prefix))
+        {
+            error.insert(kind, ContextValue::String("(not shown)".to_owned()));
+            error.remove(ContextKind::Suggested);
+        }
+    }
     error
 }
 

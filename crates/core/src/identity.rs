@@ -148,6 +148,9 @@ pub struct Alias {
     /// The group mappings of the latest login, if it had any. Only access reviews use them.
     #[n(8)]
     pub mapped_groups: Option<Vec<AuthName>>,
+    /// The certificate role of the latest login. Other methods report their role in `metadata`.
+    #[n(9)]
+    pub certificate_role: Option<AuthName>,
 }
 
 impl Alias {
@@ -164,6 +167,7 @@ impl Alias {
             updated_at: now,
             merged_from: Vec::new(),
             mapped_groups: None,
+            certificate_role: None,
         }
     }
 }

@@ -83,9 +83,15 @@ pub(super) struct Collector<'a> {
     /// The position in `subjects` of each entity's alias at an auth method.
     pub by_alias: BTreeMap<(IdentityId, AuthName), usize>,
     pub mounts: BTreeMap<AuthName, AuthMount>,
-    /// The token settings of each JWT and Kubernetes role, and whether it is for single sign-on.
-    login_roles: BTreeMap<(AuthName, String), (TokenSettings, bool)>,
+    /// The JWT, Kubernetes and certificate roles.
+    login_roles: BTreeMap<(AuthName, String), LoginRole>,
     group_mappings: BTreeMap<(AuthName, AuthName), Group>,
+}
+
+struct LoginRole {
+    token: TokenSettings,
+    is_interactive: bool,
+    has_groups: bool,
 }
 
 impl AccessReview {
@@ -202,7 +208,9 @@ impl Collector<'_> {
             other => {
                 let Some(token) = other.token_settings() else { return Ok(()) };
                 let is_interactive = matches!(other, AuthSetting::JwtRole(role) if role.is_interactive);
-                self.login_roles.insert((path.clone(), name.to_string()), (token.clone(), is_interactive));
+                let has_groups = matches!(other, AuthSetting::JwtRole(role) if role.groups_claim.is_some());
+                let role = LoginRole { token: token.clone(), is_interactive, has_groups };
+                self.login_roles.insert((path.clone(), name.to_string()), role);
                 (SubjectKind::LoginRole, None)
             }
         };
@@ -269,14 +277,16 @@ impl Collector<'_> {
             let alias = resolved.entity.alias_at(&mount.api_accessor());
             let is_configured = matches!(mount.method, AuthMethod::UserPass | AuthMethod::AppRole);
             let Some(alias) = alias.filter(|_| !is_configured) else { continue };
-            let role_name = alias.metadata.get("role").unwrap_or_default();
+            let role_name = alias.certificate_role.as_ref().map(AuthName::as_str);
+            let role_name = role_name.or(alias.metadata.get("role")).unwrap_or_default();
             let role = self.login_roles.get(&(path.clone(), role_name.to_owned()));
-            let is_person = role.map_or(mount.is_oidc(), |(_, is_interactive)| *is_interactive);
-            let groups = alias.mapped_groups.iter().flatten();
+            let is_person = role.map_or(mount.is_oidc(), |role| role.is_interactive);
+            let groups =
+                alias.mapped_groups.iter().flatten().filter(|_| role.is_some_and(|role| role.has_groups));
             let groups =
                 groups.filter_map(|name| self.group_mappings.get(&(path.clone(), name.clone())).cloned());
             // A login that exceeds the limits on roles or policies is refused.
-            let token = role.and_then(|(token, _)| with_group_rights(token.clone(), groups).ok());
+            let token = role.and_then(|role| with_group_rights(role.token.clone(), groups).ok());
             let rights = token.as_ref().map(Rights::of_login).unwrap_or_default();
             let rights = Rights { entity: Some(Arc::clone(&resolved)), ..rights };
             let account =

@@ -33,11 +33,12 @@ pub(crate) struct LoginAlias<'a> {
     pub has_metadata: bool,
     /// A person's entity doesn't expire, because secrets may be stored under its ID.
     pub is_person: bool,
+    pub certificate_role: Option<&'a AuthName>,
 }
 
 impl<'a> LoginAlias<'a> {
     pub(crate) fn machine(name: &'a str) -> LoginAlias<'a> {
-        LoginAlias { name, groups: &[], has_metadata: false, is_person: false }
+        LoginAlias { name, groups: &[], has_metadata: false, is_person: false, certificate_role: None }
     }
 }
 
@@ -51,8 +52,8 @@ pub(crate) struct EntityLogin<'a> {
     first_seen: Option<Reported>,
 }
 
-/// The alias metadata and the group mappings of a login.
-type Reported = (TokenMetadata, Option<Vec<AuthName>>);
+/// The alias metadata, group mappings and certificate role of a login.
+type Reported = (TokenMetadata, Option<Vec<AuthName>>, Option<AuthName>);
 
 impl<'a> EntityLogin<'a> {
     pub(crate) fn new(
@@ -66,7 +67,11 @@ impl<'a> EntityLogin<'a> {
             alias,
             name: alias_name(alias.name)?,
             mount_accessor: TokenText::parse(&mount.api_accessor()).map_err(AppError::internal)?,
-            reported: (metadata, (!mapped_groups.is_empty()).then(|| mapped_groups.to_vec())),
+            reported: (
+                metadata,
+                (!mapped_groups.is_empty()).then(|| mapped_groups.to_vec()),
+                alias.certificate_role.cloned(),
+            ),
             first_seen: None,
         })
     }
@@ -111,11 +116,12 @@ impl<'a> EntityLogin<'a> {
     fn update_metadata(&mut self, entity: &mut Identity, draft: &Draft<'_>) {
         let alias = entity.aliases.iter_mut().find(|alias| alias.mount_accessor == self.mount_accessor);
         let Some(alias) = alias else { return };
-        let stored = (alias.metadata.clone(), alias.mapped_groups.clone());
+        let stored = (alias.metadata.clone(), alias.mapped_groups.clone(), alias.certificate_role.clone());
         let is_superseded =
             *self.first_seen.get_or_insert_with(|| stored.clone()) != stored && entity.revision > 0;
         if !is_superseded && stored != self.reported {
-            ((alias.metadata, alias.mapped_groups), alias.updated_at) = (self.reported.clone(), draft.now);
+            (alias.metadata, alias.mapped_groups, alias.certificate_role) = self.reported.clone();
+            alias.updated_at = draft.now;
         }
     }
 

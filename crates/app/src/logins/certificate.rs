@@ -216,7 +216,10 @@ impl Logins {
                     metadata: metadata.into_iter().collect(),
                     settings: &role.token,
                     groups: None,
-                    alias: LoginAlias::machine(names.alias_name()),
+                    alias: LoginAlias {
+                        certificate_role: Some(&name),
+                        ..LoginAlias::machine(names.alias_name())
+                    },
                 };
                 self.issue(mounted, origin, identity, audit, Command::IssueServiceToken).await
             }

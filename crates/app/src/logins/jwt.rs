@@ -205,8 +205,13 @@ impl Logins {
     ) -> Result<IssuedServiceToken, LoginError> {
         let claims::Subject { name, mut metadata, groups } = subject;
         metadata.push(("role".to_owned(), role_name.to_string()));
-        let alias =
-            LoginAlias { name: &name, groups: &groups, has_metadata: true, is_person: role.is_interactive };
+        let alias = LoginAlias {
+            name: &name,
+            groups: &groups,
+            has_metadata: true,
+            is_person: role.is_interactive,
+            certificate_role: None,
+        };
         let (settings, groups) = self.with_groups(mounted, role.token, &groups)?;
         let display_name = format!("{}-{name}", mounted.name());
         let identity = LoginIdentity {

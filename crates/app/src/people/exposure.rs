@@ -59,6 +59,7 @@ struct Disclosed {
     last: Timestamp,
     /// When the name last had a known version.
     known_at: Timestamp,
+    lowest: u64,
     /// The highest version. A record without one stands for any.
     version: u64,
 }
@@ -157,7 +158,13 @@ impl Seen {
         for (name, version) in single.into_iter().chain(batch) {
             self.add(
                 (mount.clone(), name),
-                Disclosed { first: record.time, last: record.time, known_at: record.time, version },
+                Disclosed {
+                    first: record.time,
+                    last: record.time,
+                    known_at: record.time,
+                    lowest: version,
+                    version,
+                },
             );
         }
     }
@@ -168,8 +175,20 @@ impl Seen {
             first: all.first.min(new.first),
             last: all.last.max(new.last),
             known_at: all.known_at.max(new.known_at),
+            lowest: all.lowest.min(new.lowest),
             version: all.version.max(new.version),
         };
+    }
+
+    /// Both sides of a copy made `at` have `version`, so a later read of one side also discloses the other.
+    fn share(&mut self, version: u64, at: Timestamp, (read, other): ((String, String), (String, String))) {
+        let known = self
+            .0
+            .get(&read)
+            .filter(|known| known.last > at && (known.lowest..=known.version).contains(&version));
+        if let Some(&known) = known {
+            self.add(other, Disclosed { first: at, known_at: at, lowest: version, version, ..known });
+        }
     }
 
     /// A move or copy takes the known versions to another name.
@@ -177,6 +196,10 @@ impl Seen {
         let [from, to] = record.secrets.as_slice() else { return };
         let key =
             |name: &str| (record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT).to_owned(), name.to_owned());
+        if let Some(version) = record.version.filter(|_| record.action == Action::SecretCopy) {
+            self.share(version, record.time, (key(&from.name), key(&to.name)));
+            self.share(version, record.time, (key(&to.name), key(&from.name)));
+        }
         let known = self.0.get(&key(&from.name)).filter(|known| known.first <= record.time);
         let Some(&known) = known else { return };
         if record.action == Action::SecretMove && known.last <= record.time {

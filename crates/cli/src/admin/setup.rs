@@ -128,12 +128,18 @@ fn answer(question: &Question, default: Option<&str>, flags: &Flags) -> anyhow::
         Style::Pem => read_text(Path::new(path), PEM_BYTES_MAX).map(SecretText::new),
         Style::Secret => value_input::read(question.label, Some(Path::new(path)), InputMode::Text, false, ""),
     };
+    // Single sign-on needs a group or a claim, although each is optional.
+    let audience = ["group", "claim"];
+    let is_needed =
+        audience.contains(&question.key) && !audience.iter().any(|key| flags.given.contains_key(key));
     match (flags.given.get(question.key), default, io::stdin().is_terminal()) {
         (Some(value), ..) => read_file(value),
         (None, None, true) if question.style == Style::Secret => {
             value_input::read(question.label, None, InputMode::Text, false, "")
         }
-        (None, Some(default), true) if flags.given.is_empty() => read_file(&ask(question, default)?),
+        (None, Some(default), true) if flags.given.is_empty() || is_needed => {
+            read_file(&ask(question, default)?)
+        }
         (None, Some(default), _) => Ok(text(default)),
         (None, None, true) => read_file(&ask(question, "")?),
         (None, None, false) => bail!("--{} is required: {}", flag(question), question.hint),

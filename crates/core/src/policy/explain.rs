@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use super::capability::CapabilitySet;
 use super::operation::Folder;
+use super::parameters::ANY;
 use super::{Acl, Operation};
-use crate::mount::Mount;
+use crate::mount::{KvVersion, Mount};
 use crate::name::SecretName;
 
 /// The rule that applies to one API path.
@@ -19,7 +20,7 @@ pub struct MatchedRule {
 
 impl Acl {
     /// Whether some request to one of the APIs can perform `operation`. Unlike the other frontends, the Vault API can
-    /// satisfy parameter constraints, and lists and undeletes without access to the data path.
+    /// satisfy parameter constraints, and lists, deletes and undeletes without access to the data path.
     #[must_use]
     pub fn allows_some_request(
         self: &Arc<Acl>,
@@ -27,15 +28,28 @@ impl Acl {
         operation: Operation,
         name: &SecretName,
     ) -> bool {
-        let operation = if operation == Operation::Restore { Operation::UndeleteVersions } else { operation };
+        let (operation, needed) = match operation {
+            Operation::Restore | Operation::UndeleteVersions => {
+                (Operation::UndeleteVersions, Some("versions"))
+            }
+            Operation::DeleteVersions | Operation::DestroyVersions => (operation, Some("versions")),
+            Operation::Create | Operation::Update | Operation::Patch if mount.version() == KvVersion::V2 => {
+                (operation, Some("data"))
+            }
+            Operation::Create | Operation::Update | Operation::UpdateMetadata => (operation, Some(ANY)),
+            _ => (operation, None),
+        };
         let parent = name.as_str().trim_end_matches(|character| character != '/');
         let with_parameters = |folder: Folder| {
             let path = [mount.path(), folder.path_in(mount), name.as_str()].concat();
-            let acl = Arc::clone(self).for_request(&path, |_| true);
+            let acl = Arc::clone(self)
+                .for_request(&path, |rules| needed.is_none_or(|needed| rules.may_accept(needed)));
             acl.is_ok_and(|acl| acl.allows_in(mount, operation, name))
         };
         self.allows_in(mount, operation, name)
             || (operation == Operation::List && self.can_list_in(mount, parent))
+            || (operation == Operation::DeleteRecoverably
+                && self.allows_some_request(mount, Operation::DeleteVersions, name))
             || (operation != Operation::Rotate && Folder::ALL.into_iter().any(with_parameters))
     }
 
@@ -55,9 +69,8 @@ impl Acl {
             | Operation::CreateMetadata
             | Operation::UpdateMetadata
             | Operation::PatchMetadata => &[Folder::Metadata],
-            Operation::List | Operation::Describe | Operation::Hide | Operation::DeleteRecoverably => {
-                &[Folder::Metadata, Folder::Data]
-            }
+            Operation::List | Operation::Describe | Operation::Hide => &[Folder::Metadata, Folder::Data],
+            Operation::DeleteRecoverably => &[Folder::Metadata, Folder::Data, Folder::Delete],
             Operation::ReadSubkeys => &[Folder::Subkeys, Folder::Data],
             Operation::Rotate => &[Folder::Rotate, Folder::Data],
             Operation::DeleteVersions => &[Folder::Delete],

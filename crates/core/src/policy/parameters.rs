@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::capability::{Capability, CapabilitySet};
 
 /// The key that stands for all parameters.
-const ANY: &str = "*";
+pub(super) const ANY: &str = "*";
 /// The only parameter that other frontends' reads have an equivalent of.
 const VERSION: &str = "version";
 
@@ -48,6 +48,15 @@ impl ParameterRules {
         let is_present = |required: &String| parameters.iter().any(|(name, _)| name == required);
         self.required.iter().all(is_present)
             && parameters.iter().all(|(name, value)| self.accepts_one(&name.to_lowercase(), value))
+    }
+
+    /// Whether some value of the parameter `name` is accepted. [`ANY`] stands for a parameter of the client's choice.
+    pub(super) fn may_accept(&self, name: &str) -> bool {
+        let is_allowed = name == ANY
+            || self.allowed.is_empty()
+            || self.allowed.contains_key(name)
+            || self.allowed.contains_key(ANY);
+        is_allowed && !self.denied.contains_key(ANY) && !self.denied.get(name).is_some_and(Vec::is_empty)
     }
 
     fn accepts_one(&self, name: &str, value: &impl SubmittedValue) -> bool {

@@ -65,6 +65,7 @@ async fn offboarding_follows_moves_and_finds_orphans_and_shares() {
         put_secret(&vault, name).await;
     }
     vault.expect(Method::PUT, "/v1/secrets/other", json!({"value": "w"}), 200).await;
+    post(&vault, "secrets/known/copy", json!({"to": "earlier"})).await;
     let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
     assert_eq!(status(&vault, &ada, "secrets/known").await, 200);
     let orphan = post_as(&vault, &ada, "auth/token/create-orphan", json!({}), 200).await;
@@ -74,7 +75,7 @@ async fn offboarding_follows_moves_and_finds_orphans_and_shares() {
     }
 
     let report = post(&vault, "admin/people/offboard", json!({"name": "ada"})).await;
-    assert_eq!(texts(&report["secrets"], "/name"), ["copied", "moved"], "{report}");
+    assert_eq!(texts(&report["secrets"], "/name"), ["copied", "earlier", "moved"], "{report}");
     assert_eq!(report["remaining_tokens"], json!([orphan["auth"]["accessor"]]));
     vault.expect(Method::POST, "/v1/shares/open", json!({"code": code}), 404).await;
 }

@@ -97,16 +97,33 @@ async fn agrees_with_real_reads_and_names_the_rules() {
 }
 
 #[tokio::test]
+async fn remembers_the_groups_of_the_last_login() {
+    let vault = start();
+    let (_, token) = principals(&vault).await.into_iter().find(|(who, _)| *who == "jwt/job").unwrap();
+    post(&vault, "auth/token/revoke", json!({"token": token})).await;
+    let is_allowed =
+        async || get(&vault, "admin/access?who=jwt/job&name=shop/db").await["findings"][0]["allowed"].take();
+    assert_eq!(is_allowed().await, true);
+    post(&vault, "auth/jwt/role/ci", json!({"role_type": "jwt", "groups_claim": ""})).await;
+    assert_eq!(is_allowed().await, false);
+}
+
+#[tokio::test]
 async fn counts_what_only_the_vault_api_allows() {
     let vault = start();
     let text = r#"path "secret/data/*" { capabilities = ["read"] allowed_parameters = { data = [] } }"#;
     post(&vault, "sys/policies/acl/web-read", json!({"policy": text})).await;
+    let text = r#"path "secret/data/*" { capabilities = ["update"] denied_parameters = { data = [] } }"#;
+    post(&vault, "sys/policies/acl/no-data", json!({"policy": text})).await;
+    policy(&vault, "deleter", "secret/delete/*", "update").await;
     policy(&vault, "lister", "secret/metadata/*", "list").await;
     post(&vault, "auth/token/roles/web", json!({"allowed_policies_glob": "web-*"})).await;
     for (query, expected) in [
         ("who=web-read", true),
         ("who=web-read&action=update", false),
         ("who=lister&action=list", true),
+        ("who=no-data&action=update", false),
+        ("who=deleter&action=delete", true),
         ("who=token/web", true),
         ("who=token/web&action=list", false),
     ] {

@@ -23,7 +23,12 @@ fn reports_partial_and_ineffective_results() {
     cli.ok("user disable ada");
     cli.expect("restore before.backup --dry-run", 0, "offboard them again: userpass/ada");
 
-    for arguments in [&["user", "reset-password", "ada", "hunter2"][..], &["session", "revoke", "hunter2"]] {
+    for arguments in [
+        &["user", "reset-password", "ada", "hunter2"][..],
+        &["session", "revoke", "hunter2"],
+        &["user", "create", "ada", "--generate=hunter2"],
+        &["user", "hvt_hunter2"],
+    ] {
         let stderr = String::from_utf8(command(&vault, arguments).output().unwrap().stderr).unwrap();
         assert!(stderr.contains("(not shown)") && !stderr.contains("hunter2"), "{stderr}");
     }
