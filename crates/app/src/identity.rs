@@ -1,6 +1,6 @@
 //! Manages entities, groups and their aliases.
 //!
-//! A use case reads verified records through an [`IdentityReader`] and describes its changes in a [`Draft`]. The state
+//! A use case reads verified records through an `IdentityReader` and describes its changes in a `Draft`. The state
 //! machine refuses the draft if one of those records has changed, and the use case then runs again.
 
 mod aliases;
