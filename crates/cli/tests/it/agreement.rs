@@ -37,7 +37,19 @@ async fn disagreements(fixture: &mut Fixture, caller: &Caller, case: &Case, expe
             found.push(format!("{request}: allowed {expected}, but status {status}, changed {changed}"));
         }
     }
-    if let Some(action) = case.access_check {
+    found
+}
+
+/// Asks the access check about every operation and describes its wrong answers.
+async fn wrong_answers(fixture: &Fixture, capabilities: &Capabilities) -> Vec<String> {
+    let mut expected: BTreeMap<&str, bool> = BTreeMap::new();
+    for case in CASES {
+        if let Some(action) = case.access_check {
+            *expected.entry(action).or_default() |= (case.is_allowed)(capabilities);
+        }
+    }
+    let mut found = Vec::new();
+    for (action, expected) in expected {
         let request = format!("GET /ui/access?who={}&action={action}&path=app/db", policy::NAME);
         if fixture.admin.expect(&request, 200).await.contains("<b>Yes.</b>") != expected {
             found.push(format!("{request}: allowed {expected}"));
@@ -62,13 +74,14 @@ async fn all_frontends_agree_on_random_policies() {
             if round == 1 { Rules::of(&[("secret/*", policy::ALL)]) } else { Rules::random(&mut rng) };
         let caller = fixture.holder(&rules).await;
         let capabilities = Capabilities::query(&fixture, &caller).await;
+        let mut differences = wrong_answers(&fixture, &capabilities).await;
         for case in CASES {
-            for difference in
-                disagreements(&mut fixture, &caller, case, (case.is_allowed)(&capabilities)).await
-            {
-                if found.get(&difference).is_none_or(|known| known.0.len() > rules.0.len()) {
-                    found.insert(difference, rules.clone());
-                }
+            let expected = (case.is_allowed)(&capabilities);
+            differences.extend(disagreements(&mut fixture, &caller, case, expected).await);
+        }
+        for difference in differences {
+            if found.get(&difference).is_none_or(|known| known.0.len() > rules.0.len()) {
+                found.insert(difference, rules.clone());
             }
         }
     }

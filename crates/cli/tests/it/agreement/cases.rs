@@ -8,7 +8,7 @@ pub(super) struct Case {
     pub(super) state: State,
     pub(super) effect: Effect,
     pub(super) is_allowed: fn(&Capabilities) -> bool,
-    /// The operation's name in the web UI's access check.
+    /// The operation's name in the web UI's access check, which allows it if any case with this name is allowed.
     pub(super) access_check: Option<&'static str>,
 }
 
@@ -100,7 +100,7 @@ pub(super) const CASES: &[Case] = &[
         state: State::Map,
         effect: Effect::Shows(r#""db""#),
         is_allowed: |can| can.at("secret/metadata/app/", "list"),
-        access_check: None,
+        access_check: Some("list"),
     },
     Case {
         requests: &[
@@ -218,7 +218,7 @@ pub(super) const CASES: &[Case] = &[
         state: State::Map,
         effect: Effect::Changes,
         is_allowed: |can| can.has("delete", "update"),
-        access_check: None,
+        access_check: Some("delete"),
     },
     Case {
         requests: &[
@@ -295,7 +295,7 @@ pub(super) const CASES: &[Case] = &[
         state: State::VersionDeleted,
         effect: Effect::Changes,
         is_allowed: |can| can.has("undelete", "update"),
-        access_check: None,
+        access_check: Some("undelete"),
     },
     Case {
         requests: &["GET /v1/deleted"],
