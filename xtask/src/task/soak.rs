@@ -79,6 +79,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "web_ui::crawl"],
     },
     Soak {
+        name: "schema",
+        description: "responses match the OpenAPI document for 100 generated requests per operation",
+        needs: NEEDS,
+        step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "100")]),
+        args: &["--package", "hyperion-vault", "openapi::responses_match_schema"],
+    },
+    Soak {
         name: "rotation",
         description: "300 simultaneous rotations do not overload the database",
         needs: NEEDS,

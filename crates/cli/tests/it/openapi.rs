@@ -8,6 +8,7 @@ use hyperion_vault_native::endpoints::ROUTES;
 use reqwest::Method;
 use serde_json::Value;
 
+use crate::test_env;
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Returns a command from the Python environment created by `cargo xtask setup`.
@@ -65,7 +66,7 @@ async fn viewer_uses_no_external_assets() {
 
 /// Schemathesis generates valid and invalid requests. Every response must match the schema and none may be a 5xx. It
 /// reuses response data and could revoke its own token, so `RevokeToken` runs last. It cannot generate backups, which
-/// `backup/damage.rs` covers.
+/// `backup/damage.rs` covers. `cargo xtask soak schema` generates more.
 #[test]
 fn responses_match_schema() {
     let vault = Vault::start(&[]);
@@ -76,7 +77,12 @@ fn responses_match_schema() {
             .args(["run", &format!("http://{}/v1/openapi.json", vault.address())])
             .args(["--header", &format!("Authorization: Bearer {ADMIN}")])
             .args([which, "RevokeToken"])
-            .args(["--phases", "examples,coverage,fuzzing", "--max-examples", "20"])
+            .args([
+                "--phases",
+                "examples,coverage,fuzzing",
+                "--max-examples",
+                &test_env::rounds(5).to_string(),
+            ])
             .args(["--checks", CHECKS, "--generation-deterministic", "--request-timeout", "20"])
             .env("SCHEMATHESIS_HOOKS", &hooks)
             .current_dir(vault.home());

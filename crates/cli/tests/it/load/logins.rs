@@ -14,7 +14,7 @@ use crate::test_env;
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Default number of logins. `VAULT_TEST_LONG=1` selects [`LOGINS_LONG`].
-const LOGINS: u64 = 2_000;
+const LOGINS: u64 = 1_000;
 const LOGINS_LONG: u64 = 1_000_000;
 const TOKEN_TTL: &str = "5s";
 /// Allowance for counters and longer integer encodings.

@@ -73,9 +73,9 @@ impl Fixture {
         let reader =
             token_with_permissions(&vault, "reader", &[("read", "staging/*"), ("rotate", "prod/*")]).await;
         let users = vec![
-            User { name: "reader", token: reader, width: 360, clicks: 30 },
-            User { name: "editor", token: editor, width: 1280, clicks: 50 },
-            User { name: "admin", token: ADMIN.to_owned(), width: 360, clicks: 140 },
+            User { name: "reader", token: reader, width: 360, clicks: 20 },
+            User { name: "editor", token: editor, width: 1280, clicks: 30 },
+            User { name: "admin", token: ADMIN.to_owned(), width: 360, clicks: 80 },
         ];
         Fixture { vault, listener, users }
     }
