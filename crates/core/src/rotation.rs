@@ -162,7 +162,7 @@ impl RotationFault {
         (
             RotationFault::NotPermitted,
             "not_permitted",
-            "the database user lacks permission to change the role's password",
+            "the database user lacks CONNECT on the database, or permission to change the role's password",
         ),
         (RotationFault::NoSuchRole, "no_such_role", "the database has no such role"),
         (

@@ -139,6 +139,19 @@ async fn reports_database_outage_and_recovers() {
 }
 
 #[tokio::test]
+async fn reports_missing_connect_privilege() {
+    let (server, vault) = (server(), Vault::start(&[]));
+    vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
+    server.sql("REVOKE CONNECT ON DATABASE postgres FROM PUBLIC");
+    let refused = vault.expect(Method::POST, &format!("{SECRET}/rotate"), Value::Null, 503).await;
+    assert!(refused["error"].as_str().unwrap().contains("lacks CONNECT on the database"), "{refused}");
+    assert_eq!(password(&vault).await, FIRST);
+    server.sql("GRANT CONNECT ON DATABASE postgres TO app");
+    until(&vault, "rotated", |secret| secret["version"] == 2).await;
+    assert!(server.can_log_in("app", &password(&vault).await));
+}
+
+#[tokio::test]
 async fn recovers_from_external_password_change() {
     let (server, vault) = (server(), Vault::start(&[]));
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;

@@ -153,7 +153,10 @@ impl PostgresError {
             PostgresError::LoginRefused { .. } | PostgresError::NoHbaEntry { .. } => {
                 RotationFault::LoginRefused
             }
-            PostgresError::NotPermitted { .. } => RotationFault::NotPermitted,
+            // Faults are replicated, so a separate one for CONNECT would need a new feature level.
+            PostgresError::NotPermitted { .. } | PostgresError::ConnectDenied { .. } => {
+                RotationFault::NotPermitted
+            }
             PostgresError::NoSuchRole { .. } => RotationFault::NoSuchRole,
             PostgresError::NoFunction { .. } => RotationFault::NoSuchFunction,
             PostgresError::Tls { .. }
@@ -162,7 +165,6 @@ impl PostgresError {
             | PostgresError::ServerAuthFailed { .. }
             | PostgresError::ChannelBindingFailed { .. } => RotationFault::Tls,
             PostgresError::RoleCannotLogIn { .. }
-            | PostgresError::ConnectDenied { .. }
             | PostgresError::NoSuchDatabase { .. }
             | PostgresError::PasswordNotRequested { .. }
             | PostgresError::WouldBeLogged { .. }

@@ -179,9 +179,8 @@ async fn verifies_password_despite_connection_restrictions() {
     }
     let fault = missing.apply(APP, "new").await.unwrap_err();
     assert!(fault.detail.starts_with("the database does not exist at "), "{}", fault.detail);
-    // Regression: this was reported as missing permission to change the password.
     let fault = closed.apply(APP, "new").await.unwrap_err();
-    assert_eq!(fault.fault, RotationFault::Refused);
+    assert!(fault.fault.message().contains("lacks CONNECT"), "{fault}");
     assert!(fault.detail.starts_with("the user cannot connect to "), "{}", fault.detail);
     server.sql(&format!("ALTER ROLE {ROTATOR} NOLOGIN"));
     let fault = open.apply(APP, "new").await.unwrap_err();
