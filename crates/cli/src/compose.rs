@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use crate::collection::{Collection, Environment, ReadError};
 use crate::output::{self, line};
 use crate::remote::{MountRemote, block_on};
+use crate::secret::omissions;
 
 /// Provide secrets to Docker Compose services (called by Compose).
 ///
@@ -89,10 +90,15 @@ pub(crate) fn run(args: &ComposeArgs) -> anyhow::Result<ExitCode> {
 fn messages(remote: &MountRemote, from: &[String]) -> anyhow::Result<Zeroizing<String>> {
     let client = remote.client()?;
     block_on(async {
-        let mut environment = Environment::default();
+        let mut collections = Vec::new();
         for name in from {
-            environment.add(&Collection::read(&client, name).await.map_err(ReadError::hinted)?)?;
+            collections.push(Collection::read(&client, name).await.map_err(ReadError::hinted)?);
         }
+        for warning in omissions::hidden_folders(&client, &collections, "provided").await {
+            line(&json!({"type": "info", "message": warning}).to_string())?;
+        }
+        let mut environment = Environment::default();
+        collections.iter().try_for_each(|collection| environment.add(collection))?;
         Ok(write(&environment.into_entries()?, OutputFormat::ComposeProvider)?.text)
     })
 }

@@ -14,7 +14,8 @@ use crate::saved_token;
 
 /// Any failure without a more specific code.
 const FAILED: u8 = 1;
-/// Code 2 is skipped because clap uses it for usage errors.
+/// The code that clap uses for usage errors.
+const USAGE: u8 = 2;
 const NOT_FOUND: u8 = 3;
 const INVALID: u16 = 400;
 const CONFLICT: u16 = 409;
@@ -225,7 +226,22 @@ impl fmt::Display for SpawnError {
 
 impl std::error::Error for SpawnError {}
 
+/// A usage error that clap cannot detect.
+#[derive(Debug)]
+pub(crate) struct UsageError(pub(crate) String);
+
+impl fmt::Display for UsageError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for UsageError {}
+
 pub(crate) fn exit_code(error: &anyhow::Error) -> ExitCode {
+    if error.is::<UsageError>() {
+        return ExitCode::from(USAGE);
+    }
     if let Some(SpawnError(error)) = error.downcast_ref() {
         let is_missing = error.kind() == io::ErrorKind::NotFound;
         return ExitCode::from(if is_missing { NO_PROGRAM } else { NOT_STARTED });

@@ -28,7 +28,7 @@ const BASH_NAMES: &str = r#"_hyperion__vault_with_names() {
     fi
     [[ "$words" == *" undelete "* ]] && deleted=(--deleted)
     [[ "$words" =~ " --vault "([^ ]+)" " ]] && vault=(--vault "${BASH_REMATCH[1]}")
-    if [[ "$cur" != -* ]] && { [[ "$prev" == --all || "$prev" == --into ]] ||
+    if [[ "$cur" != -* ]] && { [[ "$prev" == --all || "$prev" == --layer || "$prev" == --expand-from || "$prev" == --into ]] ||
         [[ "$prev" != -* && "$words" =~ " secret "([a-z]+)" " && "$of_secrets" == *" ${BASH_REMATCH[1]} "* ]]; }; then
         mapfile -t names < <("$1" "${vault[@]}" secret list "${deleted[@]}" --complete -- "$cur" 2>/dev/null)
         if [[ ${#names[@]} -gt 0 ]]; then
@@ -58,8 +58,14 @@ _hyperion-vault_vaults() {
 }
 "#;
 /// Help text fragments that identify arguments taking a secret name.
-const SECRET_ARG_MARKERS: [&str; 4] =
-    [" -- Secret name, such as shop/db", " -- A secret or a folder", "--all=[", "--into=["];
+const SECRET_ARG_MARKERS: [&str; 6] = [
+    " -- Secret name, such as shop/db",
+    " -- A secret or a folder",
+    "--all=[",
+    "--layer=[",
+    "--expand-from=[",
+    "--into=[",
+];
 const VAULT_ARG_MARKER: &str = "--vault=[";
 const FISH_NAMES: &str = r#"
 function __hyperion_vault_names
@@ -68,6 +74,7 @@ end
 complete -c hyperion-vault -n "__fish_seen_subcommand_from secret; and __fish_seen_subcommand_from get put edit rotate verify versions history diff rollback export cp mv delete rm share" -f -a "(__hyperion_vault_names)"
 complete -c hyperion-vault -n "__fish_seen_subcommand_from secret; and __fish_seen_subcommand_from undelete" -f -a "(hyperion-vault secret list --deleted --complete -- (commandline -ct) 2>/dev/null)"
 complete -c hyperion-vault -n "__fish_seen_subcommand_from run" -l all -x -a "(__hyperion_vault_names)"
+complete -c hyperion-vault -n "__fish_seen_subcommand_from run export" -l layer -l expand-from -x -a "(__hyperion_vault_names)"
 complete -c hyperion-vault -n "__fish_seen_subcommand_from import" -l into -x -a "(__hyperion_vault_names)"
 complete -c hyperion-vault -l vault -x -a "(hyperion-vault vaults 2>/dev/null | tail -n +2 | string replace -r ' .*' '')"
 "#;

@@ -23,6 +23,7 @@ mod login;
 mod members;
 mod migrate;
 mod output;
+mod project;
 mod recover_admin;
 mod remote;
 mod restore;
@@ -31,6 +32,7 @@ mod saved_token;
 mod secret;
 mod server;
 mod signals;
+mod sources;
 mod value_input;
 mod vaults;
 

@@ -21,7 +21,7 @@ pub(crate) const PEM_BYTES_MAX: u64 = 1 << 20;
 
 /// Connection options. The token comes from VAULT_TOKEN, VAULT_TOKEN_FILE or `login`, never from an argument. With
 /// VAULT_JWT_FILE the command logs in automatically.
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub(crate) struct Remote {
     /// Comma-separated node addresses, tried in order [default: VAULT_ADDR, the saved login, or http://127.0.0.1:8200]
     #[arg(long, value_name = "URL,...", global = true)]
@@ -35,7 +35,7 @@ pub(crate) struct Remote {
 }
 
 /// Connection options for commands that read or write secrets.
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub(crate) struct MountRemote {
     #[command(flatten)]
     pub(crate) connection: Remote,
@@ -52,6 +52,12 @@ impl MountRemote {
     /// See [`Remote::service_client`].
     pub(crate) fn service_client(&self) -> anyhow::Result<Client> {
         Ok(self.in_mount(self.connection.service_client()?))
+    }
+
+    /// Fills in the vault and mount if the command line does not give them.
+    pub(crate) fn with_defaults(&self, vault: Option<&str>, mount: Option<&str>) -> MountRemote {
+        let connection = self.connection.with_vault(self.connection.vault().or(vault));
+        MountRemote { connection, mount: self.mount.as_deref().or(mount).map(str::to_owned) }
     }
 
     fn in_mount(&self, client: Client) -> Client {
@@ -113,6 +119,14 @@ impl Remote {
 
     pub(crate) fn vault(&self) -> Option<&str> {
         self.vault.as_deref()
+    }
+
+    /// Whether the command line selects a server, or the environment supplies credentials.
+    pub(crate) fn is_explicit(&self) -> bool {
+        self.vault.is_some()
+            || self.address.is_some()
+            || is_token_set()
+            || variable("VAULT_JWT_FILE").is_some()
     }
 
     /// Resolves the CA file from the flag, a named login, the environment or the default login, in that order.

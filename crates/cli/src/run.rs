@@ -2,10 +2,10 @@
 
 mod forwarded_signals;
 mod program;
-mod secrets;
 mod terminal;
 mod termination;
 mod token_renewer;
+mod variables;
 
 use std::ffi::{OsStr, OsString};
 use std::future::pending;
@@ -22,20 +22,21 @@ use hyperion_vault_server::hardening::hide_process;
 use nix::sys::signal::Signal;
 use program::{Program, TERMINATION_SIGNALS};
 use rustix::process::Signal as SignalNumber;
-use secrets::{Secrets, Sources, Variable, Versions};
 use termination::Termination;
 use token_renewer::TokenRenewer;
 use tokio::process::Command;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
-use zeroize::Zeroizing;
 
 use crate::collection::ReadError;
 use crate::duration::parse_secs;
 use crate::failure::SpawnError;
+use crate::output::line;
 use crate::remote::{MountRemote, block_on};
+use crate::secret::omissions;
 use crate::server::report_error;
 use crate::signals;
+use crate::sources::{Assignment, Naming, Snapshot, SourceArgs, Sources, Value, Versions};
 
 /// Backoff after a denied poll. Repeated authentication failures would lock out every client at this address.
 const DENIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(1_800));
@@ -45,25 +46,32 @@ const CREDENTIAL_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAU
 /// Run a program with secrets in its environment.
 ///
 /// Each --env sets a variable to a secret's value or password. Append `#username`, `#password`, `#value` or `#KEY` to
-/// select a field. --all exports a whole folder or map: app/staging/db-password becomes DB_PASSWORD. The program
-/// inherits the rest of the environment, except the vault token. Signals are forwarded, and termination signals reach
-/// its whole process group. Exits with the program's status, 128 plus the signal number if it was killed, 127 if it was
-/// not found, or 126 if it could not be executed. Ctrl-C also stops a calling script. Once started, the program keeps
-/// running if the server is unreachable.
+/// select a field. --all exports a whole folder or map: app/staging/db-password becomes DB_PASSWORD. Each --layer does
+/// the same, but overrides earlier layers. Without any of these, the project file .hyperion-vault.toml selects the
+/// secrets.
+///
+/// The program inherits the rest of the environment, except the vault token. Signals are forwarded, and termination
+/// signals reach its whole process group. Exits with the program's status, 128 plus the signal number if it was killed,
+/// 127 if it was not found, or 126 if it could not be executed. Ctrl-C also stops a calling script. Once started, the
+/// program keeps running if the server is unreachable.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault run --env DB_PASSWORD=shop/db -- ./shop
   hyperion-vault run --all app/staging -- ./app
+  hyperion-vault run --layer app/base --layer app/prod --expand-from shop/db -- ./app
+  hyperion-vault run --layer app/base --layer app/prod --show-sources
   hyperion-vault run --env PGPASSWORD=shop/db -- psql -h db.example -U shop
   hyperion-vault run --env DB_USER=shop/db#username --env DB_PASSWORD=shop/db --on-rotate restart -- ./shop --port 80
   hyperion-vault run --env API_KEY=shop/api-key --on-rotate signal:HUP --poll 5s -- ./shop")]
 pub(crate) struct RunArgs {
     /// Set an environment variable from a secret (repeatable)
-    #[arg(long, value_name = "NAME=SECRET", value_parser = Variable::parse, required_unless_present = "all")]
-    env: Vec<Variable>,
+    #[arg(long, value_name = "NAME=SECRET", value_parser = Assignment::parse)]
+    env: Vec<Assignment>,
     /// Export all values in a folder or map (repeatable); --env takes precedence
-    #[arg(long, value_name = "FOLDER|MAP")]
+    #[arg(long, value_name = "FOLDER|MAP", conflicts_with_all = ["layer", "project"])]
     all: Vec<String>,
+    #[command(flatten)]
+    sources: SourceArgs,
     /// Action to take when a secret changes
     #[arg(long, value_name = "restart|signal:NAME|ignore", value_parser = OnRotate::parse, default_value = "ignore")]
     on_rotate: OnRotate,
@@ -76,7 +84,7 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     remote: MountRemote,
     /// The program and its arguments
-    #[arg(last = true, required = true, value_name = "PROGRAM")]
+    #[arg(last = true, required_unless_present = "show_sources", value_name = "PROGRAM")]
     program: Vec<OsString>,
 }
 
@@ -109,30 +117,49 @@ impl OnRotate {
 pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     // The child runs as the same user and could otherwise read the token from /proc.
     hide_process()?;
+    let (sources, remote) =
+        args.sources.select(&args.all, &args.env, &args.remote, "--env, --all or --layer")?;
     // The server may still be starting.
-    let client = args.remote.service_client()?;
-    let sources = Sources::new(&args.env, &args.all);
+    let client = remote.service_client()?;
+    if args.sources.show_sources {
+        let values = block_on(read_first(args, &sources, &client))?.values?;
+        line(&values.sources_table())?;
+        return variables::check(&values.list, &args.program).map(|()| ExitCode::SUCCESS);
+    }
     let termination = block_on(async {
         // Install handlers first: PID 1 only receives signals that it handles, and an unhandled signal would orphan the
         // child.
         let mut signals = ForwardedSignals::listen()?;
-        let secrets = tokio::select! {
-            secrets = sources.clone().read(client.clone()) => secrets,
+        let snapshot = tokio::select! {
+            snapshot = read_first(args, &sources, &client) => snapshot?,
             number = signals.next_terminating() => {
                 return Ok(Termination::Signalled { number: number.as_raw(), had_terminal: false });
             }
         };
-        let secrets = secrets.map_err(ReadError::hinted)?;
-        Runner::start(args, sources.resolved(&secrets), client, &secrets)?.supervise(signals).await
+        Runner::start(args, remote, sources.resolved(&snapshot), client, snapshot)?.supervise(signals).await
     });
     termination.map(|termination| termination.propagate())
 }
 
-/// Environment variable names and values.
-type Variables = [(String, Zeroizing<Vec<u8>>)];
+/// Reads the sources, and warns about secrets that the user may expect but the program will not get.
+async fn read_first(args: &RunArgs, sources: &Sources, client: &Client) -> anyhow::Result<Snapshot> {
+    let snapshot =
+        sources.clone().read(client.clone(), Naming::Variables).await.map_err(ReadError::hinted)?;
+    for warning in omissions::hidden_folders(client, snapshot.collections(), "passed").await {
+        report_error(&warning);
+    }
+    // If an override is inaccessible, the program silently gets the value of an earlier layer.
+    if args.all.is_empty() {
+        for collection in snapshot.collections().iter().skip(1) {
+            omissions::warn(client, collection, "passed").await;
+        }
+    }
+    Ok(snapshot)
+}
 
 struct Runner<'a> {
     args: &'a RunArgs,
+    remote: MountRemote,
     sources: Sources,
     /// Dropped if polling is disabled, because connection buffers may still contain secrets.
     client: Option<(Client, TokenRenewer)>,
@@ -141,7 +168,7 @@ struct Runner<'a> {
     versions: Versions,
     next_poll: Instant,
     /// The poll in progress. It runs as a task so that it cannot delay signal handling.
-    poll_task: Option<JoinHandle<Result<Secrets, ReadError>>>,
+    poll_task: Option<JoinHandle<Result<Snapshot, ReadError>>>,
     denials: u32,
     /// Polling is suspended until this time, unless the token changes.
     paused_until: Option<Instant>,
@@ -151,24 +178,38 @@ enum Event {
     Exited(ExitStatus),
     Signalled(SignalNumber),
     PollDue,
-    PollFinished(Result<Secrets, ReadError>),
+    PollFinished(Box<Result<Snapshot, ReadError>>),
 }
 
 impl<'a> Runner<'a> {
     fn start(
         args: &'a RunArgs,
+        remote: MountRemote,
         sources: Sources,
         client: Client,
-        secrets: &Secrets,
+        snapshot: Snapshot,
     ) -> anyhow::Result<Runner<'a>> {
-        let (program, versions) = (spawn(args, &sources.environment(secrets)?)?, secrets.versions());
+        let (versions, values) = (snapshot.versions(), snapshot.values?);
+        variables::check(&values.list, &args.program)?;
+        let program = spawn(args, &values.list)?;
         let client = Some(client).filter(|_| !matches!(args.on_rotate, OnRotate::Ignore));
         let client = client.map(|client| {
-            let token = TokenRenewer::start(&args.remote.connection, &client);
+            let token = TokenRenewer::start(&remote.connection, &client);
             (client, token)
         });
         let (next_poll, poll_task, denials, paused_until) = (next_poll(args.poll), None, 0, None);
-        Ok(Runner { args, sources, client, program, versions, next_poll, poll_task, denials, paused_until })
+        Ok(Runner {
+            args,
+            remote,
+            sources,
+            client,
+            program,
+            versions,
+            next_poll,
+            poll_task,
+            denials,
+            paused_until,
+        })
     }
 
     async fn supervise(mut self, mut signals: ForwardedSignals) -> anyhow::Result<Termination> {
@@ -183,7 +224,7 @@ impl<'a> Runner<'a> {
                     self.start_poll();
                     None
                 }
-                Event::PollFinished(poll_result) => self.handle_poll(poll_result, &mut signals).await?,
+                Event::PollFinished(poll_result) => self.handle_poll(*poll_result, &mut signals).await?,
             };
             if let Some(status) = ended {
                 return Ok(Termination::from_status(status, self.program.had_terminal()));
@@ -194,7 +235,7 @@ impl<'a> Runner<'a> {
     /// Starts a poll. After a denial, it waits for a new token or for the backoff to expire.
     fn start_poll(&mut self) {
         self.next_poll = next_poll(self.args.poll);
-        let remote = &self.args.remote;
+        let remote = &self.remote;
         if let Some((client, token)) = &mut self.client
             && self.denials > 0
             && token.was_replaced(&remote.connection)
@@ -204,8 +245,9 @@ impl<'a> Runner<'a> {
             (self.denials, self.paused_until) = (0, None);
         }
         if self.paused_until.is_none_or(|until| until <= Instant::now()) {
-            let start_poll =
-                |(client, _): &(Client, _)| tokio::spawn(self.sources.clone().read(client.clone()));
+            let start_poll = |(client, _): &(Client, _)| {
+                tokio::spawn(self.sources.clone().read(client.clone(), Naming::Variables))
+            };
             self.poll_task = self.client.as_ref().map(start_poll);
         }
     }
@@ -216,7 +258,7 @@ impl<'a> Runner<'a> {
             biased;
             status = self.program.ended() => Event::Exited(status.context("failed to wait for the program")?),
             number = signals.next() => Event::Signalled(number),
-            poll_result = join_or_pending(&mut self.poll_task) => Event::PollFinished(poll_result.context("the polling task failed")?),
+            poll_result = join_or_pending(&mut self.poll_task) => Event::PollFinished(Box::new(poll_result.context("the polling task failed")?)),
             () = sleep_until(self.next_poll), if can_poll => Event::PollDue,
         };
         if matches!(event, Event::PollFinished(_)) {
@@ -228,24 +270,28 @@ impl<'a> Runner<'a> {
     /// Applies `--on-rotate` if a version changed. A failed poll does not affect the child.
     async fn handle_poll(
         &mut self,
-        poll_result: Result<Secrets, ReadError>,
+        poll_result: Result<Snapshot, ReadError>,
         signals: &mut ForwardedSignals,
     ) -> anyhow::Result<Option<ExitStatus>> {
-        let secrets = match poll_result {
-            Ok(secrets) => secrets,
+        let snapshot = match poll_result {
+            Ok(snapshot) => snapshot,
             Err(read_error) => {
                 self.back_off(&read_error);
                 return Ok(None);
             }
         };
         (self.next_poll, self.denials, self.paused_until) = (next_poll(self.args.poll), 0, None);
-        let found = secrets.versions();
+        let found = snapshot.versions();
         if found == self.versions {
             return Ok(None);
         }
         self.versions = found;
-        let environment = match self.sources.environment(&secrets) {
-            Ok(environment) => environment,
+        let checked = snapshot.values.and_then(|values| match self.args.on_rotate {
+            OnRotate::Restart => variables::check(&values.list, &self.args.program).map(|()| values),
+            _ => Ok(values),
+        });
+        let values = match checked {
+            Ok(values) => values,
             Err(problem) => {
                 // Keep the child running with its old values.
                 report_from_background(&format!("ignoring the new versions: {problem:#}"));
@@ -255,7 +301,7 @@ impl<'a> Runner<'a> {
         match &self.args.on_rotate {
             OnRotate::Ignore => Ok(None),
             OnRotate::Signal(number) => self.send(*number).map(|()| None),
-            OnRotate::Restart => self.restart(&environment, signals).await,
+            OnRotate::Restart => self.restart(&values.list, signals).await,
         }
     }
 
@@ -274,7 +320,7 @@ impl<'a> Runner<'a> {
     /// Restarts the child with a new environment, unless it already exited or a termination signal arrives meanwhile.
     async fn restart(
         &mut self,
-        environment: &Variables,
+        environment: &[Value],
         signals: &mut ForwardedSignals,
     ) -> anyhow::Result<Option<ExitStatus>> {
         if self.program.has_exited().context("failed to wait for the program")? {
@@ -322,14 +368,14 @@ async fn join_or_pending<T>(task: &mut Option<JoinHandle<T>>) -> Result<T, tokio
     }
 }
 
-fn spawn(args: &RunArgs, environment: &Variables) -> anyhow::Result<Program> {
+fn spawn(args: &RunArgs, environment: &[Value]) -> anyhow::Result<Program> {
     let (program, rest) = args.program.split_first().context("no program specified")?;
     let mut command = Command::new(program);
     command.args(rest);
     for name in CREDENTIAL_VARIABLES {
         command.env_remove(name);
     }
-    for (name, bytes) in environment {
+    for Value { name, bytes, .. } in environment {
         command.env(name, OsStr::from_bytes(bytes));
     }
     Program::spawn(&mut command).map_err(SpawnError).with_context(|| program.to_string_lossy().into_owned())

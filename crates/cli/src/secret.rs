@@ -4,10 +4,11 @@ mod compare;
 mod diff;
 mod edit;
 mod export;
+mod find;
 mod get;
 mod history;
 mod import;
-mod omissions;
+pub(crate) mod omissions;
 mod precondition;
 mod put;
 mod relocate;
@@ -30,6 +31,7 @@ use crate::duration::format_secs;
 use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
 use crate::remote::{MountRemote, block_on};
+use crate::sources::Sources;
 use crate::value_input::{self, InputMode};
 
 const EMPTY_INPUT_HINT: &str = "to verify an empty value, pass --value-file /dev/null";
@@ -67,7 +69,7 @@ enum SecretCommand {
     Rollback(history::RollbackArgs),
     Undelete(history::UndeleteArgs),
     Edit(edit::EditArgs),
-    Find(relocate::FindArgs),
+    Find(find::FindArgs),
     Cp(relocate::CopyArgs),
     Mv(relocate::MoveArgs),
     Share(share::ShareArgs),
@@ -181,7 +183,12 @@ impl SecretCommand {
 }
 
 pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
-    let client = args.remote.client()?;
+    let (sources, remote) = match &args.command {
+        // A project file may select the vault and mount.
+        SecretCommand::Export(export) => export.select(&args.remote)?,
+        _ => (Sources::default(), args.remote.clone()),
+    };
+    let client = remote.client()?;
     // A lagging follower must not decide what is changed, or that nothing needs to change.
     let client = if args.command.is_read_only() { client } else { client.linearizable() };
     block_on(async {
@@ -202,13 +209,13 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
             SecretCommand::Delete(args) => delete(&client, args).await?,
             SecretCommand::Set(args) => set::set(&client, args).await?,
             SecretCommand::Import(args) => import::import(&client, args).await?,
-            SecretCommand::Export(args) => export::export(&client, args).await?,
+            SecretCommand::Export(args) => export::export(&client, args, sources).await?,
             SecretCommand::History(args) => history::history(&client, args).await?,
             SecretCommand::Diff(args) => diff::diff(&client, args).await?,
             SecretCommand::Rollback(args) => history::roll_back(&client, args).await?,
             SecretCommand::Undelete(args) => history::undelete(&client, args).await?,
             SecretCommand::Edit(args) => edit::edit(&client, args).await?,
-            SecretCommand::Find(args) => relocate::find(&client, args).await?,
+            SecretCommand::Find(args) => find::find(&client, args).await?,
             SecretCommand::Cp(args) => relocate::copy(&client, args).await?,
             SecretCommand::Mv(args) => relocate::move_to(&client, args).await?,
             SecretCommand::Share(args) => share::share(&client, args).await?,

@@ -99,6 +99,17 @@ impl Entries {
         self.0.shift_remove(key)
     }
 
+    /// Adds the entries of `layer`, replacing those with the same key. Fails if the entry limit is reached.
+    pub fn overlay(&mut self, layer: Entries) -> Result<(), EntryError> {
+        for (key, entry) in layer.0 {
+            match self.0.get_mut(&key) {
+                Some(existing) => *existing = entry,
+                None => self.insert_entry(key, entry)?,
+            }
+        }
+        Ok(())
+    }
+
     /// Iterates over keys and entries in insertion order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &Entry)> {
         self.0.iter().map(|(key, entry)| (key.as_str(), entry))

@@ -13,6 +13,7 @@ use crate::collection::{Collection, ReadError};
 use crate::failure::with_hint;
 use crate::field::all_fields;
 use crate::output::{Colour, coloured, ignore_broken_pipe, line, printable, secret_line};
+use crate::server::report_error;
 
 const VERSIONS_MAX: usize = 2;
 
@@ -72,6 +73,9 @@ pub(super) async fn diff(client: &Client, args: &DiffArgs) -> anyhow::Result<()>
 async fn collection_fields(client: &Client, name: &str, is_complete: &mut bool) -> anyhow::Result<Fields> {
     let collection = Collection::read(client, name).await.map_err(ReadError::hinted)?;
     *is_complete &= omissions::warn(client, &collection, "compared").await;
+    if let Some(warning) = omissions::hidden_folder(client, collection.name(), "compared").await {
+        report_error(&warning);
+    }
     Ok(collection.parts()?.into_iter().collect())
 }
 

@@ -2,33 +2,39 @@
 
 use std::io::{self, IsTerminal};
 
-use anyhow::bail;
+use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_formats::{Entries, OutputFormat, write};
+use hyperion_vault_formats::{OutputFormat, write};
 
 use super::omissions;
-use crate::collection::{Collection, Environment, ReadError};
+use crate::collection::ReadError;
 use crate::output;
+use crate::remote::MountRemote;
 use crate::server::report_error;
+use crate::sources::{Naming, SourceArgs, Sources};
 
 /// Export a folder or map as a configuration file.
 ///
 /// The env formats use variable names: app/staging/db-password becomes DB_PASSWORD. Warnings about inaccessible
 /// secrets, and about values that some parsers would misread, go to standard error. `app/staging` is the secret if it
-/// exists and otherwise the folder; `app/staging/` is always the folder.
+/// exists and otherwise the folder; `app/staging/` is always the folder. Without a name or --layer, the project
+/// file .hyperion-vault.toml selects the secrets.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret export app/staging > .env
+  hyperion-vault secret export --layer app/base --layer app/prod --expand > .env
   hyperion-vault secret export app/staging --format k8s-secret | kubectl apply -f -")]
 pub(super) struct ExportArgs {
     /// A secret or a folder
-    #[arg(value_name = "FOLDER|SECRET")]
-    name: String,
+    #[arg(value_name = "FOLDER|SECRET", conflicts_with_all = ["layer", "project"])]
+    name: Option<String>,
+    #[command(flatten)]
+    sources: SourceArgs,
     /// Output format
     #[arg(long, value_enum, default_value = "env")]
     format: FormatArg,
-    /// Name of the Kubernetes Secret [default: app-staging for app/staging]
+    /// Name of the Kubernetes Secret [default: app-staging if the name or last layer is app/staging]
     #[arg(long = "as", value_name = "NAME")]
     manifest_name: Option<String>,
     /// Allow printing values to a terminal
@@ -50,36 +56,49 @@ enum FormatArg {
     K8sSecret,
 }
 
-pub(super) async fn export(client: &Client, args: &ExportArgs) -> anyhow::Result<()> {
-    if io::stdout().is_terminal() && !args.reveal {
+impl ExportArgs {
+    pub(super) fn select(&self, remote: &MountRemote) -> anyhow::Result<(Sources, MountRemote)> {
+        self.sources.select(self.name.as_slice(), &[], remote, "a name or --layer")
+    }
+}
+
+pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources) -> anyhow::Result<()> {
+    if io::stdout().is_terminal() && !args.reveal && !args.sources.show_sources {
         bail!("refusing to print secret values to a terminal; pass --reveal or redirect standard output");
     }
-    let collection = Collection::read(client, &args.name).await.map_err(ReadError::hinted)?;
-    omissions::warn(client, &collection, "exported").await;
-    let entries = match args.format {
-        FormatArg::Env | FormatArg::DockerEnv => variables(&collection)?,
-        _ => collection.entries()?,
+    let manifest_name =
+        args.manifest_name.clone().or_else(|| sources.layer_names().last().map(|name| kubernetes_name(name)));
+    let naming = match args.format {
+        FormatArg::Env | FormatArg::DockerEnv => Naming::Variables,
+        _ => Naming::Keys,
     };
-    let manifest_name = args.manifest_name.clone().unwrap_or_else(|| kubernetes_name(&args.name));
+    let snapshot = sources.read(client.clone(), naming).await.map_err(ReadError::hinted)?;
+    for warning in omissions::hidden_folders(client, snapshot.collections(), "exported").await {
+        report_error(&warning);
+    }
+    for collection in snapshot.collections() {
+        omissions::warn(client, collection, "exported").await;
+    }
+    let values = snapshot.values?;
+    if args.sources.show_sources {
+        return output::line(&values.sources_table());
+    }
+    let entries = values.into_entries()?;
     let format = match args.format {
         FormatArg::Env => OutputFormat::Env,
         FormatArg::DockerEnv => OutputFormat::DockerEnv,
         FormatArg::Json => OutputFormat::Json,
         FormatArg::Yaml => OutputFormat::Yaml,
         FormatArg::Properties => OutputFormat::Properties,
-        FormatArg::K8sSecret => OutputFormat::KubernetesSecret { name: &manifest_name },
+        FormatArg::K8sSecret => OutputFormat::KubernetesSecret {
+            name: manifest_name.as_deref().context("pass --as to name the Kubernetes Secret")?,
+        },
     };
     let written = write(&entries, format)?;
     for misread in &written.misread {
         report_error(&format!("{} is read differently by {}", misread.key, misread.by.as_str()));
     }
     output::secret(written.text.as_bytes())
-}
-
-fn variables(collection: &Collection) -> anyhow::Result<Entries> {
-    let mut environment = Environment::default();
-    environment.add(collection)?;
-    environment.into_entries()
 }
 
 /// Converts a name to lowercase letters, digits and inner hyphens.

@@ -1,14 +1,15 @@
-//! Finds the secrets of a folder that a token cannot read.
+//! Finds the secrets of a folder that a command leaves out.
 
 use std::collections::BTreeSet;
 
 use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::history::DescribedSecret;
 
 use crate::collection::Collection;
 use crate::server::report_error;
 
 /// Prints a warning for each secret that was not `done`, such as "exported". Returns whether the collection is complete.
-pub(super) async fn warn(client: &Client, collection: &Collection, done: &str) -> bool {
+pub(crate) async fn warn(client: &Client, collection: &Collection, done: &str) -> bool {
     if !collection.name().ends_with('/') {
         return true;
     }
@@ -17,6 +18,32 @@ pub(super) async fn warn(client: &Client, collection: &Collection, done: &str) -
         .unwrap_or_else(|error| vec![format!("could not check that every secret was {done}: {error}")]);
     warnings.iter().for_each(|warning| report_error(&format!("warning: {warning}")));
     warnings.is_empty()
+}
+
+/// Returns a warning for each collection that is a secret, and was `done` instead of a folder with the same name.
+pub(crate) async fn hidden_folders(client: &Client, collections: &[Collection], done: &str) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for name in collections.iter().map(Collection::name) {
+        let folder = format!("{name}/");
+        // A user who also selects something in the folder knows about it.
+        if !collections.iter().any(|other| other.name().starts_with(&folder)) {
+            warnings.extend(hidden_folder(client, name, done).await);
+        }
+    }
+    warnings
+}
+
+/// Returns a warning if the secret `name` was `done` instead of a folder with the same name.
+pub(super) async fn hidden_folder(client: &Client, name: &str, done: &str) -> Option<String> {
+    // Listing requires a token, and failed attempts count towards a lockout.
+    if name.ends_with('/') || !client.has_credentials() {
+        return None;
+    }
+    // The command has what it asked for, so a failed check must not stop it.
+    let listed = client.describe_secrets(&format!("{name}/"), "").await.ok()?;
+    listed.iter().any(DescribedSecret::is_readable).then(|| {
+        format!("warning: {name} is both a secret and a folder, and only the secret was {done}; {name}/ selects the folder")
+    })
 }
 
 /// The native listing silently omits inaccessible secrets, but Vault's `LIST` names every child of a folder.

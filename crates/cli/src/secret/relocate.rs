@@ -1,4 +1,4 @@
-//! `secret find`, `cp` and `mv`.
+//! `secret cp` and `mv`.
 
 use std::collections::BTreeSet;
 
@@ -6,22 +6,11 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_api::client::Client;
 
+use super::omissions;
 use super::precondition::Precondition;
-use super::secrets_table;
 use crate::failure::with_hint;
-use crate::output::{self, Format, line};
+use crate::output::line;
 use crate::server::report_error;
-
-/// Search secret names. Values and map keys are not searched.
-#[derive(Args)]
-#[command(after_help = "Example:
-  hyperion-vault secret find password")]
-pub(super) struct FindArgs {
-    /// Case-insensitive substring to search for
-    part: String,
-    #[command(flatten)]
-    format: Format,
-}
 
 /// Copy a secret or a folder, with all versions.
 ///
@@ -68,15 +57,6 @@ enum Operation {
 /// Source and destination names.
 type Pairs = Vec<(String, String)>;
 
-pub(super) async fn find(client: &Client, args: &FindArgs) -> anyhow::Result<()> {
-    let found = client.describe_secrets("", &args.part).await.map_err(with_hint)?;
-    if found.is_empty() && !args.format.json {
-        report_error("no matching secret names; values and map keys are not searched");
-        return Ok(());
-    }
-    output::print(&args.format, &found, |found| secrets_table(found))
-}
-
 pub(super) async fn copy(client: &Client, args: &CopyArgs) -> anyhow::Result<()> {
     relocate(client, &args.from, &args.to, Operation::Copy, args.no_clobber, &args.precondition).await
 }
@@ -99,11 +79,11 @@ async fn relocate(
         if skip_existing && names(client, &to).await?.contains(&to) {
             return line(&format!("{to} already exists"));
         }
+        let done = if operation == Operation::Copy { "copied" } else { "moved" };
+        let warning = omissions::hidden_folder(client, from, done).await;
         relocate_one(&precondition.apply(client), from, &to, operation).await?;
-        return line(&match operation {
-            Operation::Copy => format!("copied {from} to {to}"),
-            Operation::Move => format!("moved {from} to {to}"),
-        });
+        warning.iter().for_each(|warning| report_error(warning));
+        return line(&format!("{done} {from} to {to}"));
     };
     precondition.reject_for_folder()?;
     if pairs.is_empty() {

@@ -102,6 +102,7 @@ fn all_tours_work_on_one_server() {
     run_on_dev_server(&[
         README_TOUR,
         ("docs/cli.md", "## A tour"),
+        ("docs/environments.md", "## Example"),
         ("docs/import.md", "## Try it"),
         ("docs/api-examples.md", ""),
     ]);

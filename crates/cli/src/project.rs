@@ -1,0 +1,228 @@
+//! The project file, which lets a repository name its secrets.
+//!
+//! The file is untrusted. It selects only names, never an address, a CA or a program, and errors never quote its values.
+
+use std::fs::{self, Metadata};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
+use hyperion_vault_core::name::SecretName;
+use toml::de::{DeTable, DeValue};
+
+use crate::input::read_text;
+use crate::output::printable;
+use crate::remote::MountRemote;
+use crate::saved_token::{self, SavedToken, parse_name};
+use crate::sources::Assignment;
+
+pub(crate) const FILE_NAME: &str = ".hyperion-vault.toml";
+const FILE_BYTES_MAX: u64 = 64 * 1024;
+/// The number of items in each list. Each item needs a request.
+const ITEMS_MAX: usize = 256;
+
+/// Variables that decide which code a program loads, or where a nested client sends its token.
+const RESTRICTED_VARIABLES: [&str; 21] = [
+    "BASH_ENV",
+    "CLASSPATH",
+    "GCONV_PATH",
+    "HOME",
+    "JAVA_TOOL_OPTIONS",
+    "JDK_JAVA_OPTIONS",
+    "NODE_OPTIONS",
+    "NODE_PATH",
+    "PATH",
+    "PERL5LIB",
+    "PERL5OPT",
+    "PROMPT_COMMAND",
+    "PYTHONHOME",
+    "PYTHONPATH",
+    "RUBYLIB",
+    "RUBYOPT",
+    "SHELLOPTS",
+    "SSL_CERT_DIR",
+    "SSL_CERT_FILE",
+    "XDG_CONFIG_HOME",
+    "ZDOTDIR",
+];
+const RESTRICTED_PREFIXES: [&str; 3] = ["BAO_", "LD_", "VAULT_"];
+
+#[derive(Default)]
+pub(crate) struct Project {
+    pub(crate) path: PathBuf,
+    /// The name of a saved login.
+    pub(crate) vault: Option<String>,
+    mount: Option<String>,
+    pub(crate) layers: Vec<String>,
+    pub(crate) env: Vec<Assignment>,
+    pub(crate) expand: bool,
+    pub(crate) expand_from: Vec<String>,
+}
+
+impl Project {
+    /// Searches the working directory and its parents, up to the root of the Git repository.
+    pub(crate) fn find() -> anyhow::Result<Option<Project>> {
+        let start = std::env::current_dir().context("the working directory")?;
+        for directory in start.ancestors() {
+            let path = directory.join(FILE_NAME);
+            match fs::symlink_metadata(&path) {
+                // Anyone can create a file in a parent such as /tmp.
+                Ok(file) if directory != start && !has_trusted_owner(&file, &fs::metadata(&start)?) => {
+                    bail!("{} belongs to another user; to use it, pass it to --project", path.display())
+                }
+                Ok(_) => return Project::read(&path).map(Some),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error).context(path.display().to_string()),
+            }
+            if directory.join(".git").exists() {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) fn read(path: &Path) -> anyhow::Result<Project> {
+        let name = || path.display().to_string();
+        // A link to a pipe or terminal would block, or consume the program's input.
+        ensure!(fs::metadata(path).with_context(name)?.is_file(), "{} is not a regular file", name());
+        let project = Project::parse(&read_text(path, FILE_BYTES_MAX)?).with_context(name)?;
+        Ok(Project { path: path.to_owned(), ..project })
+    }
+
+    fn parse(text: &str) -> anyhow::Result<Project> {
+        let line =
+            |offset| format!("line {}", 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count());
+        // The parser's full error would quote the line.
+        let table = DeTable::parse(text).map_err(|error| {
+            anyhow!("{}: invalid TOML: {}", line(error.span().map_or(0, |span| span.start)), error.message())
+        })?;
+        let mut project = Project::default();
+        for (key, value) in table.get_ref() {
+            let context = || format!("{}: {}", line(key.span().start), printable(key.get_ref()));
+            project.set(key.get_ref(), value.get_ref()).with_context(context)?;
+        }
+        ensure!(
+            !(project.layers.is_empty() && project.env.is_empty()),
+            "no secrets selected; set layers or [env]"
+        );
+        Ok(project)
+    }
+
+    fn set(&mut self, key: &str, value: &DeValue<'_>) -> anyhow::Result<()> {
+        match key {
+            "vault" => {
+                self.vault = Some(
+                    parse_name(string(value)?).map_err(|rule| anyhow!("the name of a saved login {rule}"))?,
+                )
+            }
+            "mount" => self.mount = Some(mount(string(value)?)?),
+            "layers" => self.layers = names(value)?,
+            "env" => self.env = assignments(value)?,
+            "expand" => self.expand = value.as_bool().context("must be true or false")?,
+            "expand-from" => self.expand_from = names(value)?,
+            _ => bail!(
+                "unknown key; use vault, mount, layers, env, expand or expand-from. To select an address or a CA, save \
+                 them with `hyperion-vault login --as NAME` and set vault to that name"
+            ),
+        }
+        Ok(())
+    }
+
+    /// Uses the file's vault and mount, unless the command line or the environment selects others.
+    pub(crate) fn apply_to(&self, remote: &MountRemote) -> anyhow::Result<MountRemote> {
+        let vault = self.vault.as_deref().filter(|_| !remote.connection.is_explicit());
+        if let Some(name) = vault {
+            let saved = saved_token::file_path(Some(name)).map(|path| SavedToken::read(&path)).transpose()?;
+            // A token without saved addresses would be sent to VAULT_ADDR, which may be another vault.
+            ensure!(
+                saved.flatten().is_some_and(|saved| saved.addresses.is_some()),
+                "{} names the vault {name}, which has no saved login; run `hyperion-vault login --as {name} --address URL`",
+                self.path.display()
+            );
+        }
+        Ok(remote.with_defaults(vault, self.mount.as_deref()))
+    }
+}
+
+/// Whether `run` refuses to set this variable from a source that a project file selects.
+pub(crate) fn is_restricted(variable: &str) -> bool {
+    RESTRICTED_VARIABLES.contains(&variable)
+        || RESTRICTED_PREFIXES.iter().any(|prefix| variable.starts_with(prefix))
+}
+
+/// The owner of the working directory could also create the file there.
+fn has_trusted_owner(file: &Metadata, working_directory: &Metadata) -> bool {
+    [0, rustix::process::geteuid().as_raw(), working_directory.uid()].contains(&file.uid())
+}
+
+fn string<'a>(value: &'a DeValue<'_>) -> anyhow::Result<&'a str> {
+    value.as_str().context("must be a string")
+}
+
+fn mount(path: &str) -> anyhow::Result<String> {
+    if path.trim_matches('/') != BUILT_IN_MOUNT {
+        MountPath::parse(path)?;
+    }
+    Ok(path.to_owned())
+}
+
+fn names(value: &DeValue<'_>) -> anyhow::Result<Vec<String>> {
+    let items =
+        value.as_array().context("must be an array of names, such as [\"app/base\", \"app/prod\"]")?;
+    ensure!(items.len() <= ITEMS_MAX, "must have at most {ITEMS_MAX} items");
+    let name = |value| {
+        let name = string(value)?;
+        SecretName::parse(name.strip_suffix('/').unwrap_or(name))?;
+        anyhow::Ok(name.to_owned())
+    };
+    let items = items.iter().zip(1..);
+    items.map(|(item, number)| name(item.get_ref()).with_context(|| format!("item {number}"))).collect()
+}
+
+fn assignments(value: &DeValue<'_>) -> anyhow::Result<Vec<Assignment>> {
+    let table = value.as_table().context("must be a table of NAME = \"SECRET#FIELD\"")?;
+    ensure!(table.len() <= ITEMS_MAX, "must have at most {ITEMS_MAX} items");
+    let assignment = |name: &str, value| {
+        let assignment = Assignment::new(name, string(value)?).map_err(anyhow::Error::msg)?;
+        SecretName::parse(&assignment.secret).context("invalid secret name")?;
+        anyhow::Ok(assignment)
+    };
+    let items = table.iter().map(|(name, value)| (name.get_ref(), value.get_ref()));
+    items.map(|(name, value)| assignment(name, value).with_context(|| printable(name))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_the_cause_without_quoting_values() {
+        let many = format!("layers = [{}]", "'a',".repeat(ITEMS_MAX + 1));
+        let deep = format!("layers = {}", "[".repeat(10_000));
+        for (text, expected) in [
+            ("", "no secrets selected"),
+            ("\nhvt_zq", "line 2: invalid TOML"),
+            ("layers = zq", "line 1: invalid TOML"),
+            ("layers = ['a']\naddress = 'http://zq'", "line 2: address: unknown key"),
+            ("ca-file = 'zq'", "ca-file: unknown key"),
+            ("command = 'zq'", "command: unknown key"),
+            ("vault = 'https://zq'", "the name of a saved login must be"),
+            ("vault = '../zq'", "the name of a saved login must be"),
+            ("mount = 'a/../zq'", "line 1: mount: "),
+            ("expand = 'zq'", "must be true or false"),
+            ("layers = 'zq'", "must be an array"),
+            ("layers = ['a', '/']", "layers: item 2: must not be empty"),
+            ("expand-from = ['']", "expand-from: item 1: must not be empty"),
+            ("[env]\nA = 1", "env: A: must be a string"),
+            ("[env]\n'A=B' = 'zq'", "variable names may contain only"),
+            ("[env]\nA = 'https://zq'", "env: A: invalid secret name"),
+            (&many, "at most 256 items"),
+            (&deep, "invalid TOML"),
+        ] {
+            let error = format!("{:#}", Project::parse(text).err().unwrap());
+            assert!(error.contains(expected) && !error.contains("zq"), "{text:.40}: {error}");
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Selects and reads the secrets of `run` and `secret export`.
+
+mod assignment;
+mod references;
+mod secrets;
+mod template;
+mod values;
+
+use std::collections::HashSet;
+use std::path::PathBuf;
+
+use clap::Args;
+use hyperion_vault_api::client::Client;
+
+pub(crate) use self::assignment::Assignment;
+use self::secrets::Secrets;
+pub(crate) use self::secrets::Versions;
+pub(crate) use self::values::{Naming, Value, Values};
+use crate::collection::{Collection, ReadError};
+use crate::failure::UsageError;
+use crate::output::printable;
+use crate::project::{self, Project};
+use crate::remote::MountRemote;
+use crate::server::report_error;
+
+/// The options that `run` and `secret export` share.
+#[derive(Args)]
+pub(crate) struct SourceArgs {
+    /// Add a folder or map as a layer (repeatable); later layers override earlier ones
+    #[arg(long, value_name = "FOLDER|MAP")]
+    layer: Vec<String>,
+    /// Replace `${NAME}` and `${SECRET#FIELD}` in values; only the sources of this command can be referenced
+    #[arg(long)]
+    expand: bool,
+    /// Allow references to this folder or secret without including it (repeatable); implies --expand
+    #[arg(long, value_name = "FOLDER|SECRET")]
+    expand_from: Vec<String>,
+    /// Project file [default: the nearest .hyperion-vault.toml, if no secrets are named]
+    #[arg(long, value_name = "FILE")]
+    project: Option<PathBuf>,
+    /// Only print the source of each variable, without values
+    #[arg(long)]
+    pub(crate) show_sources: bool,
+}
+
+impl SourceArgs {
+    /// Combines the options with the project file, which may also select the vault and mount. `all` is a single layer.
+    /// `required` lists the arguments that name secrets, for the error if there are none.
+    pub(crate) fn select(
+        &self,
+        all: &[String],
+        assignments: &[Assignment],
+        remote: &MountRemote,
+        required: &str,
+    ) -> anyhow::Result<(Sources, MountRemote)> {
+        let project = match &self.project {
+            Some(path) => Some(Project::read(path)?),
+            // A file in the working directory must not change the meaning of a complete command.
+            None if !(all.is_empty() && assignments.is_empty() && self.layer.is_empty()) => None,
+            None => Some(Project::find()?.ok_or_else(|| {
+                UsageError(format!("no secrets selected; pass {required}, or create {}", project::FILE_NAME))
+            })?),
+        };
+        let (mut sources, remote) = match project {
+            Some(project) => from_project(project, remote)?,
+            None => (Sources::from_collections(all), remote.clone()),
+        };
+        sources.layers.extend(self.layer.iter().map(|name| Layer::new(name, Selector::CommandLine)));
+        sources.assignments.extend(assignments.iter().map(|given| (given.clone(), Selector::CommandLine)));
+        sources.expand_from.extend_from_slice(&self.expand_from);
+        sources.expand |= self.expand || !self.expand_from.is_empty();
+        Ok((sources, remote))
+    }
+}
+
+/// Also reports what the file selects, because the user may not have read it.
+fn from_project(project: Project, remote: &MountRemote) -> anyhow::Result<(Sources, MountRemote)> {
+    let remote = project.apply_to(remote)?;
+    let sources = Sources {
+        layers: project.layers.iter().map(|name| Layer::new(name, Selector::ProjectFile)).collect(),
+        assignments: project.env.into_iter().map(|given| (given, Selector::ProjectFile)).collect(),
+        expand: project.expand || !project.expand_from.is_empty(),
+        expand_from: project.expand_from,
+    };
+    let vault = match (remote.connection.vault(), &project.vault) {
+        (Some(vault), _) => format!(" in vault {vault}"),
+        (None, Some(vault)) => {
+            format!(" (--address or the token in the environment overrides vault {vault})")
+        }
+        (None, None) => String::new(),
+    };
+    let names = sources.names().join(", ");
+    report_error(&printable(&format!("{} selects {names}{vault}", project.path.display())));
+    Ok((sources, remote))
+}
+
+/// Where a source was named.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Selector {
+    CommandLine,
+    ProjectFile,
+}
+
+/// Folders and maps of equal precedence, whose variables must not clash.
+#[derive(Clone)]
+struct Layer {
+    names: Vec<String>,
+    selector: Selector,
+}
+
+impl Layer {
+    fn new(name: &str, selector: Selector) -> Layer {
+        Layer { names: vec![name.to_owned()], selector }
+    }
+}
+
+/// The secrets to read, and how to combine them.
+#[derive(Clone, Default)]
+pub(crate) struct Sources {
+    /// In order of increasing precedence.
+    layers: Vec<Layer>,
+    /// These override all layers.
+    assignments: Vec<(Assignment, Selector)>,
+    expand: bool,
+    expand_from: Vec<String>,
+}
+
+/// The result of one read.
+pub(crate) struct Snapshot {
+    secrets: Secrets,
+    /// An error if the secrets cannot be combined, for example because of a clash or an invalid reference.
+    pub(crate) values: anyhow::Result<Values>,
+}
+
+impl Sources {
+    /// Selects folders and maps as a single layer.
+    fn from_collections(names: &[String]) -> Sources {
+        let layer = Layer { names: names.to_vec(), selector: Selector::CommandLine };
+        Sources { layers: vec![layer], ..Sources::default() }
+    }
+
+    /// Returns every source, which covers every secret that can be referenced. A name that ends in `/` is a folder, and
+    /// any other name may be a secret or a folder.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        let assigned = self.assignments.iter().map(|(assignment, _)| &assignment.secret);
+        let (names, mut seen) = (self.layer_names().chain(assigned).chain(&self.expand_from), HashSet::new());
+        names.map(String::as_str).filter(|name| seen.insert(*name)).collect()
+    }
+
+    /// Returns the folders and maps in order of increasing precedence.
+    pub(crate) fn layer_names(&self) -> impl Iterator<Item = &String> {
+        self.layers.iter().flat_map(|layer| &layer.names)
+    }
+
+    pub(crate) async fn read(self, client: Client, naming: Naming) -> Result<Snapshot, ReadError> {
+        let mut secrets = Secrets::default();
+        for (assignment, _) in &self.assignments {
+            assignment.read(&client, &mut secrets).await?;
+        }
+        for name in self.layer_names() {
+            secrets.collections.push(Collection::read(&client, name).await?);
+        }
+        let values = match Values::combine(&self, &mut secrets, naming) {
+            Ok(values) if self.expand => references::expand(values, &self, &mut secrets, &client).await?,
+            values => values,
+        };
+        Ok(Snapshot { secrets, values })
+    }
+
+    /// Records which names are folders, to avoid resolving them on every poll.
+    pub(crate) fn resolved(mut self, snapshot: &Snapshot) -> Sources {
+        let names = self.layers.iter_mut().flat_map(|layer| &mut layer.names);
+        names.zip(snapshot.collections()).for_each(|(name, collection)| collection.name().clone_into(name));
+        self
+    }
+}
+
+impl Snapshot {
+    pub(crate) fn versions(&self) -> Versions {
+        self.secrets.versions()
+    }
+
+    pub(crate) fn collections(&self) -> &[Collection] {
+        &self.secrets.collections
+    }
+}

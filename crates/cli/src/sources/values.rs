@@ -1,0 +1,227 @@
+//! Merges layers and assignments, and records the source of each value.
+
+use std::collections::{BTreeSet, HashMap};
+use std::mem;
+
+use anyhow::Context;
+use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_formats::{Entries, Variables, read_map};
+use zeroize::Zeroizing;
+
+use super::secrets::Secrets;
+use super::{Selector, Sources, template};
+use crate::collection::{Collection, Environment};
+use crate::output::{or_dash, table};
+
+/// How values are named, which also decides which of them override each other.
+#[derive(Clone, Copy)]
+pub(crate) enum Naming {
+    /// Environment variables, such as `DB_PASSWORD`.
+    Variables,
+    /// Map keys and relative secret names, such as `db-password`.
+    Keys,
+}
+
+pub(crate) struct Value {
+    pub(crate) name: String,
+    pub(crate) bytes: Zeroizing<Vec<u8>>,
+    /// The secret that the value comes from.
+    pub(crate) source: String,
+    pub(crate) selector: Selector,
+    /// The name in references. `None` for a key that cannot be converted to a variable name.
+    pub(super) variable: Option<String>,
+    /// The position of the value's layer. Assignments follow the layers.
+    pub(super) precedence: usize,
+    pub(super) is_template: bool,
+    /// Whether `Values::entries` already contains this value.
+    is_in_entries: bool,
+    /// The sources of the values that this one replaced.
+    overridden: Vec<String>,
+    references: Vec<String>,
+}
+
+impl Value {
+    fn new(name: String, bytes: Zeroizing<Vec<u8>>, secret: &SecretMaterial, rank: Rank) -> Value {
+        Value {
+            variable: Some(name.clone()),
+            name,
+            bytes,
+            source: secret.name.clone(),
+            selector: rank.selector,
+            precedence: rank.precedence,
+            is_template: template::is_allowed_in(secret),
+            is_in_entries: false,
+            overridden: Vec::new(),
+            references: Vec::new(),
+        }
+    }
+
+    /// Names the value and its source, for use in errors.
+    pub(crate) fn describe(&self) -> String {
+        format!("{} (from {})", self.name, self.source)
+    }
+
+    pub(super) fn set_expanded(&mut self, bytes: &[u8], references: &[String]) {
+        if *self.bytes != bytes {
+            (self.bytes, self.is_in_entries) = (Zeroizing::new(bytes.to_vec()), false);
+        }
+        self.references = references.to_vec();
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Rank {
+    precedence: usize,
+    selector: Selector,
+}
+
+/// The merged values, in order of first appearance.
+#[derive(Default)]
+pub(crate) struct Values {
+    pub(crate) list: Vec<Value>,
+    positions: HashMap<String, usize>,
+    /// With [`Naming::Keys`], the layers' entries, which retain their JSON types.
+    entries: Entries,
+}
+
+impl Values {
+    /// Fails on name conflicts within a layer, invalid names or values, and missing fields.
+    pub(super) fn combine(
+        sources: &Sources,
+        secrets: &mut Secrets,
+        naming: Naming,
+    ) -> anyhow::Result<Values> {
+        let mut values = Values::default();
+        let assigned = sources.assignments.iter().map(|(assignment, _)| assignment.name.clone()).collect();
+        let mut collections = secrets.collections.iter_mut();
+        for (precedence, layer) in sources.layers.iter().enumerate() {
+            let rank = Rank { precedence, selector: layer.selector };
+            let layer: Vec<_> = collections.by_ref().take(layer.names.len()).collect();
+            match naming {
+                Naming::Variables => values.add_variables(layer, &assigned, rank)?,
+                Naming::Keys => {
+                    layer.into_iter().try_for_each(|collection| values.add_keys(collection, rank))?
+                }
+            }
+        }
+        for (assignment, selector) in &sources.assignments {
+            let (secret, bytes) = assignment.resolve(secrets)?;
+            let rank = Rank { precedence: sources.layers.len(), selector: *selector };
+            let value = Value::new(assignment.name.clone(), bytes, secret, rank);
+            values.set(Value { source: assignment.source(), ..value });
+        }
+        Ok(values)
+    }
+
+    fn add_variables(
+        &mut self,
+        layer: Vec<&mut Collection>,
+        assigned: &BTreeSet<String>,
+        rank: Rank,
+    ) -> anyhow::Result<()> {
+        // Check the whole layer first, to report all clashes between its secrets at once.
+        variables(&layer.iter().map(|collection| &**collection).collect::<Vec<_>>(), assigned.clone())?;
+        for collection in layer {
+            for_each_secret(collection, |single, secret| {
+                // An assignment may resolve a clash between two keys of one map.
+                let found = variables(&[single], BTreeSet::new());
+                for (name, text) in found.or_else(|_| variables(&[single], assigned.clone()))? {
+                    self.set(Value::new(name, Zeroizing::new(text.as_bytes().to_vec()), secret, rank));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn add_keys(&mut self, collection: &mut Collection, rank: Rank) -> anyhow::Result<()> {
+        let entries = collection.entries()?;
+        match self.entries.is_empty() {
+            true => self.entries = entries,
+            false => self.entries.overlay(entries).with_context(|| collection.name().to_owned())?,
+        }
+        for_each_secret(collection, |single, secret| {
+            // A secret that is not a map has the same variables as in `run`, in the same order as its entries.
+            let mut names = variables(&[single], BTreeSet::new()).unwrap_or_default().into_iter();
+            for (key, entry) in single.entries()?.iter() {
+                let bytes = match &secret.material {
+                    Material::Bytes(bytes) => bytes.clone(),
+                    _ => Zeroizing::new(entry.text().as_bytes().to_vec()),
+                };
+                let variable = match &secret.material {
+                    Material::Map(_) => {
+                        Variables::default().for_key(key.rsplit('/').next().unwrap_or(key)).ok()
+                    }
+                    Material::Bytes(_) => Variables::default().for_secret(key).ok(),
+                    _ => names.next().map(|(name, _)| name),
+                };
+                let value = Value::new(key.to_owned(), bytes, secret, rank);
+                self.set(Value { variable, is_in_entries: true, ..value });
+            }
+            Ok(())
+        })
+    }
+
+    fn set(&mut self, value: Value) {
+        let position = *self.positions.entry(value.name.clone()).or_insert(self.list.len());
+        let Some(current) = self.list.get_mut(position) else { return self.list.push(value) };
+        let replaced = mem::replace(current, value);
+        current.overridden = replaced.overridden;
+        current.overridden.push(replaced.source);
+    }
+
+    pub(crate) fn into_entries(self) -> anyhow::Result<Entries> {
+        let mut entries = self.entries;
+        for Value { name, bytes, .. } in self.list.iter().filter(|value| !value.is_in_entries) {
+            let is_nested = entries.get(name).is_some_and(|entry| entry.json().is_some());
+            let mut changed = Entries::default();
+            match std::str::from_utf8(bytes) {
+                Ok(json) if is_nested && template::is_json(json) => {
+                    let object =
+                        Zeroizing::new(["{", &serde_json::to_string(name)?, ":", json, "}"].concat());
+                    changed = read_map(&object).with_context(|| name.clone())?;
+                }
+                Ok(text) => {
+                    changed.insert(name, Zeroizing::new(text.to_owned())).with_context(|| name.clone())?
+                }
+                Err(_) => changed.insert_bytes(name, bytes).with_context(|| name.clone())?,
+            }
+            entries.overlay(changed).with_context(|| name.clone())?;
+        }
+        Ok(entries)
+    }
+
+    /// Renders the table of `--show-sources`.
+    pub(crate) fn sources_table(&self) -> String {
+        let list = |names: &[String]| or_dash((!names.is_empty()).then(|| names.join(", ")));
+        let rows = self.list.iter().map(|value| {
+            [value.name.clone(), value.source.clone(), list(&value.overridden), list(&value.references)]
+        });
+        table(["NAME", "SOURCE", "OVERRIDES", "REFERENCES"], rows)
+    }
+}
+
+fn variables(
+    collections: &[&Collection],
+    overrides: BTreeSet<String>,
+) -> anyhow::Result<Vec<(String, Zeroizing<String>)>> {
+    let mut environment = Environment::with_overrides(overrides);
+    collections.iter().try_for_each(|collection| environment.add(collection))?;
+    environment.finish()
+}
+
+/// Narrows the collection to each of its secrets in turn, so that every name can be attributed to one secret.
+fn for_each_secret(
+    collection: &mut Collection,
+    mut visit: impl FnMut(&Collection, &SecretMaterial) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let (mut visited, mut result) = (Vec::new(), Ok(()));
+    for secret in mem::take(&mut collection.secrets) {
+        collection.secrets.push(secret);
+        result =
+            result.and_then(|()| collection.secrets.iter().try_for_each(|secret| visit(collection, secret)));
+        visited.append(&mut collection.secrets);
+    }
+    collection.secrets = visited;
+    result
+}

@@ -1,0 +1,102 @@
+//! The project file, `.hyperion-vault.toml`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::Output;
+
+use serde_json::json;
+
+use super::layers::{cli, create, stdout};
+use super::{command, expect_code, policy_token, run_piped};
+use crate::vault::Vault;
+
+const FILE: &str = ".hyperion-vault.toml";
+
+fn cli_in(vault: &Vault, directory: &Path, line: &str) -> Output {
+    command(vault, &line.split(' ').collect::<Vec<_>>()).current_dir(directory).output().unwrap()
+}
+
+#[tokio::test]
+async fn selects_secrets_for_a_repository() {
+    let vault = Vault::start(&[]);
+    create(&vault, "app/base", json!({"HOST": "base", "URL": "${HOST}:${db/password}"})).await;
+    create(&vault, "app/dev", json!({"HOST": "dev"})).await;
+    create(&vault, "db/password", json!("walnut")).await;
+    let (file, inner) = (vault.home().join(FILE), vault.home().join("src/deep"));
+    fs::create_dir_all(&inner).unwrap();
+    let text =
+        "layers = ['app/base', 'app/dev']\nexpand-from = ['db']\n\n[env]\nOLD = 'app/base#HOST' # comment\n";
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for saved in [windows.as_bytes(), &utf_16, text.as_bytes()] {
+        fs::write(&file, saved).unwrap();
+        let output = cli_in(&vault, &inner, "run -- printenv URL OLD");
+        expect_code(&output, 0, &format!("{FILE} selects app/base, app/dev, db"));
+        assert_eq!(stdout(output), "dev:walnut\nbase\n");
+    }
+    expect_code(&cli(&vault, "secret export --format docker-env"), 0, "URL=dev:walnut\nOLD=base\n");
+    let extended = format!("run --project {FILE} --layer app/base -- printenv URL");
+    assert_eq!(stdout(cli(&vault, &extended)), "base:walnut\n");
+
+    // A command that names its secrets does not read the file.
+    fs::write(&file, "address = 'http://127.0.0.1:1'").unwrap();
+    assert_eq!(stdout(cli(&vault, "run --all app/dev -- printenv HOST")), "dev\n");
+    expect_code(&cli(&vault, "run -- true"), 1, "line 1: address: unknown key");
+    fs::create_dir(vault.home().join("src/.git")).unwrap();
+    for line in ["run -- true", "secret export"] {
+        expect_code(&cli_in(&vault, &inner, line), 2, "no secrets selected");
+    }
+    fs::write(&file, "#".repeat(70_000)).unwrap();
+    expect_code(&cli(&vault, "run -- true"), 1, "is larger than 65536 bytes");
+    fs::remove_file(&file).unwrap();
+    symlink("/dev/null", &file).unwrap();
+    expect_code(&cli(&vault, "run -- true"), 1, "is not a regular file");
+}
+
+#[tokio::test]
+async fn cannot_set_variables_that_load_code() {
+    let vault = Vault::start(&[]);
+    create(&vault, "app", json!({"NODE_OPTIONS": "--trace-warnings"})).await;
+    for (text, variable) in [
+        ("[env]\nPATH = 'app#NODE_OPTIONS'", "PATH"),
+        ("[env]\nLD_PRELOAD = 'app#NODE_OPTIONS'", "LD_PRELOAD"),
+        ("[env]\nVAULT_ADDR = 'app#NODE_OPTIONS'", "VAULT_ADDR"),
+        ("layers = ['app']", "NODE_OPTIONS"),
+    ] {
+        fs::write(vault.home().join(FILE), text).unwrap();
+        expect_code(
+            &cli(&vault, "run -- true"),
+            1,
+            &format!("a project file cannot set {variable} (from app"),
+        );
+    }
+    let allowed =
+        format!("run --project {FILE} --env NODE_OPTIONS=app#NODE_OPTIONS -- printenv NODE_OPTIONS");
+    assert_eq!(stdout(cli(&vault, &allowed)), "--trace-warnings\n");
+}
+
+#[tokio::test]
+async fn saved_login_goes_only_to_its_own_vault() {
+    let (staging, other) = (Vault::start(&[("VAULT_READ_AUTH", "token")]), Vault::start(&[]));
+    for (vault, name) in [(&staging, "staging"), (&other, "other")] {
+        stdout(cli(vault, "mount create team"));
+        stdout(run_piped(vault, &["secret", "put", "app", "--field", "NAME", "--mount", "team"], name));
+    }
+    let policy = r#"path "team/data/app" { capabilities = ["read"] }"#;
+    let token = policy_token(&staging, policy).await;
+    fs::write(other.home().join(FILE), "vault = 'staging'\nmount = 'team'\nlayers = ['app']").unwrap();
+    // VAULT_ADDR points at the other vault throughout.
+    let without_token =
+        || command(&other, &["run", "--", "printenv", "NAME"]).env_remove("VAULT_TOKEN").output().unwrap();
+    expect_code(&without_token(), 1, "login --as staging");
+    let address = format!("http://{}", staging.address());
+    stdout(run_piped(&other, &["login", "--as", "staging", "--address", &address], &token));
+    assert_eq!(stdout(without_token()), "staging\n");
+
+    let explicit = cli(&other, "run -- printenv NAME");
+    expect_code(&explicit, 0, "overrides vault staging");
+    assert_eq!(stdout(explicit), "other\n");
+    fs::write(other.home().join("config/hyperion-vault/vaults/staging"), &token).unwrap();
+    expect_code(&without_token(), 1, "has no saved login");
+}
