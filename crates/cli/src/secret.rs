@@ -4,6 +4,7 @@ mod compare;
 mod diff;
 mod edit;
 mod export;
+mod fields;
 mod find;
 mod get;
 mod history;

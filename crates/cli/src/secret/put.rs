@@ -13,11 +13,10 @@ use hyperion_vault_api::secrets::{
 };
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
-use hyperion_vault_formats::{Entries, OutputFormat, write};
-use zeroize::Zeroizing;
 
+use super::fields::{FieldArgs, Outcome};
 use super::precondition::Precondition;
-use super::{find_secret, input_mode, kind_name, metadata, print_change, print_changed};
+use super::{input_mode, kind_name, metadata, print_change, print_changed};
 use crate::duration::parse_secs;
 use crate::failure::{use_flag_names, with_hint};
 use crate::input::{read_bytes, read_text};
@@ -28,7 +27,6 @@ use crate::value_input;
 const TARGET_FILE_BYTES_MAX: u64 = 1 << 16;
 /// The status for invalid input, including `value` sent to a username/password secret.
 const INVALID: u16 = 400;
-const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
 const EMPTY_INPUT_HINT: &str =
     "pass --value-file /dev/null for an empty value, or --keep-value to keep the current one";
@@ -43,6 +41,7 @@ const EMPTY_INPUT_HINT: &str =
   hyperion-vault secret put shop/api-key
   pwgen 32 1 | hyperion-vault secret put shop/db --username shop --grace 1h
   hyperion-vault secret put app/staging --field DB_PASSWORD
+  hyperion-vault secret put app/staging --field-file TLS_CERT=cert.pem --field-file TLS_KEY=key.pem --remove-field OLD
   hyperion-vault secret put shop/cert --value-file cert.pem
   hyperion-vault secret put shop/keystore --value-file store.p12 --binary
   hyperion-vault secret put shop/queue --kind automatic --rotate-every 30d --grace 1d
@@ -62,9 +61,8 @@ pub(super) struct PutArgs {
     /// Keep a trailing newline and a byte-order mark in the value
     #[arg(long)]
     exact: bool,
-    /// Set this key of a map and leave the other keys unchanged
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["binary", "keep_value", "username", "kind", "description", "rotate_every", "grace", "target", "generator", "applied"])]
-    field: Option<String>,
+    #[command(flatten)]
+    fields: FieldArgs,
     /// Store binary data, such as a keystore
     #[arg(long, conflicts_with_all = ["exact", "keep_value", "username", "kind", "rotate_every", "grace", "target", "generator", "applied"])]
     binary: bool,
@@ -115,8 +113,8 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     if args.binary {
         return put_bytes(client, args).await;
     }
-    if let Some(field) = &args.field {
-        return put_field(client, args, field).await;
+    if !args.fields.is_empty() {
+        return put_fields(client, args).await;
     }
     // Validate the generator before prompting for a value.
     let generator = resolve_generator(client, args).await?;
@@ -156,65 +154,14 @@ pub(super) async fn put(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
     }
 }
 
-/// Sets one key, creating the map if necessary.
-async fn put_field(client: &Client, args: &PutArgs, field: &str) -> anyhow::Result<()> {
-    let value = value_input::read(
-        "Value",
-        args.value_file.as_deref(),
-        input_mode(args.exact),
-        true,
-        EMPTY_INPUT_HINT,
-    )?;
-    let mut entries = Entries::default();
-    entries.insert(field, Zeroizing::new(value.expose().to_owned())).with_context(|| format!("{field:?}"))?;
-    let patch_body = SecretText::new(write(&entries, OutputFormat::Json)?.text);
-    let rejection = match patch(client, &args.name, &patch_body).await {
-        Ok(changed) => return print_update(client, &args.format, &changed).await,
-        Err(rejection) if rejection.status() == Some(CONFLICT) => rejection,
-        Err(rejection) if rejection.status() == Some(NOT_FOUND) && args.precondition.allows_create() => {
-            rejection
+async fn put_fields(client: &Client, args: &PutArgs) -> anyhow::Result<()> {
+    let patch = args.fields.read_patch(args.value_file.as_deref(), input_mode(args.exact))?;
+    match args.fields.apply(client, &args.name, patch, &args.precondition).await? {
+        Outcome::Updated(changed) => print_update(client, &args.format, &changed).await,
+        Outcome::Created => {
+            print_change(client, &args.name, &args.format, &format!("created {}", args.name)).await
         }
-        Err(rejection) => return Err(with_hint(rejection)),
-    };
-    let (material, options) = (Material::Map(patch_body), PutOptions::default());
-    if rejection.status() == Some(CONFLICT) {
-        // If the current version is deleted there is nothing to patch, so write a new map.
-        let Some(deleted) = find_secret(client, &args.name).await?.filter(|secret| !secret.is_readable())
-        else {
-            return Err(with_hint(rejection));
-        };
-        let version = args.precondition.or_version(deleted.metadata.version);
-        let changed = client.if_version(version).update_material(&args.name, Some(&material), &options).await;
-        return print_update(client, &args.format, &changed.map_err(with_hint)?).await;
     }
-    match client.create_material(&args.name, &material, &options).await {
-        Ok(_) => print_change(client, &args.name, &args.format, &format!("created {}", args.name)).await,
-        Err(error) if error.status() == Some(CONFLICT) => Err(with_hint(rejection)),
-        Err(error) => Err(with_hint(error)),
-    }
-}
-
-/// A patch is atomic, so it is only made conditional if the secret requires that. Otherwise concurrent patches to
-/// different keys would conflict.
-async fn patch(client: &Client, name: &str, patch: &SecretText) -> Result<SecretMetadata, ClientError> {
-    let result = client.patch_map(name, patch).await;
-    if !result.as_ref().is_err_and(requires_version) {
-        return result;
-    }
-    let listed = client.list_secrets(name).await?.into_iter().find(|secret| secret.name == name);
-    let conditional = match listed {
-        Some(secret) => client.if_version(secret.version),
-        None => match client.read_material(name, None).await {
-            Ok(secret) => client.if_unchanged(&secret),
-            Err(error) if matches!(error.status(), Some(403 | 404)) => return result,
-            Err(error) => return Err(error),
-        },
-    };
-    conditional.patch_map(name, patch).await
-}
-
-fn requires_version(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { status: INVALID, message, .. } if message.contains("cas_required"))
 }
 
 async fn put_bytes(client: &Client, args: &PutArgs) -> anyhow::Result<()> {

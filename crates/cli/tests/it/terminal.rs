@@ -6,6 +6,7 @@ mod compose;
 mod consistency;
 mod credential;
 mod edit;
+mod fields;
 mod files;
 mod history;
 mod import;
