@@ -1,6 +1,7 @@
 //! `hyperion-vault secret` and its smaller subcommands.
 
 mod compare;
+mod deletions;
 mod diff;
 mod edit;
 mod export;
@@ -297,6 +298,9 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
     confirm(*yes, &warning, name)?;
+    if let Some(first) = names.first().filter(|_| is_folder && !forever) {
+        deletions::separate_from_previous(&client, name, first).await;
+    }
     for name in &names {
         let deleted = match forever {
             true => client.delete_secret(name).await,

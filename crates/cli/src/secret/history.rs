@@ -1,6 +1,6 @@
 //! `secret history`, `rollback`, `undelete` and `list --deleted`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use clap::Args;
@@ -9,9 +9,10 @@ use hyperion_vault_api::history::{DeletedSecret, VersionEntry, VersionState};
 use hyperion_vault_api::secrets::SecretMetadata;
 
 use super::precondition::Precondition;
-use super::print_changed;
+use super::{count, deletions, print_changed};
 use crate::failure::with_hint;
 use crate::output::{self, Format, line, or_dash, table, whole_secs};
+use crate::server::report_error;
 
 const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
@@ -48,7 +49,8 @@ pub(super) struct RollbackArgs {
 
 /// Restore a deleted secret, folder or version.
 ///
-/// A name that ends in / is a folder. If the name has been reused, first rename the new secret with `secret mv`.
+/// A name that ends in / is a folder, in which only the latest deletion is undone. If the name has been reused, first
+/// rename the new secret with `secret mv`.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret undelete shop/db
@@ -63,6 +65,9 @@ pub(super) struct UndeleteArgs {
     /// Restore only this deleted version
     #[arg(long, value_name = "NUMBER", conflicts_with = "id")]
     version: Option<u64>,
+    /// Restore every deleted secret in the folder, including those of earlier deletions
+    #[arg(long, conflicts_with_all = ["id", "version"])]
+    all: bool,
     #[command(flatten)]
     format: Format,
 }
@@ -96,6 +101,9 @@ pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Re
     if args.name.ends_with('/') && args.id.is_none() {
         return undelete_folder(client, args).await;
     }
+    if args.all {
+        bail!("--all applies to a folder; write {}/", args.name);
+    }
     let restored = client.undelete(&args.name, args.id.as_deref()).await;
     if restored.as_ref().is_err_and(|error| error.status() == Some(CONFLICT)) {
         bail!("another secret named {0} exists; rename it with `secret mv {0}` first", args.name);
@@ -104,21 +112,33 @@ pub(super) async fn undelete(client: &Client, args: &UndeleteArgs) -> anyhow::Re
     print_changed(client, &restored, &args.format, restored_message(&restored)).await
 }
 
-/// Restores the secrets in a folder, skipping names that have been reused.
+/// Undoes the latest deletion in a folder, skipping names that have been reused.
 async fn undelete_folder(client: &Client, args: &UndeleteArgs) -> anyhow::Result<()> {
-    let deleted = client.deleted_secrets(&args.name).await.map_err(with_hint)?;
-    let names: BTreeSet<_> = deleted.into_iter().map(|secret| secret.name).collect();
-    if names.is_empty() {
+    let (latest, older) =
+        deletions::split_latest(client.deleted_secrets(&args.name).await.map_err(with_hint)?)?;
+    if latest.is_empty() {
         bail!("no recoverable secrets found in {}", args.name);
     }
-    for name in names {
-        match client.undelete(&name, None).await {
+    // If a name was deleted several times, the last ID replaces the others.
+    let selected = older.iter().filter(|_| args.all).chain(&latest);
+    let ids: BTreeMap<_, _> = selected.map(|secret| (&secret.name, secret.id.as_str())).collect();
+    let skipped: BTreeSet<_> =
+        older.iter().map(|secret| &secret.name).filter(|name| !ids.contains_key(name)).collect();
+    for (name, id) in ids {
+        match client.undelete(name, Some(id)).await {
             Err(error) if error.status() == Some(CONFLICT) => line(&format!("{name} already exists"))?,
             restored => {
-                let restored = restored.map_err(|error| with_hint(error).context(name))?;
+                let restored = restored.map_err(|error| with_hint(error).context(name.clone()))?;
                 output::print(&args.format, &restored, restored_message)?;
             }
         }
+    }
+    if !skipped.is_empty() {
+        report_error(&format!(
+            "warning: did not restore {} deleted earlier; see `secret list --deleted {}`, or pass --all",
+            count(skipped.len()),
+            args.name
+        ));
     }
     Ok(())
 }

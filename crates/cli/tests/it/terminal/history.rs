@@ -3,6 +3,7 @@
 use reqwest::Method;
 use serde_json::Value;
 
+use super::layers::{cli, create, stdout};
 use super::{expect_code, read_value, run, run_in_pty, run_piped};
 use crate::vault::Vault;
 
@@ -115,4 +116,21 @@ async fn deletes_and_undeletes_folder() {
     let back = run(&vault, &["secret", "undelete", "a/"]);
     expect_code(&back, 0, "restored a/b/y (version 1)\na/x already exists\n");
     assert_eq!(read_value(&vault, "a/x").await, "new");
+}
+
+/// Regression test: undeleting a folder also restored secrets that had been deleted before it.
+#[tokio::test]
+async fn folder_undelete_leaves_older_deletions() {
+    let vault = Vault::start(&[]);
+    for name in ["a/leaked", "a/x", "a/y", "a/z"] {
+        create(&vault, name, "kept".into()).await;
+    }
+    for name in ["a/z", "a/leaked", "a/"] {
+        stdout(cli(&vault, &format!("secret delete {name} --yes")));
+    }
+    let restored = cli(&vault, "secret undelete a/");
+    expect_code(&restored, 0, "did not restore 2 secrets deleted earlier");
+    assert_eq!(stdout(restored), "restored a/x (version 1)\nrestored a/y (version 1)\n");
+    let rest = stdout(cli(&vault, "secret undelete a/ --all"));
+    assert_eq!(rest, "restored a/leaked (version 1)\nrestored a/z (version 1)\n");
 }
