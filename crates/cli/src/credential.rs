@@ -24,6 +24,7 @@ use crate::remote::{MountRemote, block_on};
 const CREDENTIAL_BYTES_MAX: usize = 1 << 20;
 /// Separates the random prefix from the unit name in the peer address.
 const UNIT_MARK: &str = "/unit/";
+const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
 
 /// Provide secrets as systemd credentials (called by systemd).
@@ -107,13 +108,15 @@ impl CredentialRequest {
 async fn read(client: &Client, from: &str, id: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
     let missing = match client.read_material(&format!("{from}/{id}"), None).await {
         Ok(secret) => return Ok(primary_value(&secret)),
-        Err(error) if error.status() == Some(NOT_FOUND) => error,
+        // A token may have access to the map but not to a folder with the same name.
+        Err(error) if matches!(error.status(), Some(DENIED | NOT_FOUND)) => error,
         Err(error) => return Err(with_hint(error)),
     };
     match client.read_material(from, None).await {
         Ok(map) if matches!(map.material, Material::Map(_)) => {
             find_field(&map, id)?.with_context(|| format!("{from} has no key {id}"))
         }
+        Err(error) if !matches!(error.status(), Some(DENIED | NOT_FOUND)) => Err(with_hint(error)),
         _ => Err(with_hint(missing)),
     }
 }

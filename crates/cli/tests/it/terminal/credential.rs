@@ -7,7 +7,9 @@ use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::process::Stdio;
 
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, connect, socket};
+use serde_json::json;
 
+use super::layers::{create, role_token};
 use super::{command, run_in_pty, run_piped};
 use crate::vault::Vault;
 
@@ -53,4 +55,18 @@ async fn serves_credential_or_fails_service() {
     }
     let (code, transcript) = run_in_pty(&vault, &from("app"), &[]);
     assert!(code == Some(1) && transcript.contains("not a connection from systemd"), "{transcript}");
+}
+
+/// Regression test: a token for only the map was denied, because the folder was tried first.
+#[tokio::test]
+async fn needs_access_only_to_the_map() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    for name in ["shop", "other"] {
+        create(&vault, name, json!({"db": "of the map"})).await;
+    }
+    let token = role_token(&vault, &["read:shop"]);
+    run_piped(&vault, &["login", "--as", "limited"], token);
+    let from = |name| ["credential", "--from", name, "--vault", "limited"];
+    assert_eq!(load(&vault, &from("shop"), "shop.service", "db"), (b"of the map".to_vec(), true));
+    assert!(!load(&vault, &from("other"), "shop.service", "db").1);
 }
