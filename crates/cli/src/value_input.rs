@@ -26,7 +26,7 @@ const STDIN_TIMEOUT_MS: u16 = 1_000;
 /// How input is converted to a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InputMode {
-    /// Strips a byte-order mark and one trailing newline.
+    /// Strips a byte-order mark, and the newline after a single line.
     Text,
     /// Preserves every byte.
     Exact,
@@ -117,12 +117,21 @@ fn read_value(from: impl Read, input_mode: InputMode) -> anyhow::Result<Zeroizin
     }
     match input_mode {
         InputMode::Exact => Ok(text),
-        InputMode::Text => Ok(Zeroizing::new(strip_newline(&text).to_owned())),
+        InputMode::Text => Ok(Zeroizing::new(strip_single_line_ending(&text).to_owned())),
     }
 }
 
-fn strip_newline(text: &str) -> &str {
+/// Multi-line text keeps its final newline, without which OpenSSH rejects a private key.
+fn strip_single_line_ending(text: &str) -> &str {
+    if is_multiline(text) {
+        return text;
+    }
     text.strip_suffix('\n').map_or(text, |text| text.strip_suffix('\r').unwrap_or(text))
+}
+
+/// Ignores trailing blank lines.
+pub(crate) fn is_multiline(text: &str) -> bool {
+    text.trim_end_matches(['\r', '\n']).contains('\n')
 }
 
 #[cfg(test)]
@@ -143,7 +152,9 @@ mod tests {
         {
             assert_eq!(value(saved, InputMode::Text), "hunter2");
         }
-        assert_eq!(value(b"two\r\nlines\n\n", InputMode::Text), "two\r\nlines\n");
+        for text in ["two\nlines", "two\nlines\n", "two\r\nlines\r\n", "two\nlines\n\n"] {
+            assert_eq!(value(format!("\u{feff}{text}").as_bytes(), InputMode::Text), text);
+        }
         assert_eq!(value(b"\xef\xbb\xbfhunter2\r\n", InputMode::Exact), "\u{feff}hunter2\r\n");
     }
 

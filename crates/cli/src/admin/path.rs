@@ -38,9 +38,9 @@ pub(crate) struct ReadArgs {
 
 /// Write to any path of the Vault-compatible API.
 ///
-/// Secret values come from standard input or files, never from arguments. One trailing newline and a byte-order mark
-/// are removed from such a value, and UTF-16 is converted. The response is printed in full, because it may contain a
-/// credential that is shown only once.
+/// Secret values come from standard input or files, never from arguments. A byte-order mark and the newline after a
+/// single line are removed from such a value, and UTF-16 is converted. The response is printed in full, because it may
+/// contain a credential that is shown only once.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault write auth/token/create policies=shop ttl=24h --field token

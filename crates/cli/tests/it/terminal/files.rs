@@ -1,6 +1,9 @@
-//! Input files saved on Windows: byte-order marks, UTF-16 and CRLF line endings.
+//! Input files: byte-order marks, UTF-16 and line endings.
 
 use std::fs;
+use std::process::Command;
+
+use hyperion_vault_fixtures::prerequisite::has;
 
 use super::{command, expect_code, read_value, run, run_piped, run_with_input};
 use crate::vault::{ADMIN, Vault};
@@ -61,4 +64,29 @@ async fn exact_preserves_every_byte() {
     assert_eq!(run(&vault, &["secret", "get", "a"]).stdout, exact.as_bytes());
     expect_code(&run_piped(&vault, &["secret", "verify", "a", "--exact"], exact), 0, "valid");
     expect_code(&run_piped(&vault, &["secret", "verify", "a"], exact), 1, "not valid");
+}
+
+/// Regression test: OpenSSH rejected a stored key, because its final newline was dropped.
+#[tokio::test]
+async fn ssh_key_survives_put_and_get() {
+    if !has("ssh-keygen") {
+        return;
+    }
+    let vault = Vault::start(&[]);
+    let keygen = |words: &[&str]| {
+        Command::new("ssh-keygen").args(words).args(["-f", "key"]).current_dir(vault.home()).output().unwrap()
+    };
+    assert!(keygen(&["-t", "ed25519", "-N", ""]).status.success());
+    let public_key = fs::read(vault.home().join("key.pub")).unwrap();
+    for secret in [&["text"][..], &["map", "--field", "KEY"]] {
+        expect_code(
+            &run(&vault, &[&["secret", "put", "--value-file", "key"], secret].concat()),
+            0,
+            "created",
+        );
+        fs::write(vault.home().join("key"), run(&vault, &[&["secret", "get"], secret].concat()).stdout)
+            .unwrap();
+        assert_eq!(keygen(&["-y"]).stdout, public_key);
+    }
+    expect_code(&run(&vault, &["secret", "verify", "text", "--value-file", "key"]), 0, "valid");
 }
