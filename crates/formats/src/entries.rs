@@ -8,7 +8,10 @@ use indexmap::IndexMap;
 use indexmap::map::Entry as MapEntry;
 use zeroize::Zeroizing;
 
+use crate::ciphertext::Encryptor;
 use crate::limits::{ENTRIES_MAX, KEY_BYTES_MAX};
+use crate::read_error::{ReadError, ReadErrorCause};
+use crate::warning::Warning;
 
 /// An ordered map of keys to values. Values are zeroized on drop, but temporary copies made by the JSON and CSV parsers
 /// are not.
@@ -26,15 +29,6 @@ pub struct Entry {
     warnings: Vec<Warning>,
 }
 
-/// A warning about an entry, shown in import previews.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Warning {
-    Variable,
-    Comment,
-    Escape,
-    TrailingWhitespace,
-}
-
 /// An error inserting an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
@@ -50,19 +44,6 @@ fn on_line(line: Option<usize>) -> String {
     line.map(|line| format!(", first defined on line {line}")).unwrap_or_default()
 }
 
-impl Warning {
-    /// Returns a human-readable description.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Warning::Variable => "looks like it contains a variable, which is not expanded",
-            Warning::Comment => "has a trailing # comment, which is not part of the value",
-            Warning::Escape => "contains a non-portable escape sequence, which is kept literally",
-            Warning::TrailingWhitespace => "ends with whitespace",
-        }
-    }
-}
-
 impl Entries {
     /// Inserts a string value. Fails if the key is invalid or a duplicate, or if the entry limit is reached.
     pub fn insert(&mut self, key: &str, text: Zeroizing<String>) -> Result<(), EntryError> {
@@ -71,8 +52,30 @@ impl Entries {
 
     /// Like [`insert`](Self::insert), but for binary data, which only Kubernetes Secret manifests can represent.
     pub fn insert_bytes(&mut self, key: &str, bytes: &[u8]) -> Result<(), EntryError> {
-        let base64 = Zeroizing::new(STANDARD.encode(bytes));
-        self.insert_entry(key.to_owned(), Entry { is_base64: true, ..Entry::new(base64) })
+        self.insert_entry(key.to_owned(), Entry::from_bytes(bytes))
+    }
+
+    /// Inserts an entry, or replaces an earlier one with the same key and warns about that.
+    pub(crate) fn insert_last(&mut self, key: &str, mut entry: Entry) -> Result<(), ReadError> {
+        if let Some(earlier) = self.0.get_mut(key) {
+            entry.warn(Warning::Repeated);
+            *earlier = entry;
+            return Ok(());
+        }
+        let line = entry.line;
+        self.insert_entry(key.to_owned(), entry).map_err(|error| ReadError::of(key, line, error))
+    }
+
+    pub(crate) fn warn_if(&mut self, warning: Warning, applies: impl Fn(&Entry) -> bool) {
+        self.0.values_mut().filter(|entry| applies(entry)).for_each(|entry| entry.warn(warning));
+    }
+
+    /// Fails if a value is ciphertext from sops or dotenvx.
+    pub fn check_decrypted(&self) -> Result<(), ReadError> {
+        self.iter().try_for_each(|(key, entry)| match Encryptor::detect(entry.text()) {
+            Some(encryptor) => Err(ReadError::of(key, entry.line, ReadErrorCause::Ciphertext(encryptor))),
+            None => Ok(()),
+        })
     }
 
     pub(crate) fn insert_entry(&mut self, key: String, entry: Entry) -> Result<(), EntryError> {
@@ -97,6 +100,17 @@ impl Entries {
 
     pub(crate) fn remove(&mut self, key: &str) -> Option<Entry> {
         self.0.shift_remove(key)
+    }
+
+    /// Adds the entries of `layer`, replacing those with the same key. Fails if the entry limit is reached.
+    pub fn overlay(&mut self, layer: Entries) -> Result<(), EntryError> {
+        for (key, entry) in layer.0 {
+            match self.0.get_mut(&key) {
+                Some(existing) => *existing = entry,
+                None => self.insert_entry(key, entry)?,
+            }
+        }
+        Ok(())
     }
 
     /// Iterates over keys and entries in insertion order.
@@ -127,12 +141,23 @@ impl Entry {
         Entry { is_json: true, ..Entry::new(text) }
     }
 
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Entry {
+        Entry { is_base64: true, ..Entry::new(Zeroizing::new(STANDARD.encode(bytes))) }
+    }
+
     pub(crate) fn on_line(self, line: usize) -> Entry {
         Entry { line: Some(line), ..self }
     }
 
-    pub(crate) fn with_warnings(self, warnings: Vec<Warning>) -> Entry {
-        Entry { warnings, ..self }
+    pub(crate) fn with_warnings(mut self, warnings: impl IntoIterator<Item = Warning>) -> Entry {
+        warnings.into_iter().for_each(|warning| self.warn(warning));
+        self
+    }
+
+    fn warn(&mut self, warning: Warning) {
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
     }
 
     /// Returns the value as text. Numbers keep their original formatting, arrays and objects are JSON-encoded, and
@@ -148,7 +173,15 @@ impl Entry {
         self.is_json.then_some(self.text.as_str())
     }
 
-    pub(crate) fn is_base64(&self) -> bool {
+    /// Returns binary data, or `None` for any other value.
+    #[must_use]
+    pub fn binary(&self) -> Option<Zeroizing<Vec<u8>>> {
+        self.is_base64.then(|| STANDARD.decode(self.text.as_bytes()).ok().map(Zeroizing::new))?
+    }
+
+    /// Whether the value is binary data, which [`text`](Self::text) returns as base64.
+    #[must_use]
+    pub fn is_base64(&self) -> bool {
         self.is_base64
     }
 

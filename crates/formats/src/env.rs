@@ -3,22 +3,37 @@
 //!
 //! ```text
 //! KEY=$HOME  KEY="${X}"   not expanded (with a warning), because passwords may contain $
-//! KEY=a #b                a (with a warning), unlike systemd. KEY=a#b is a#b, unlike Node.js
+//! KEY=a$$b                keeps both $ (with a warning), unlike Compose
+//! KEY=a #b                a (with a warning), unlike systemd
+//! KEY=a#b                 a#b (with a warning), unlike Node.js
 //! KEY="a\nb"              \n, \r and \t are unescaped, as in Compose and dotenv but not shells or systemd
 //! KEY="a\bc"              literal (with a warning); Compose and Python unescape \a \b \f \v
 //! KEY='it\'s'             it's, as in Compose and dotenv. At the end of a line, \' closes the value, as in a shell
-//! KEY='a\\b'              keeps both backslashes, unlike Python's dotenv
+//! KEY='a\\b'              keeps both backslashes (with a warning), unlike Python's dotenv
 //! KEY=a\                  keeps the backslash; shells and systemd treat it as a line continuation
-//! KEY=`a`                 keeps the backticks, unlike Node.js
+//! KEY=`a`                 keeps the backticks (with a warning), unlike Node.js
 //! KEY: a                  same as KEY=a, as in Compose and Node.js
 //! KEY                     error; Compose takes the value from its environment
-//! duplicate KEY           error; other parsers use the last value
+//! duplicate KEY           the last value (with a warning)
 //! ```
+//!
+//! A value without a warning is the same in Compose and in dotenv for Node.js and Python. A [`Dialect`] follows one
+//! program instead.
 //!
 //! Where possible, the writer chooses quoting that all of these parsers interpret identically.
 
 mod read;
+mod value;
 mod write;
 
 pub(crate) use read::read;
 pub(crate) use write::write;
+
+/// A program whose quotes, escapes and comments the reader follows. Variables are still not expanded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// dotenv for Node.js.
+    Node,
+    /// Docker Compose.
+    Compose,
+}

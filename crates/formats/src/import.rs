@@ -8,11 +8,13 @@
 //!                 the folder and may encode newlines as \n
 //! Doppler         doppler secrets download --no-file --format json (or env, yaml). Imported as PROJECT/CONFIG
 //! Bitwarden       .json, or .csv (logins and notes only). Imported as FOLDER/NAME
+//!                 Secrets Manager's .json, or `bws secret list`. Imported as one map per PROJECT
 //! pass            pass show NAME      one secret, without a path: the password, `key: value` lines and notes
 //! 1Password       export.data from a .1pux archive, or .csv. Imported as VAULT/TITLE
 //! ```
 
 mod bitwarden;
+mod bitwarden_projects;
 mod collector;
 mod doppler;
 mod fields;

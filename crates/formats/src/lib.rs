@@ -9,6 +9,8 @@
 //!
 //! This crate performs no I/O. Errors and the `Debug` output of [`Entries`] never include values.
 
+mod ciphertext;
+mod documents;
 mod entries;
 mod env;
 mod import;
@@ -21,12 +23,16 @@ mod read_error;
 mod text;
 mod tree;
 mod variable;
+mod warning;
 mod write;
 mod yaml;
 
-pub use entries::{Entries, Entry, EntryError, Warning};
+pub use ciphertext::Encryptor;
+pub use entries::{Entries, Entry, EntryError};
+pub use env::Dialect;
 pub use import::{Import, ImportedSecret, Reason, SkippedItem, Tool, import};
-pub use read::{InputFormat, read, read_map, read_yaml_map};
+pub use read::{File, InputFormat, Note, ReadOptions, read, read_file, read_map, read_yaml_map};
 pub use read_error::{ReadError, ReadErrorCause};
 pub use variable::{VariableError, Variables};
+pub use warning::Warning;
 pub use write::{Misread, Output, OutputFormat, Program, WriteError, write};

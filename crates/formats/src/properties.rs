@@ -6,9 +6,10 @@
 use std::fmt::Write;
 use std::str::Chars;
 
-use crate::entries::{Entries, Entry, Warning};
+use crate::entries::{Entries, Entry};
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::SecretBuffer;
+use crate::warning::Warning;
 
 const WHITESPACE: [char; 3] = [' ', '\t', '\x0c'];
 
@@ -16,7 +17,8 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
     let mut entries = Entries::default();
     let mut lines = text.split('\n').map(|line| line.trim_start_matches(WHITESPACE)).zip(1..);
     while let Some((first, number)) = lines.next() {
-        if first.is_empty() || first.starts_with(['#', '!']) {
+        // A lone backslash continues an empty line, so the next line can still be a comment.
+        if matches!(first, "" | "\\") || first.starts_with(['#', '!']) {
             continue;
         }
         let mut logical_line = SecretBuffer::default();
@@ -29,11 +31,8 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
         let (key, value) = split(logical_line.as_str());
         let key = unescape(key).map_err(|cause| ReadError::at(number, cause))?.finish();
         let text = unescape(value).map_err(|cause| ReadError::of(&key, number, cause))?;
-        let warnings =
-            if value.ends_with(WHITESPACE) { vec![Warning::TrailingWhitespace] } else { Vec::new() };
-        let entry = Entry::new(text.finish()).on_line(number).with_warnings(warnings);
-        let inserted = entries.insert_entry(key.as_str().to_owned(), entry);
-        inserted.map_err(|error| ReadError::of(&key, number, error))?;
+        let warning = value.ends_with(WHITESPACE).then_some(Warning::TrailingWhitespace);
+        entries.insert_last(&key, Entry::new(text.finish()).on_line(number).with_warnings(warning))?;
     }
     Ok(entries)
 }

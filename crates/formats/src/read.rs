@@ -1,13 +1,19 @@
 //! Format detection and parsing of input files.
 
-use hyperion_vault_core::text_file::decode;
+use std::fmt;
+
+use hyperion_vault_core::text_file::{TextFileError, decode};
 use zeroize::Zeroizing;
 
 use crate::entries::Entries;
+use crate::env::Dialect;
 use crate::limits::FILE_BYTES_MAX;
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::normalize_newlines;
-use crate::{env, json, kubernetes, properties, yaml};
+use crate::text::{decode_latin_1, normalize_newlines};
+use crate::warning::Warning;
+use crate::{documents, env, json, properties, yaml};
+
+const UTF_8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// An input file format. Kubernetes Secret manifests are detected within JSON and YAML, and their data is extracted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,12 +59,94 @@ impl InputFormat {
     }
 }
 
-/// Parses a UTF-8 or UTF-16 file with any line endings. Detects the format from the content if `format` is `None`.
+/// Options for [`read_file`].
+#[derive(Debug, Clone, Default)]
+pub struct ReadOptions {
+    /// `None` detects the format from the content.
+    pub format: Option<InputFormat>,
+    /// Reads a `.env` file as this program does.
+    pub dialect: Option<Dialect>,
+    /// The YAML documents to read, numbered from 1. If empty, reads those that apply unconditionally.
+    pub documents: Vec<usize>,
+    /// Gives each nested value its own dotted key, such as `db.hosts.0`.
+    pub flatten: bool,
+}
+
+impl ReadOptions {
+    pub(crate) fn check_documents(&self, count: usize) -> Result<(), ReadError> {
+        match self.documents.iter().find(|number| !(1..=count).contains(number)) {
+            Some(&number) => Err(ReadErrorCause::NoSuchDocument { number, count }.into()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A parsed file.
+#[derive(Debug)]
+pub struct File {
+    pub entries: Entries,
+    pub notes: Vec<Note>,
+}
+
+/// A part of a file that is not in its entries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Note {
+    ProfileSkipped {
+        document: usize,
+        line: usize,
+    },
+    ManifestSkipped {
+        document: usize,
+        line: usize,
+    },
+    /// A Kubernetes Secret's type does not follow from its keys.
+    TypeNotStored {
+        original: String,
+        exported: &'static str,
+    },
+}
+
+impl fmt::Display for Note {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Note::ProfileSkipped { document, line } => {
+                write!(f, "document {document} (line {line}) is skipped, because it is for a Spring profile")
+            }
+            Note::ManifestSkipped { document, line } => {
+                write!(f, "document {document} (line {line}) is skipped, because it is not a Secret")
+            }
+            Note::TypeNotStored { original, exported } => {
+                write!(f, "the Secret's type {original:?} is not stored; its export defaults to {exported:?}")
+            }
+        }
+    }
+}
+
+/// Returns the entries of [`read_file`] with default options.
+pub fn read(bytes: &[u8], format: Option<InputFormat>) -> Result<Entries, ReadError> {
+    read_file(bytes, &ReadOptions { format, ..ReadOptions::default() }).map(|file| file.entries)
+}
+
+/// Parses a UTF-8 or UTF-16 file with any line endings. Like Java, falls back to Latin-1 for properties.
 ///
 /// Variables such as `$HOME` are never expanded, since they may be part of a password. They are reported in
 /// [`Entry::warnings`](crate::Entry::warnings).
-pub fn read(bytes: &[u8], format: Option<InputFormat>) -> Result<Entries, ReadError> {
-    entries(&text(bytes)?, format)
+pub fn read_file(bytes: &[u8], options: &ReadOptions) -> Result<File, ReadError> {
+    let error = match text(bytes) {
+        Ok(text) => return parse(&text, options),
+        Err(error) => error,
+    };
+    let is_not_utf_8 = matches!(error.cause, ReadErrorCause::NotText(TextFileError::NotUtf8 { .. }));
+    if !is_not_utf_8 || bytes.starts_with(UTF_8_BOM) {
+        return Err(error);
+    }
+    let text = normalize_newlines(decode_latin_1(bytes));
+    if options.format.or_else(|| InputFormat::detect(&text)) != Some(InputFormat::Properties) {
+        return Err(error);
+    }
+    let mut file = parse(&text, options)?;
+    file.entries.warn_if(Warning::Latin1, |entry| !entry.text().is_ascii());
+    Ok(file)
 }
 
 pub(crate) fn text(bytes: &[u8]) -> Result<Zeroizing<String>, ReadError> {
@@ -68,13 +156,21 @@ pub(crate) fn text(bytes: &[u8]) -> Result<Zeroizing<String>, ReadError> {
     Ok(normalize_newlines(decode(bytes)?))
 }
 
-pub(crate) fn entries(text: &str, format: Option<InputFormat>) -> Result<Entries, ReadError> {
-    match format.or_else(|| InputFormat::detect(text)).ok_or(ReadErrorCause::UnknownFormat)? {
-        InputFormat::Env => env::read(text),
-        InputFormat::Json => kubernetes::extract_secret_data(json::read(text)?)?.into_entries(),
-        InputFormat::Yaml => kubernetes::extract_secret_data(yaml::read(text)?)?.into_entries(),
-        InputFormat::Properties => properties::read(text),
-    }
+pub(crate) fn parse(text: &str, options: &ReadOptions) -> Result<File, ReadError> {
+    let format = options.format.or(options.dialect.map(|_| InputFormat::Env));
+    let format = format.or_else(|| InputFormat::detect(text)).ok_or(ReadErrorCause::UnknownFormat)?;
+    let single = |entries| options.check_documents(1).map(|()| File { entries, notes: Vec::new() });
+    let mut file = match format {
+        InputFormat::Env => return single(env::read(text, options.dialect)?),
+        _ if options.dialect.is_some() => return Err(ReadErrorCause::DialectWithoutEnv.into()),
+        InputFormat::Json => return documents::combine(vec![(1, json::read(text)?)], options),
+        InputFormat::Yaml => documents::combine(yaml::read_documents(text)?, options)?,
+        InputFormat::Properties => single(properties::read(text)?)?,
+    };
+    // Spring and Rails resolve these when they load the file.
+    file.entries.warn_if(Warning::Variable, |entry| entry.text().contains("${"));
+    file.entries.warn_if(Warning::Template, |entry| entry.text().contains("<%="));
+    Ok(file)
 }
 
 /// Parses a map secret from a JSON object. Unlike [`read`], never treats the input as a Kubernetes manifest.
@@ -82,7 +178,8 @@ pub fn read_map(json: &str) -> Result<Entries, ReadError> {
     json::read(json)?.into_entries()
 }
 
-/// Like [`read_map`], but parses YAML.
+/// Like [`read_map`], but parses YAML that a person typed. Rejects `KEY: #abc` and `KEY: a #bc`, where YAML would drop
+/// part of an unquoted password.
 pub fn read_yaml_map(yaml: &str) -> Result<Entries, ReadError> {
-    yaml::read(yaml)?.into_entries()
+    yaml::read_typed(yaml)?.into_entries()
 }

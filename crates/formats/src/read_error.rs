@@ -2,10 +2,15 @@
 
 use std::fmt;
 
+use hyperion_vault_core::limits::SECRET_NAME_BYTES_MAX;
 use hyperion_vault_core::text_file::TextFileError;
 
+use crate::ciphertext::Encryptor;
 use crate::entries::EntryError;
-use crate::limits::{ALIAS_BYTES_MAX, FILE_BYTES_MAX, NESTING_LEVELS_MAX, VALUES_MAX};
+use crate::limits::{
+    ALIAS_BYTES_MAX, COLUMNS_MAX, DOCUMENTS_MAX, EXPORT_FIELDS_MAX, FILE_BYTES_MAX, NESTING_LEVELS_MAX,
+    ROWS_MAX, VALUES_MAX,
+};
 
 const MIB: usize = 1024 * 1024;
 
@@ -28,6 +33,10 @@ pub enum ReadErrorCause {
     UnknownFormat,
     #[error(transparent)]
     Entry(#[from] EntryError),
+    #[error("value is encrypted with {}; import the output of `{}`", .0.name(), .0.decrypt_command())]
+    Ciphertext(Encryptor),
+    #[error("a dialect applies only to .env files")]
+    DialectWithoutEnv,
 
     #[error("expected KEY=value, where KEY contains only letters, digits, _, - and .")]
     NoAssignment,
@@ -45,14 +54,28 @@ pub enum ReadErrorCause {
     Yaml(String),
     #[error("invalid CSV")]
     Csv,
+    #[error("CSV has spaces after its separators, which would become part of the values; remove them")]
+    SpaceAfterSeparator,
+    #[error("more than {ROWS_MAX} rows; split the file")]
+    TooManyRows,
+    #[error("more than {COLUMNS_MAX} columns")]
+    TooManyColumns,
     #[error("expected a map of keys to values")]
     NotAMap,
     #[error("key must not be a list or map")]
     NonScalarKey,
     #[error("multiple YAML documents are not supported")]
     SeveralDocuments,
-    #[error("merge keys (<<) are not supported; list the merged keys explicitly")]
+    #[error("more than {DOCUMENTS_MAX} documents")]
+    TooManyDocuments,
+    #[error("document {number} does not exist; the file has {count}")]
+    NoSuchDocument { number: usize, count: usize },
+    #[error("a merge key (<<) requires a map or a list of maps")]
     MergeKey,
+    #[error("value is missing; quote a value that starts with # or &, or write \"\" or null")]
+    MissingValue,
+    #[error("the text from # on would be dropped as a comment; quote the value")]
+    CommentInValue,
     #[error("tags such as !vault or !!binary are not supported")]
     Tag,
     #[error("nested more than {NESTING_LEVELS_MAX} levels deep")]
@@ -64,11 +87,17 @@ pub enum ReadErrorCause {
 
     #[error("Kubernetes manifest must be of kind Secret")]
     NotASecret,
-    #[error("value is not base64-encoded UTF-8 text")]
-    NotBase64Text,
+    #[error("documents {first} and {second} are both Secrets; import one at a time")]
+    SeveralSecrets { first: usize, second: usize },
+    #[error("value is not valid base64")]
+    NotBase64,
 
     #[error("not a recognized export format for this tool")]
     UnknownExport,
+    #[error("export has more than {EXPORT_FIELDS_MAX} fields; split it")]
+    TooManyFields,
+    #[error("an item's folder and name are longer than {SECRET_NAME_BYTES_MAX} bytes")]
+    PathTooLong,
     #[error("export is encrypted; export again without encryption")]
     Encrypted,
     #[error("file is a ZIP archive; extract it first (for 1Password, import export.data)")]

@@ -56,3 +56,9 @@ pub(crate) fn normalize_newlines(text: Zeroizing<String>) -> Zeroizing<String> {
     }
     clean
 }
+
+pub(crate) fn decode_latin_1(bytes: &[u8]) -> Zeroizing<String> {
+    let mut text = Zeroizing::new(String::with_capacity(2 * bytes.len()));
+    text.extend(bytes.iter().copied().map(char::from));
+    text
+}

@@ -39,6 +39,13 @@ impl Variables {
         self.claim(key, if is_variable(key) { key.to_owned() } else { to_variable_name(key) })
     }
 
+    /// Returns the variable that [`for_secret`](Self::for_secret) would assign, if `name` is a valid variable name that
+    /// it would change.
+    #[must_use]
+    pub fn uppercased(name: &str) -> Option<String> {
+        Some(to_variable_name(name)).filter(|variable| is_variable(name) && variable != name)
+    }
+
     fn claim(&mut self, name: &str, variable: String) -> Result<String, VariableError> {
         let name = name.to_owned();
         if !is_variable(&variable) || !variable.contains(|ch: char| ch.is_ascii_alphanumeric()) {

@@ -20,9 +20,15 @@ pub enum OutputFormat<'a> {
     Yaml,
     /// A Java properties file.
     Properties,
-    /// A Kubernetes Secret manifest for `kubectl apply`.
+    /// A Kubernetes Secret manifest for `kubectl apply`. Its type follows from conventional keys such as `tls.crt` and
+    /// `tls.key`, and is otherwise `Opaque`.
     KubernetesSecret {
         name: &'a str,
+    },
+    /// Like [`OutputFormat::KubernetesSecret`], with an explicit type.
+    TypedKubernetesSecret {
+        name: &'a str,
+        secret_type: &'a str,
     },
     /// Docker Compose provider messages of type `rawsetenv` (Compose 5.2 and later), which pass variables to dependent
     /// services under their exact names.
@@ -94,7 +100,8 @@ impl Program {
 
 /// Serializes all entries in order. Fails if `format` cannot represent one of them.
 pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Output, WriteError> {
-    let is_text_only = !matches!(format, OutputFormat::KubernetesSecret { .. });
+    let is_text_only =
+        !matches!(format, OutputFormat::KubernetesSecret { .. } | OutputFormat::TypedKubernetesSecret { .. });
     if let Some((key, _)) = entries.iter().find(|(_, entry)| is_text_only && entry.is_base64()) {
         return Err(WriteError::NoText { key: key.to_owned() });
     }
@@ -104,7 +111,10 @@ pub fn write(entries: &Entries, format: OutputFormat<'_>) -> Result<Output, Writ
         OutputFormat::Json => json::write(entries),
         OutputFormat::Yaml => yaml::write(entries),
         OutputFormat::Properties => properties::write(entries),
-        OutputFormat::KubernetesSecret { name } => kubernetes::write(entries, name)?,
+        OutputFormat::KubernetesSecret { name } => kubernetes::write(entries, name, None)?,
+        OutputFormat::TypedKubernetesSecret { name, secret_type } => {
+            kubernetes::write(entries, name, Some(secret_type))?
+        }
         OutputFormat::ComposeProvider => compose_provider(entries)?,
     };
     Ok(Output { text: text.finish(), misread: Vec::new() })

@@ -70,13 +70,13 @@ pub(crate) const VALIDATORS: Need = Need {
     advice: "installation requires python3 with venv and access to PyPI",
 };
 
-/// Third-party parsers that check the export formats.
+/// Third-party parsers that check the import and export formats.
 const READERS_REQUIREMENTS: &str = "crates/formats/tests/readers.txt";
 const READERS_ENVIRONMENT: &str = "target/tools/readers";
 
 pub(crate) const READERS: Need = Need {
     name: "dotenv and PyYAML",
-    used_by: "the export format test",
+    used_by: "the import and export format tests",
     if_missing: IfMissing::Failing,
     check: Step::new("sh", &["-c", IS_INSTALLED, READERS_REQUIREMENTS, READERS_ENVIRONMENT]),
     install: Some(Step::new("sh", &["-c", INSTALL, READERS_REQUIREMENTS, READERS_ENVIRONMENT])),
@@ -87,6 +87,18 @@ pub(crate) const READERS: Need = Need {
 const IS_NPM_INSTALLED: &str = r#"cmp -s "$0/package-lock.json" "$1/installed.json""#;
 const NPM_INSTALL: &str = r#"mkdir -p "$1" && cp "$0"/package*.json "$1" && cd "$1" &&
 npm ci --ignore-scripts --no-audit --no-fund --loglevel error && cp package-lock.json installed.json"#;
+
+const NODE_DOTENV_PACKAGES: &str = "crates/formats/tests/node";
+const NODE_DOTENV_ENVIRONMENT: &str = "target/tools/node-dotenv";
+
+const NODE_DOTENV: Need = Need {
+    name: "dotenv for Node.js",
+    used_by: "the .env format tests",
+    if_missing: IfMissing::Failing,
+    check: Step::new("sh", &["-c", IS_NPM_INSTALLED, NODE_DOTENV_PACKAGES, NODE_DOTENV_ENVIRONMENT]),
+    install: Some(Step::new("sh", &["-c", NPM_INSTALL, NODE_DOTENV_PACKAGES, NODE_DOTENV_ENVIRONMENT])),
+    advice: "installation requires Node.js, npm and access to the npm registry",
+};
 
 /// The operator's type definitions and the compiler that checks manifests against them.
 const EXTERNAL_SECRETS_PACKAGES: &str = "crates/cli/tests/external-secrets";
@@ -147,6 +159,7 @@ pub(crate) const NODE_VAULT: Need = Need {
 
 const PROGRAMS_REQUIREMENTS: &str = "vault-client-tests/programs/conda.txt";
 const PROGRAMS_ENVIRONMENT: &str = "target/tools/programs";
+const IS_CONDA_INSTALLED: &str = r#"cmp -s "$0" "$1/conda.txt""#;
 const CONDA_INSTALL: &str = r#"micromamba create --quiet --yes --prefix "$PWD/$1" --channel conda-forge --file "$0" &&
 cp "$0" "$1/conda.txt""#;
 
@@ -154,11 +167,21 @@ pub(crate) const PROGRAMS: Need = Need {
     name: "Terraform, HashiCorp Vault and Kubernetes",
     used_by: "the tests in vault-client-tests/programs",
     if_missing: IfMissing::Failing,
-    check: Step::new(
-        "sh",
-        &["-c", r#"cmp -s "$0" "$1/conda.txt""#, PROGRAMS_REQUIREMENTS, PROGRAMS_ENVIRONMENT],
-    ),
+    check: Step::new("sh", &["-c", IS_CONDA_INSTALLED, PROGRAMS_REQUIREMENTS, PROGRAMS_ENVIRONMENT]),
     install: Some(Step::new("sh", &["-c", CONDA_INSTALL, PROGRAMS_REQUIREMENTS, PROGRAMS_ENVIRONMENT])),
+    advice: "installation requires micromamba and access to conda-forge",
+};
+
+const COMPOSE_REQUIREMENTS: &str = "crates/formats/tests/compose.txt";
+const COMPOSE_ENVIRONMENT: &str = "target/tools/compose";
+
+/// Only its `config` command is used, which needs no Docker daemon.
+const COMPOSE: Need = Need {
+    name: "Docker Compose",
+    used_by: "some .env format tests",
+    if_missing: IfMissing::Skipped,
+    check: Step::new("sh", &["-c", IS_CONDA_INSTALLED, COMPOSE_REQUIREMENTS, COMPOSE_ENVIRONMENT]),
+    install: Some(Step::new("sh", &["-c", CONDA_INSTALL, COMPOSE_REQUIREMENTS, COMPOSE_ENVIRONMENT])),
     advice: "installation requires micromamba and access to conda-forge",
 };
 
@@ -322,6 +345,14 @@ pub(crate) const NEEDS: &[Need] = &[
     package("the test of a hung disk", "strace", &["-V"], &["-c", apt_get!("strace")]),
     package("the test of the migration guide", "jq", &["--version"], &["-c", apt_get!("jq")]),
     package("the tests of systemd files", "systemd-analyze", &["--version"], &["-c", apt_get!("systemd")]),
+    package("the tests of `secret edit`", "vim", &["--version"], &["-c", apt_get!("vim")]),
+    package("the tests of `secret edit`", "nvim", &["--version"], &["-c", apt_get!("neovim")]),
+    package("the tests of `secret edit`", "nano", &["--version"], &["-c", apt_get!("nano")]),
+    Need {
+        // It has no option that prints a version.
+        check: Step::new("sh", &["-c", "command -v ssh-keygen"]),
+        ..package("the SSH key test", "ssh-keygen", &[], &["-c", apt_get!("openssh-client")])
+    },
     package("the test of Java properties", "javac", &["-version"], &["-c", apt_get!("default-jdk-headless")]),
     Need {
         name: "PostgreSQL 15",
@@ -366,6 +397,8 @@ pub(crate) const NEEDS: &[Need] = &[
     KMS_EMULATOR,
     VALIDATORS,
     READERS,
+    NODE_DOTENV,
+    COMPOSE,
     EXTERNAL_SECRETS,
     Need {
         name: "Chromium",

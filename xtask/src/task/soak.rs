@@ -65,6 +65,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault-core", "--package", "hyperion-vault-crypto"],
     },
     Soak {
+        name: "formats",
+        description: "import and export agree with third-party parsers on 40 times as many generated files",
+        needs: NEEDS,
+        step: TESTS.with_env(&[("PROPTEST_CASES", "10240")]),
+        args: &["--package", "hyperion-vault-formats", "programs::"],
+    },
+    Soak {
         name: "clusters",
         description: "clusters handle starts a minute apart, 100 MB of state, 20 leader failures and 100 interrupted rotations",
         needs: NEEDS,

@@ -1,21 +1,20 @@
 //! The `.env` parser.
 
-use crate::entries::{Entries, Entry, Warning};
+use super::Dialect;
+use super::value::{self, Value};
+use crate::entries::Entries;
 use crate::read_error::{ReadError, ReadErrorCause};
-use crate::text::SecretBuffer;
 
 const WHITESPACE: [char; 2] = [' ', '\t'];
 
-pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
+pub(crate) fn read(text: &str, dialect: Option<Dialect>) -> Result<Entries, ReadError> {
     let mut entries = Entries::default();
-    let mut reader = Reader { rest: text, line: 1 };
+    let mut reader = Reader { rest: text, line: 1, dialect };
     while reader.find_assignment() {
         let line = reader.line;
         let key = reader.take_key().map_err(|cause| ReadError::at(line, cause))?;
-        let (text, warnings) = reader.take_value().map_err(|cause| ReadError::of(key, line, cause))?;
-        let entry = Entry::new(text.finish()).on_line(line).with_warnings(warnings);
-        let inserted = entries.insert_entry(key.to_owned(), entry);
-        inserted.map_err(|error| ReadError::of(key, line, error))?;
+        let value = reader.take_value().map_err(|cause| ReadError::of(key, line, cause))?;
+        entries.insert_last(key, value.into_entry().on_line(line))?;
     }
     Ok(entries)
 }
@@ -24,9 +23,8 @@ struct Reader<'a> {
     rest: &'a str,
     /// Line number at the start of `rest`.
     line: usize,
+    dialect: Option<Dialect>,
 }
-
-type Value = (SecretBuffer, Vec<Warning>);
 
 impl<'a> Reader<'a> {
     /// Skips blank lines and comments. Returns `false` at the end of the input.
@@ -66,88 +64,51 @@ impl<'a> Reader<'a> {
     }
 
     fn take_value(&mut self) -> Result<Value, ReadErrorCause> {
-        let begin = self.rest.trim_start_matches(WHITESPACE);
-        let (quoted, quote) = match (begin.strip_prefix('\''), begin.strip_prefix('"')) {
-            (Some(quoted), _) => (quoted, '\''),
-            (_, Some(quoted)) => (quoted, '"'),
-            _ => return Ok(self.take_unquoted()),
+        let mut characters = self.rest.trim_start_matches(WHITESPACE).chars();
+        let quote = match characters.next() {
+            Some(quote @ ('\'' | '"')) => quote,
+            Some('`') if self.dialect == Some(Dialect::Node) => '`',
+            _ => return Ok(value::unquoted(self.take_line(), self.dialect)),
         };
-        self.rest = quoted;
-        let value = if quote == '"' { self.take_double_quoted() } else { self.take_single_quoted() };
-        let value = value.ok_or(ReadErrorCause::Unclosed(quote))?;
-        let taken = quoted.get(..quoted.len() - self.rest.len()).unwrap_or_default();
-        self.line += taken.matches('\n').count();
+        let quoted = characters.as_str();
+        let end = self.find_closing(quoted, quote).ok_or(ReadErrorCause::Unclosed(quote))?;
+        let (inner, rest) = quoted.split_at(end);
+        self.rest = rest.strip_prefix(quote).unwrap_or(rest);
+        self.line += inner.matches('\n').count();
         let trailing = self.take_line().trim_start();
         if trailing.is_empty() || trailing.starts_with('#') {
-            Ok(value)
+            Ok(value::quoted(inner, quote, self.dialect))
         } else {
             Err(ReadErrorCause::TextAfterQuote(quote))
         }
     }
 
-    fn take_unquoted(&mut self) -> Value {
-        let line = self.take_line();
-        let is_comment = |at: &usize| line.get(..*at).is_some_and(|before| before.ends_with(WHITESPACE));
-        let comment = line.match_indices('#').map(|(at, _)| at).find(is_comment);
-        let value = line.get(..comment.unwrap_or(line.len())).unwrap_or_default().trim();
-        let mut warnings = Vec::new();
-        if has_variable(value) {
-            warnings.push(Warning::Variable);
+    /// Returns the offset of the closing quote.
+    fn find_closing(&self, text: &str, quote: char) -> Option<usize> {
+        let mut quotes = text.match_indices(quote).map(|(at, _)| {
+            let (before, after) = text.split_at(at);
+            let backslashes = before.len() - before.trim_end_matches('\\').len();
+            (at, backslashes, after.strip_prefix(quote).unwrap_or(after))
+        });
+        if self.dialect != Some(Dialect::Node) {
+            let is_like_shell = quote == '\'' && self.dialect.is_none();
+            let closing = quotes.find(|(_, backslashes, after)| {
+                backslashes % 2 == 0 || (is_like_shell && is_end_of_line(after))
+            });
+            return closing.map(|(at, ..)| at);
         }
-        if comment.is_some() {
-            warnings.push(Warning::Comment);
-        }
-        let mut text = SecretBuffer::default();
-        text.push_str(value);
-        (text, warnings)
-    }
-
-    /// Returns `None` if the closing quote is missing.
-    fn take_single_quoted(&mut self) -> Option<Value> {
-        let mut text = SecretBuffer::default();
-        loop {
-            let (part, rest) = self.rest.split_once('\'')?;
-            self.rest = rest;
-            let backslashes = part.len() - part.trim_end_matches('\\').len();
-            let escaped = part.strip_suffix('\\').filter(|_| backslashes % 2 == 1 && !is_end_of_line(rest));
-            let Some(before) = escaped else {
-                text.push_str(part);
-                return Some((text, Vec::new()));
-            };
-            text.push_str(before);
-            text.push('\'');
-        }
-    }
-
-    /// Returns `None` if the closing quote is missing.
-    fn take_double_quoted(&mut self) -> Option<Value> {
-        let (mut text, mut warnings) = (SecretBuffer::default(), Vec::new());
-        loop {
-            let (part, rest) = self.rest.split_at(self.rest.find(['"', '\\'])?);
-            text.push_str(part);
-            if has_variable(part) && !warnings.contains(&Warning::Variable) {
-                warnings.push(Warning::Variable);
+        // Node.js scans up to a quote without a backslash, then backtracks to the last quote that ends a line.
+        let mut closing = None;
+        for (at, backslashes, after) in quotes {
+            let is_end = |next: char| matches!(next, '#' | '\n' | '\u{2028}' | '\u{2029}');
+            if after.chars().find(|next| is_end(*next) || !next.is_whitespace()).is_none_or(is_end) {
+                closing = Some(at);
             }
-            let mut rest = rest.chars();
-            if rest.next() == Some('"') {
-                self.rest = rest.as_str();
-                return Some((text, warnings));
+            if backslashes == 0 {
+                return closing.or(Some(at));
             }
-            match rest.next()? {
-                'n' => text.push('\n'),
-                'r' => text.push('\r'),
-                't' => text.push('\t'),
-                literal @ ('"' | '\\' | '$' | '`') => text.push(literal),
-                other => {
-                    text.push('\\');
-                    text.push(other);
-                    if "abfv0".contains(other) && !warnings.contains(&Warning::Escape) {
-                        warnings.push(Warning::Escape);
-                    }
-                }
-            }
-            self.rest = rest.as_str();
         }
+        closing
     }
 }
 
@@ -159,11 +120,4 @@ fn is_blank_or_empty(text: &str) -> bool {
 fn is_end_of_line(text: &str) -> bool {
     let trailing = text.trim_start_matches(WHITESPACE);
     trailing.is_empty() || trailing.starts_with('\n')
-}
-
-/// Detects `$NAME`, `${…}` and `$(…)`.
-fn has_variable(text: &str) -> bool {
-    let is_name =
-        |rest: &str| rest.starts_with(|first: char| first.is_ascii_alphabetic() || "_{(".contains(first));
-    text.split('$').skip(1).any(is_name)
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::collector::{Collector, path};
 use super::fields::Fields;
 use super::rows::rows;
-use super::{Import, Reason, is_json};
+use super::{Import, Reason, bitwarden_projects, is_json};
 use crate::json;
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::tree::Tree;
@@ -24,6 +24,9 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     if matches!(export.get("encrypted"), Some(Tree::Literal(is_encrypted)) if **is_encrypted == "true") {
         return Err(ReadErrorCause::Encrypted.into());
     }
+    if let Some(secrets) = bitwarden_projects::secrets(&export) {
+        return bitwarden_projects::read(&export, secrets, collector);
+    }
     let Some(Tree::List(items)) = export.get("items") else {
         return Err(ReadErrorCause::UnknownExport.into());
     };
@@ -38,7 +41,7 @@ fn read_json(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
         let folder = item.get_str("folderId").or(collection).and_then(|id| folders.get(id)).copied();
         let path = path(folder.unwrap_or_default(), item.get_str("name").unwrap_or_default());
         if item.get_str("deletedDate").is_some() {
-            collector.skip(&path, None, Reason::Deleted);
+            collector.skip(&path, None, Reason::Deleted)?;
         } else {
             let path = collector.claim(path);
             read_item(item, path, collector)?;
@@ -57,7 +60,7 @@ fn read_item(item: &Tree, path: String, collector: &mut Collector) -> Result<(),
             fields.add_value("url", uri.get("uri"))?;
         }
         if !login.get_list("fido2Credentials").is_empty() {
-            collector.skip(&path, Some("passkey"), Reason::Passkey);
+            collector.skip(&path, Some("passkey"), Reason::Passkey)?;
         }
     }
     // Cards, identities, SSH keys and other item types store their fields in a nested object.
@@ -73,20 +76,21 @@ fn read_item(item: &Tree, path: String, collector: &mut Collector) -> Result<(),
     for field in item.get_list("fields") {
         let name = field.get_str("name").unwrap_or_default();
         if matches!(field.get("type"), Some(Tree::Literal(kind)) if **kind == LINKED) {
-            collector.skip(&path, Some(name), Reason::Reference);
+            collector.skip(&path, Some(name), Reason::Reference)?;
         } else {
             fields.add_value(name, field.get("value"))?;
         }
     }
     if !item.get_list("passwordHistory").is_empty() {
-        collector.skip(&path, Some("passwordHistory"), Reason::History);
+        collector.skip(&path, Some("passwordHistory"), Reason::History)?;
     }
-    collector.add(path, fields.finish());
+    collector.add(path, fields.finish())?;
     Ok(())
 }
 
 fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     for row in rows(text, &["name", "login_username", "login_password"])? {
+        let row = row?;
         let mut fields = Fields::default();
         for (name, column) in
             [("username", "login_username"), ("password", "login_password"), ("totp", "login_totp")]
@@ -105,7 +109,7 @@ fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
         let collection = row.get("collections").split(',').next().unwrap_or_default();
         let folder = if row.get("folder").is_empty() { collection } else { row.get("folder") };
         let path = collector.claim(path(folder, row.get("name")));
-        collector.add(path, fields.finish());
+        collector.add(path, fields.finish())?;
     }
     Ok(())
 }

@@ -35,7 +35,7 @@ fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), 
     let path = path(&vault.replace('/', "-"), overview.get_str("title").unwrap_or_default());
     let is_deleted = matches!(item.get("trashed"), Some(Tree::Literal(trashed)) if **trashed == "true");
     if is_deleted || matches!(item.get_str("state"), Some("trashed" | "deleted")) {
-        collector.skip(&path, None, Reason::Deleted);
+        collector.skip(&path, None, Reason::Deleted)?;
         return Ok(());
     }
     let path = collector.claim(path);
@@ -53,15 +53,15 @@ fn read_item(item: &Tree, vault: &str, collector: &mut Collector) -> Result<(), 
         add_field(field, &path, &mut fields, collector)?;
     }
     if details.get("documentAttributes").is_some_and(|file| !file.is_null()) {
-        collector.skip(&path, Some("document"), Reason::File);
+        collector.skip(&path, Some("document"), Reason::File)?;
     }
     if !details.get_list("passwordHistory").is_empty() {
-        collector.skip(&path, Some("passwordHistory"), Reason::History);
+        collector.skip(&path, Some("passwordHistory"), Reason::History)?;
     }
     if !overview.get_list("tags").is_empty() {
-        collector.skip(&path, Some("tags"), Reason::Description);
+        collector.skip(&path, Some("tags"), Reason::Description)?;
     }
-    collector.add(path, fields.finish());
+    collector.add(path, fields.finish())?;
     Ok(())
 }
 
@@ -86,8 +86,8 @@ fn add_field(
     let Some(Tree::Map(values)) = field.get("value") else { return Ok(()) };
     for (kind, _, value) in values.iter() {
         match kind {
-            "file" => collector.skip(path, Some(title), Reason::File),
-            "reference" if !value.is_null() => collector.skip(path, Some(title), Reason::Reference),
+            "file" => collector.skip(path, Some(title), Reason::File)?,
+            "reference" if !value.is_null() => collector.skip(path, Some(title), Reason::Reference)?,
             "totp" => fields.add_value("totp", Some(value))?,
             // Skip derived data such as the fingerprint.
             "sshKey" => fields.add_value(title, value.get("privateKey"))?,
@@ -99,6 +99,7 @@ fn add_field(
 
 fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
     for row in rows(text, &["Title", "Username", "Password"])? {
+        let row = row?;
         let mut fields = Fields::default();
         for (name, column) in [
             ("username", "Username"),
@@ -111,9 +112,9 @@ fn read_csv(text: &str, collector: &mut Collector) -> Result<(), ReadError> {
         }
         let path = collector.claim(path("", row.get("Title")));
         if !row.get("Tags").is_empty() {
-            collector.skip(&path, Some("tags"), Reason::Description);
+            collector.skip(&path, Some("tags"), Reason::Description)?;
         }
-        collector.add(path, fields.finish());
+        collector.add(path, fields.finish())?;
     }
     Ok(())
 }

@@ -27,6 +27,6 @@ pub(super) fn read(text: &str) -> Result<Import, ReadError> {
     }
     fields.add("notes", notes.as_str().trim())?;
     let mut collector = Collector::default();
-    collector.add(String::new(), fields.finish());
+    collector.add(String::new(), fields.finish())?;
     Ok(collector.finish())
 }

@@ -2,12 +2,17 @@
 
 use std::rc::Rc;
 
-use csv::{ReaderBuilder, StringRecord};
+use csv::{ReaderBuilder, StringRecord, StringRecordsIntoIter};
 
+use crate::limits::{COLUMNS_MAX, ROWS_MAX};
 use crate::read_error::{ReadError, ReadErrorCause};
 
 /// Spreadsheets use semicolons in locales with a decimal comma, and tabs in text exports.
 const SEPARATORS: [u8; 3] = *b",;\t";
+/// A title, blank rows or Excel's `sep=;` line may precede the header.
+const HEADER_ROW_MAX: usize = 5;
+
+type Records<'a> = StringRecordsIntoIter<&'a [u8]>;
 
 pub(super) struct Row {
     header: Rc<StringRecord>,
@@ -17,24 +22,60 @@ pub(super) struct Row {
 impl Row {
     /// Looks up a column case-insensitively. Returns an empty string if it is missing.
     pub(super) fn get(&self, column: &str) -> &str {
-        let at = self.header.iter().position(|name| name.trim().eq_ignore_ascii_case(column));
-        at.and_then(|at| self.cells.get(at)).unwrap_or_default()
+        self.find(column).unwrap_or_default()
+    }
+
+    /// Like [`get`](Self::get), but returns `None` if the row is too short.
+    pub(super) fn find(&self, column: &str) -> Option<&str> {
+        self.cells.get(self.header.iter().position(|name| name.trim().eq_ignore_ascii_case(column))?)
+    }
+
+    pub(super) fn line(&self) -> Option<usize> {
+        self.cells.position().and_then(|position| usize::try_from(position.line()).ok())
     }
 }
 
-/// Parses all rows, using the first delimiter for which the header contains all of `columns`.
-pub(super) fn rows(text: &str, columns: &[&str]) -> Result<Vec<Row>, ReadError> {
+/// Parses rows lazily, using the first delimiter for which the header contains all of `columns`. Skips blank rows.
+pub(super) fn rows<'a>(
+    text: &'a str,
+    columns: &[&str],
+) -> Result<impl Iterator<Item = Result<Row, ReadError>> + 'a, ReadError> {
+    let (header, records) = find_header(text, columns)?;
+    // Trimming could change a password, and a quote after a space is not a quote.
+    if header.iter().skip(1).all(|name| name.starts_with(' ')) {
+        return Err(ReadErrorCause::SpaceAfterSeparator.into());
+    }
+    let header = Rc::new(header);
+    let rows = records.enumerate().map(move |(index, cells)| {
+        if index >= ROWS_MAX {
+            return Err(ReadErrorCause::TooManyRows.into());
+        }
+        Ok(Row { header: Rc::clone(&header), cells: cells.map_err(|error| unreadable(&error))? })
+    });
+    Ok(rows.filter(|row| !row.as_ref().is_ok_and(|row| row.cells.as_slice().trim().is_empty())))
+}
+
+/// Whether `text` is CSV with all of `columns`.
+pub(super) fn has_header(text: &str, columns: &[&str]) -> bool {
+    find_header(text, columns).is_ok()
+}
+
+/// Returns the header and the records that follow it.
+fn find_header<'a>(text: &'a str, columns: &[&str]) -> Result<(StringRecord, Records<'a>), ReadError> {
     for separator in SEPARATORS {
-        let mut reader =
-            ReaderBuilder::new().flexible(true).delimiter(separator).from_reader(text.as_bytes());
-        let header = Rc::new(reader.headers().map_err(|error| unreadable(&error))?.clone());
-        let has_column = |column: &&str| header.iter().any(|name| name.trim().eq_ignore_ascii_case(column));
-        if columns.iter().all(has_column) {
-            let rows = reader.into_records().map(|cells| {
-                let cells = cells.map_err(|error| unreadable(&error))?;
-                Ok(Row { header: Rc::clone(&header), cells })
-            });
-            return rows.collect();
+        let mut builder = ReaderBuilder::new();
+        builder.has_headers(false).flexible(true).delimiter(separator);
+        let mut records = builder.from_reader(text.as_bytes()).into_records();
+        for header in records.by_ref().take(HEADER_ROW_MAX) {
+            let header = header.map_err(|error| unreadable(&error))?;
+            if header.len() > COLUMNS_MAX {
+                return Err(ReadErrorCause::TooManyColumns.into());
+            }
+            let has_column =
+                |column: &&str| header.iter().any(|name| name.trim().eq_ignore_ascii_case(column));
+            if columns.iter().all(has_column) {
+                return Ok((header, records));
+            }
         }
     }
     Err(ReadErrorCause::UnknownExport.into())

@@ -42,16 +42,16 @@ fn add(path: String, mut secret: Tree, collector: &mut Collector) -> Result<(), 
     }
     if let Some(metadata) = version_metadata(&secret) {
         if metadata.get("custom_metadata").is_some_and(|custom| !custom.is_null()) {
-            collector.skip(&path, Some("custom_metadata"), Reason::Description);
+            collector.skip(&path, Some("custom_metadata"), Reason::Description)?;
         }
         secret = secret.take("data").unwrap_or_else(Tree::null);
         if secret.is_null() {
-            collector.skip(&path, None, Reason::Deleted);
+            collector.skip(&path, None, Reason::Deleted)?;
             return Ok(());
         }
     }
     let path = collector.claim(path);
-    collector.add(path, secret.into_entries()?);
+    collector.add(path, secret.into_entries()?)?;
     Ok(())
 }
 

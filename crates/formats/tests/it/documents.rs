@@ -99,12 +99,8 @@ fn errors_report_line_and_omit_values() {
         ("A: hunter2\nB: 1\nA: hunter2\n", Yaml, "line 3: A: duplicate key, first defined on line 1"),
         ("A: 1\nB: @hunter2\n", Yaml, "line 2: invalid YAML: unexpected character; quote the value"),
         ("A: 1\nB: !vault hunter2\n", Yaml, "line 2: tags such as !vault or !!binary are not supported"),
-        (
-            "A: &x {a: 1}\nB:\n  <<: *x\n",
-            Yaml,
-            "line 3: merge keys (<<) are not supported; list the merged keys explicitly",
-        ),
-        ("A: 1\n---\nB: 2\n", Yaml, "line 3: multiple YAML documents are not supported"),
+        ("A:\n  <<: hunter2\n", Yaml, "line 2: a merge key (<<) requires a map or a list of maps"),
+        ("A: 1\n---\nhunter2\n", Yaml, "line 3: expected a map of keys to values"),
         ("? [a]\n: 1\n", Yaml, "line 1: key must not be a list or map"),
         ("hunter2\n", Yaml, "expected a map of keys to values"),
     ] {
@@ -125,7 +121,6 @@ fn parses_java_properties_syntax() {
     for (text, error) in [
         ("a=1\nb=hunter2\\u00g1", "line 2: b: invalid Unicode escape sequence"),
         ("a=\\ud83dhunter2", "line 1: a: invalid Unicode escape sequence"),
-        ("a=1\na:hunter2", "line 2: a: duplicate key, first defined on line 1"),
     ] {
         assert_eq!(parse_error(text, InputFormat::Properties), error);
     }
@@ -149,14 +144,7 @@ stringData:
     assert_eq!(read.get("A").unwrap().line(), Some(6));
     for (text, error) in [
         ("apiVersion: v1\nkind: ConfigMap\ndata: {}\n", "Kubernetes manifest must be of kind Secret"),
-        (
-            "apiVersion: v1\nkind: Secret\ndata:\n  A: hunter2!\n",
-            "line 4: A: value is not base64-encoded UTF-8 text",
-        ),
-        (
-            "apiVersion: v1\nkind: Secret\ndata:\n  A: //8=\n",
-            "line 4: A: value is not base64-encoded UTF-8 text",
-        ),
+        ("apiVersion: v1\nkind: Secret\ndata:\n  A: hunter2!\n", "line 4: A: value is not valid base64"),
     ] {
         assert_eq!(parse_error(text, InputFormat::Yaml), error);
     }

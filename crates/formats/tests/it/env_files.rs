@@ -1,6 +1,9 @@
 //! Tests for reading and writing `.env` files.
 
-use hyperion_vault_formats::{Entries, InputFormat, Misread, OutputFormat, Program, Warning, read, write};
+use hyperion_vault_formats::{
+    Dialect, Entries, InputFormat, Misread, OutputFormat, Program, ReadOptions, Warning, read, read_file,
+    write,
+};
 
 use crate::{entries, parse_error, texts, written};
 
@@ -73,6 +76,36 @@ fn warns_about_non_portable_syntax() {
 }
 
 #[test]
+fn repeated_key_takes_last_value() {
+    for format in [InputFormat::Env, InputFormat::Properties] {
+        let read = read(b"A=1\nB=2\nA=3\n", Some(format)).unwrap();
+        assert_eq!(texts(&read), [("A", "3"), ("B", "2")]);
+        let entry = read.get("A").unwrap();
+        assert_eq!((entry.line(), entry.warnings()), (Some(3), &[Warning::Repeated][..]));
+    }
+}
+
+#[test]
+fn dialect_settles_disputed_values() {
+    for (text, warning, default, node, compose) in [
+        ("a#b", Warning::Hash, "a#b", "a", "a#b"),
+        ("a$$7", Warning::DoubleDollar, "a$$7", "a$$7", "a$7"),
+        ("`a b`", Warning::Backtick, "`a b`", "a b", "`a b`"),
+        (r#""a\"b""#, Warning::Unescaped, "a\"b", r#"a\"b"#, "a\"b"),
+    ] {
+        let text = format!("A={text}\n");
+        assert_eq!(env(&text).get("A").unwrap().warnings(), [warning]);
+        for (dialect, expected) in
+            [(None, default), (Some(Dialect::Node), node), (Some(Dialect::Compose), compose)]
+        {
+            let file =
+                read_file(text.as_bytes(), &ReadOptions { dialect, ..ReadOptions::default() }).unwrap();
+            assert_eq!(texts(&file.entries), [("A", expected)], "{dialect:?}");
+        }
+    }
+}
+
+#[test]
 fn errors_report_line_and_key_and_omit_values() {
     let expected = "expected KEY=value, where KEY contains only letters, digits, _, - and .";
     for (text, error) in [
@@ -81,7 +114,6 @@ fn errors_report_line_and_key_and_omit_values() {
         ("A=1\nA='hunter2\n\n", "line 2: A: the closing ' is missing".to_owned()),
         ("A=\"hunter2\\", "line 1: A: the closing \" is missing".to_owned()),
         ("A='x' hunter2", "line 1: A: unexpected text after the closing '".to_owned()),
-        ("A='hunter2\n'\nB=2\nA=hunter2", "line 4: A: duplicate key, first defined on line 1".to_owned()),
     ] {
         assert_eq!(parse_error(text, InputFormat::Env), error);
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use hyperion_vault_formats::{Import, Reason, Tool, import};
+use hyperion_vault_formats::{Import, Reason, Tool, Warning, import};
 
 use crate::texts;
 
@@ -59,6 +59,45 @@ fn imports_all_infisical_formats() {
     // Infisical does not escape quotes.
     let quoted = [both, vec![("LAST", "x' #'")]].concat();
     assert_eq!(secrets(&sample(Tool::Infisical, "infisical/export.env")), [("", quoted)]);
+}
+
+/// Regression test: a blank line or a comment merged the next variable into the previous one.
+#[test]
+fn infisical_dotenv_values_end_before_blank_lines_and_comments() {
+    for gap in ["\n\n", "\n# mail\n", " \n \n  # it's mail\n\n"] {
+        let text = format!("{gap}DB='a\n\n# b'{gap}MAIL='c\nYQ=='{gap}");
+        let import = import(Tool::Infisical, text.as_bytes()).unwrap();
+        assert_eq!(secrets(&import), [("", vec![("DB", "a\n\n# b"), ("MAIL", "c\nYQ==")])]);
+        assert!(import.secrets[0].fields.iter().all(|(_, entry)| entry.warnings().is_empty()));
+    }
+    for text in ["A='a' # c\nB='b'\n", "A='a'\nB=b\nC='c'\n", "A='a'\n# 'c'\nB='b'\n"] {
+        let import = import(Tool::Infisical, text.as_bytes()).unwrap();
+        assert_eq!(import.secrets[0].fields.get("A").unwrap().warnings(), [Warning::AmbiguousEnd]);
+    }
+}
+
+#[test]
+fn imports_bitwarden_secrets_manager() {
+    let export = sample(Tool::Bitwarden, "bitwarden/secrets_manager.json");
+    assert_eq!(
+        secrets(&export),
+        [
+            ("shop", vec![("DB_PASSWORD", "hunter2"), ("DB_PASSWORD-2", "")]),
+            ("", vec![("API_KEY", "abc\ndef")])
+        ]
+    );
+    assert_eq!(skipped(&export), [("shop", Some("note of DB_PASSWORD"), Reason::Description)]);
+    let list = import(Tool::Bitwarden, br#"[{"key": "A", "value": "a", "projectId": "1"}]"#).unwrap();
+    assert_eq!(secrets(&list), [("", vec![("A", "a")])]);
+}
+
+#[test]
+fn csv_may_have_a_title_and_blank_rows() {
+    let text = "Secrets,\n,\n\"key\",\"value\"\nA,a\n,\nB,b\n";
+    assert_eq!(
+        secrets(&import(Tool::Infisical, text.as_bytes()).unwrap()),
+        [("", vec![("A", "a"), ("B", "b")])]
+    );
 }
 
 #[test]
@@ -190,6 +229,12 @@ fn rejects_encrypted_or_unknown_exports() {
         ),
         (Tool::Infisical, "[1]", "not a recognized export format for this tool"),
         (Tool::Infisical, "A='hunter2\n", "line 1: A: the closing ' is missing"),
+        (Tool::Infisical, "Key,Value\nA,a\nhunter2\n", "line 3: invalid CSV"),
+        (
+            Tool::Infisical,
+            "Key, Value\nA, a\n",
+            "CSV has spaces after its separators, which would become part of the values; remove them",
+        ),
         (Tool::Vault, "hunter2", "expected a map of keys to values"),
     ] {
         assert_eq!(import(tool, text.as_bytes()).unwrap_err().to_string(), error);

@@ -1,7 +1,9 @@
 //! Tests for input size limits.
 
-use hyperion_vault_formats::limits::{ENTRIES_MAX, FILE_BYTES_MAX, KEY_BYTES_MAX};
-use hyperion_vault_formats::{InputFormat, read};
+use hyperion_vault_formats::limits::{
+    ENTRIES_MAX, EXPORT_FIELDS_MAX, FILE_BYTES_MAX, KEY_BYTES_MAX, ROWS_MAX,
+};
+use hyperion_vault_formats::{InputFormat, Tool, import, read};
 
 use crate::parse_error;
 
@@ -37,5 +39,18 @@ fn limits_nesting_depth() {
                 "{message}"
             );
         }
+    }
+}
+
+#[test]
+fn limits_exports() {
+    let urls = format!("a,,,\"{}\"\n", "u,".repeat(ENTRIES_MAX));
+    for (rows, error) in [
+        (",\n".repeat(ROWS_MAX + 1), "more than 100000 rows; split the file"),
+        (urls.repeat(EXPORT_FIELDS_MAX / ENTRIES_MAX + 1), "export has more than 250000 fields; split it"),
+        ("a".repeat(513), "an item's folder and name are longer than 512 bytes"),
+    ] {
+        let text = format!("name,login_username,login_password,login_uri\n{rows}");
+        assert_eq!(import(Tool::Bitwarden, text.as_bytes()).unwrap_err().to_string(), error);
     }
 }

@@ -7,6 +7,7 @@ mod env_files;
 mod exports;
 mod limits;
 mod programs;
+mod project_files;
 mod round_trip;
 mod saved_files;
 mod variables;

@@ -1,15 +1,30 @@
-import java.io.FileReader;
-import java.io.PrintStream;
-import java.nio.charset.StandardCharsets;
-import java.util.Properties;
+import java.io.ByteArrayInputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.Base64;
+import java.util.PropertyResourceBundle;
+import java.util.StringJoiner;
 
-/** Prints a file of properties as `env -0` prints an environment. */
+/** Reads one base64-encoded properties file per line, and prints each as a line of JSON, or null if it is invalid. */
 class Read {
     public static void main(String[] arguments) throws Exception {
-        Properties properties = new Properties();
-        properties.load(new FileReader(arguments[0], StandardCharsets.UTF_8));
-        PrintStream out = new PrintStream(System.out, false, "UTF-8");
-        properties.forEach((key, value) -> out.print(key + "=" + value + "\0"));
-        out.flush();
+        for (String line : Files.readAllLines(Path.of(arguments[0]))) {
+            try {
+                var properties = new PropertyResourceBundle(new ByteArrayInputStream(Base64.getDecoder().decode(line)));
+                var json = new StringJoiner(",", "{", "}");
+                for (String key : properties.keySet()) {
+                    json.add(quote(key) + ":" + quote(properties.getString(key)));
+                }
+                System.out.println(json);
+            } catch (IllegalArgumentException invalid) {
+                System.out.println("null");
+            }
+        }
+    }
+
+    static String quote(String text) {
+        var json = new StringBuilder("\"");
+        text.chars().forEach(unit -> json.append("\\u").append(Integer.toHexString(0x10000 | unit).substring(1)));
+        return json.append('"').toString();
     }
 }

@@ -1,0 +1,133 @@
+//! Decodes the values of a `.env` file, and warns where programs disagree about them.
+
+use super::Dialect;
+use crate::entries::Entry;
+use crate::text::SecretBuffer;
+use crate::warning::Warning;
+
+/// Escapes that only Compose and Python process.
+const CONTROL_ESCAPES: [(char, char); 4] = [('a', '\x07'), ('b', '\x08'), ('f', '\x0c'), ('v', '\x0b')];
+
+#[derive(Default)]
+pub(super) struct Value {
+    text: SecretBuffer,
+    warnings: Vec<Warning>,
+    dialect: Option<Dialect>,
+}
+
+/// Decodes the rest of a line after the separator.
+pub(super) fn unquoted(line: &str, dialect: Option<Dialect>) -> Value {
+    let starts_comment = |at: &usize| {
+        let before = line.get(..*at).unwrap_or_default();
+        match dialect {
+            Some(Dialect::Node) => true,
+            Some(Dialect::Compose) => before.ends_with(' ') && !before.trim().is_empty(),
+            None => before.ends_with([' ', '\t']),
+        }
+    };
+    let comment = line.match_indices('#').map(|(at, _)| at).find(starts_comment);
+    let untrimmed = line.get(..comment.unwrap_or(line.len())).unwrap_or_default();
+    let text = untrimmed.trim();
+    let mut value = Value { dialect, ..Value::default() };
+    value.push_interpolated(text);
+    value.warn_if(comment.is_some(), Warning::Comment);
+    value.warn_if(text.contains('#'), Warning::Hash);
+    value.warn_if(text.starts_with('`'), Warning::Backtick);
+    let is_unusual = |edge: char| edge.is_whitespace() || edge.is_control() || edge == '\u{feff}';
+    let edges = untrimmed.trim_matches([' ', '\t']);
+    value.warn_if(edges.starts_with(is_unusual) || edges.ends_with(is_unusual), Warning::UnusualWhitespace);
+    value
+}
+
+/// Decodes the text between two `quote` characters.
+pub(super) fn quoted(text: &str, quote: char, dialect: Option<Dialect>) -> Value {
+    let mut value = Value { dialect, ..Value::default() };
+    let mut rest = text;
+    loop {
+        let (literal, escape) = rest.split_at(rest.find('\\').unwrap_or(rest.len()));
+        if quote == '"' {
+            value.push_interpolated(literal);
+        } else {
+            value.text.push_str(literal);
+        }
+        let Some(after) = escape.strip_prefix('\\') else { break };
+        rest = value.push_escape(after, quote);
+    }
+    // Python expands `${NAME}` regardless of quotes and escapes.
+    value.warn_if(dialect.is_none() && value.text.as_str().contains("${"), Warning::Variable);
+    value
+}
+
+impl Value {
+    pub(super) fn into_entry(self) -> Entry {
+        Entry::new(self.text.finish()).with_warnings(self.warnings)
+    }
+
+    fn warn_if(&mut self, applies: bool, warning: Warning) {
+        let is_settled = self.dialect.is_some() && warning.depends_on_dialect();
+        if applies && !is_settled && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// Appends text in which Compose would substitute variables.
+    fn push_interpolated(&mut self, text: &str) {
+        if self.dialect != Some(Dialect::Compose) {
+            self.warn_if(has_variable(text), Warning::Variable);
+            self.warn_if(text.contains("$$"), Warning::DoubleDollar);
+            return self.text.push_str(text);
+        }
+        for (index, part) in text.split("$$").enumerate() {
+            self.warn_if(has_variable(part), Warning::Variable);
+            self.text.push_str(if index == 0 { "" } else { "$" });
+            self.text.push_str(part);
+        }
+    }
+
+    /// Decodes the escape sequence whose backslash precedes `after`, and returns the remaining text.
+    fn push_escape<'a>(&mut self, after: &'a str, quote: char) -> &'a str {
+        let mut characters = after.chars();
+        let next = characters.next();
+        if let Some(decoded) = next.and_then(|next| unescape(next, quote, self.dialect)) {
+            self.warn_if(!matches!(decoded, '\n' | '\r'), Warning::Unescaped);
+            self.text.push(decoded);
+            return characters.as_str();
+        }
+        let is_disputed = |next: char| next == '\\' || (quote == '"' && "abfv0'".contains(next));
+        self.warn_if(next.is_none_or(is_disputed), Warning::Escape);
+        // Compose reads `\0` and up to three digits as an octal escape, which no dialect implements.
+        self.warn_if(
+            self.dialect == Some(Dialect::Compose) && quote == '"' && next == Some('0'),
+            Warning::Octal,
+        );
+        self.text.push('\\');
+        // Except in Node.js, the second backslash of a pair cannot start another escape.
+        if next == Some('\\') && self.dialect != Some(Dialect::Node) {
+            self.text.push('\\');
+            return characters.as_str();
+        }
+        after
+    }
+}
+
+/// Returns the character that a backslash followed by `next` stands for, or `None` if both are literal.
+fn unescape(next: char, quote: char, dialect: Option<Dialect>) -> Option<char> {
+    match (quote, next, dialect) {
+        ('"', 'n', _) => Some('\n'),
+        ('"', 'r', _) => Some('\r'),
+        (_, _, Some(Dialect::Node)) => None,
+        ('\'', '\'', _) | ('"', '"' | '\\' | '$', _) | ('"', '`', None) => Some(next),
+        ('"', 't', _) => Some('\t'),
+        ('"', _, Some(Dialect::Compose)) => {
+            CONTROL_ESCAPES.iter().find(|(letter, _)| *letter == next).map(|(_, control)| *control)
+        }
+        _ => None,
+    }
+}
+
+/// Detects `$NAME`, `${…}` and `$(…)`.
+fn has_variable(text: &str) -> bool {
+    let is_name =
+        |rest: &str| rest.starts_with(|first: char| first.is_ascii_alphabetic() || "_{(".contains(first));
+    text.split('$').skip(1).any(is_name)
+}
