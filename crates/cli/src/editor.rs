@@ -1,10 +1,11 @@
 //! Runs an editor on a tmpfs file that is wiped afterwards.
 
+mod command;
+
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, BufRead, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,15 +18,10 @@ use zeroize::Zeroizing;
 
 use crate::input::variable;
 
-const EDITOR_DEFAULT: &str = "vi";
 const SHM_DIR: &str = "/dev/shm";
 /// `TMPFS_MAGIC` of statfs(2).
 const TMPFS: u32 = 0x0102_1994;
-/// Credentials that the editor must not inherit.
-const CREDENTIAL_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_FILE"];
 const ZEROS: [u8; 4_096] = [0; 4_096];
-/// Disables Vim's viminfo, swap, backup and undo files, which would contain the secret.
-const VIM_ARGS: [&str; 5] = ["-n", "-i", "NONE", "--cmd", "set nobackup nowritebackup noundofile"];
 
 /// Ignores termination signals while the temporary file exists, so that it is always wiped.
 pub(crate) struct Editor {
@@ -75,29 +71,13 @@ fn edit_in_memory(text: &str, file_name: &str) -> anyhow::Result<Zeroizing<Strin
     let path = folder.0.path().join(file_name);
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| file.write_all(text.as_bytes())).with_context(|| path.display().to_string())?;
-    let status = command(&path).status().context("failed to start the editor")?;
+    let status = command::command(&path).status().context("failed to start the editor")?;
     if !status.success() {
         bail!("the editor failed ({status}); nothing was changed");
     }
     let bytes = Zeroizing::new(fs::read(&path).with_context(|| path.display().to_string())?);
     let text = std::str::from_utf8(&bytes).context("the edited file is not valid UTF-8")?;
     Ok(Zeroizing::new(text.to_owned()))
-}
-
-/// Uses a shell, because the editor setting may include arguments, as in `code --wait`.
-fn command(path: &Path) -> Command {
-    let set = ["VISUAL", "EDITOR"].into_iter().find_map(|name| variable(name).filter(|set| !set.is_empty()));
-    let editor = set.unwrap_or_else(|| EDITOR_DEFAULT.into());
-    let program = editor.to_string_lossy().split_whitespace().next().map(PathBuf::from).unwrap_or_default();
-    let is_vim = program.file_name().is_some_and(|name| name == "vim" || name == "nvim");
-    let mut script = editor;
-    script.push(" \"$@\"");
-    let mut command = Command::new("sh");
-    command.arg("-c").arg(script).arg("sh").args(VIM_ARGS.iter().filter(|_| is_vim)).arg(path);
-    for name in CREDENTIAL_VARIABLES {
-        command.env_remove(name);
-    }
-    command
 }
 
 /// A private tmpfs directory. Its files, including any that the editor creates, are wiped on drop.
@@ -121,15 +101,22 @@ fn is_in_memory(folder: &Path) -> bool {
 
 impl Drop for WipedFolder {
     fn drop(&mut self) {
-        for file in fs::read_dir(self.0.path()).into_iter().flatten().flatten() {
-            // The file is removed even if wiping fails.
-            let _ = wipe(&file.path());
-        }
+        wipe_folder(self.0.path());
+    }
+}
+
+fn wipe_folder(folder: &Path) {
+    for file in fs::read_dir(folder).into_iter().flatten().flatten() {
+        // The file is removed even if wiping fails.
+        let _ = wipe(&file.path());
     }
 }
 
 fn wipe(path: &Path) -> io::Result<()> {
     let metadata = fs::symlink_metadata(path)?;
+    if metadata.is_dir() {
+        wipe_folder(path);
+    }
     if !metadata.is_file() {
         return Ok(());
     }

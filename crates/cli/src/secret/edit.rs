@@ -15,6 +15,7 @@ use crate::editor::{Editor, wait_for_enter};
 use crate::failure::{PRECONDITION_FAILED, with_hint};
 use crate::output::line;
 use crate::server::report_error;
+use crate::value_input::is_multiline;
 
 const USERNAME: &str = "username";
 const PASSWORD: &str = "password";
@@ -23,8 +24,9 @@ const EMPTY_INPUT_HINT: &str = "to store an empty value, use `secret put --value
 /// Edit a secret with $VISUAL, $EDITOR or vi.
 ///
 /// Maps and username/password secrets are shown as YAML. The temporary file is kept in a private in-memory directory
-/// and wiped afterwards. An empty file cancels the edit. If the value is rejected or the secret changed in the
-/// meantime, you can reopen the editor.
+/// and wiped afterwards. Vim, Neovim, nano, micro and Emacs are started without history, undo and backup files. An
+/// empty file cancels the edit. If the value is rejected or the secret changed in the meantime, you can reopen the
+/// editor.
 #[derive(Args)]
 #[command(after_help = "Example:
   EDITOR=nano hyperion-vault secret edit app/staging")]
@@ -116,7 +118,13 @@ impl Document {
     /// Parses the edited text in the secret's format.
     fn material(&self, original: &Material, text: &str) -> anyhow::Result<Material> {
         if let Material::Text(_) = original {
-            let text = if self.added_newline { text.strip_suffix('\n').unwrap_or(text) } else { text };
+            // A single line that was replaced by several, such as a private key, keeps its final newline.
+            let became_multiline = is_multiline(text) && !is_multiline(&self.text);
+            let text = if self.added_newline && !became_multiline {
+                text.strip_suffix('\n').unwrap_or(text)
+            } else {
+                text
+            };
             return Ok(Material::Text(secret_text(text)));
         }
         let entries = read_yaml_map(text)?;
@@ -156,6 +164,14 @@ mod tests {
     fn preserves_trailing_newlines() {
         for (value, edited) in [("old", "new"), ("old\n", "new\n"), ("old\r\n\n", "new\r\n\n")] {
             let material = round_trip(Material::Text(secret_text(value)), ("old", "new"));
+            assert!(matches!(material, Material::Text(value) if value.expose() == edited), "{value:?}");
+        }
+    }
+
+    #[test]
+    fn pasted_lines_keep_their_final_newline() {
+        for (value, edited) in [("old", "two\nlines\n"), ("a\nold", "a\ntwo\nlines")] {
+            let material = round_trip(Material::Text(secret_text(value)), ("old", "two\nlines"));
             assert!(matches!(material, Material::Text(value) if value.expose() == edited), "{value:?}");
         }
     }
