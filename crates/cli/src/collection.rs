@@ -14,6 +14,8 @@ use crate::field::{VALUE, all_fields};
 
 const DENIED: u16 = 403;
 const NOT_FOUND: u16 = 404;
+/// Custom metadata that keeps the variable of a secret in a folder from being uppercased.
+pub(crate) const KEEP_CASE: (&str, &str) = ("variable_case", "keep");
 
 /// A failed read, with the name of the secret.
 pub(crate) struct ReadError {
@@ -33,6 +35,8 @@ pub(crate) struct Collection {
     /// Includes the trailing `/`. `None` for a single secret.
     folder: Option<String>,
     pub(crate) secrets: Vec<SecretMaterial>,
+    /// The names of the secrets that are marked with [`KEEP_CASE`].
+    keep_case: BTreeSet<String>,
 }
 
 /// One value in a collection, which may be binary.
@@ -61,7 +65,9 @@ impl Collection {
                 .ok_or_else(|| read_error(not_found("no such folder")));
         }
         let error = match client.read_material(name, None).await {
-            Ok(secret) => return Ok(Collection { folder: None, secrets: vec![secret] }),
+            Ok(secret) => {
+                return Ok(Collection { folder: None, secrets: vec![secret], keep_case: BTreeSet::new() });
+            }
             Err(error) => error,
         };
         // A token may have access to the folder but not to a secret with the same name.
@@ -89,12 +95,14 @@ impl Collection {
     async fn read_folder(client: &Client, folder: &str) -> Result<Option<Collection>, ReadError> {
         let listed = client.describe_secrets(folder, "").await;
         let listed = listed.map_err(|error| ReadError { secret: folder.to_owned(), error })?;
+        let marked = listed.iter().filter(|secret| keeps_case(secret));
+        let keep_case = marked.map(|secret| secret.metadata.name.clone()).collect();
         let existing = listed.into_iter().filter(DescribedSecret::is_readable);
         let names: Vec<_> = existing.map(|secret| secret.metadata.name).collect();
         let read = bulk::run(&names, |name| read_if_exists(client, name)).await;
         let read = read.map_err(|BulkError { item, error, .. }| ReadError { secret: item.clone(), error })?;
         let secrets: Vec<_> = read.into_iter().flatten().collect();
-        Ok((!secrets.is_empty()).then(|| Collection { folder: Some(folder.to_owned()), secrets }))
+        Ok((!secrets.is_empty()).then(|| Collection { folder: Some(folder.to_owned()), secrets, keep_case }))
     }
 
     /// Returns all values, keyed by their relative names.
@@ -117,7 +125,9 @@ impl Collection {
     }
 
     fn items(&self) -> anyhow::Result<Vec<Item>> {
-        let items = self.secrets.iter().map(|secret| secret_items(secret, self.folder.as_deref()));
+        let items = self.secrets.iter().map(|secret| {
+            secret_items(secret, self.folder.as_deref(), self.keep_case.contains(&secret.name))
+        });
         Ok(items.collect::<anyhow::Result<Vec<_>>>()?.into_iter().flatten().collect())
     }
 
@@ -138,6 +148,10 @@ impl Collection {
     }
 }
 
+pub(crate) fn keeps_case(secret: &DescribedSecret) -> bool {
+    secret.custom_metadata.get(KEEP_CASE.0).is_some_and(|value| value == KEEP_CASE.1)
+}
+
 pub(crate) async fn read_secret(client: Client, secret: String) -> Result<SecretMaterial, ReadError> {
     client.read_material(&secret, None).await.map_err(|error| ReadError { secret, error })
 }
@@ -154,7 +168,7 @@ fn not_found(message: &str) -> ClientError {
     ClientError::Refused { status: NOT_FOUND, message: message.to_owned(), request_id: None }
 }
 
-fn secret_items(secret: &SecretMaterial, folder: Option<&str>) -> anyhow::Result<Vec<Item>> {
+fn secret_items(secret: &SecretMaterial, folder: Option<&str>, keep_case: bool) -> anyhow::Result<Vec<Item>> {
     let name = &secret.name;
     let last = name.rsplit('/').next().unwrap_or(name);
     let relative_name = folder.map_or(last, |folder| name.strip_prefix(folder).unwrap_or(name));
@@ -166,6 +180,7 @@ fn secret_items(secret: &SecretMaterial, folder: Option<&str>) -> anyhow::Result
             (Material::UserPass { .. }, _) => {
                 (format!("{relative_name}_{field}"), Naming::Secret(format!("{name}_{field}")))
             }
+            _ if keep_case => (relative_name.to_owned(), Naming::Key(last.to_owned())),
             _ => (relative_name.to_owned(), Naming::Secret(name.clone())),
         };
         Item { source, key, variable, bytes }

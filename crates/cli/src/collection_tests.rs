@@ -16,11 +16,15 @@ fn secret(name: &str, material: Material) -> SecretMaterial {
 }
 
 fn folder(name: &str, secrets: Vec<SecretMaterial>) -> Collection {
-    Collection { folder: Some(name.to_owned()), secrets }
+    Collection { folder: Some(name.to_owned()), secrets, keep_case: BTreeSet::new() }
 }
 
 fn map(json: &str) -> Collection {
-    Collection { folder: None, secrets: vec![secret("app/staging", Material::Map(text(json)))] }
+    Collection {
+        folder: None,
+        secrets: vec![secret("app/staging", Material::Map(text(json)))],
+        keep_case: BTreeSet::new(),
+    }
 }
 
 fn variables(collections: &[Collection], overrides: &[&str]) -> anyhow::Result<Vec<(String, String)>> {

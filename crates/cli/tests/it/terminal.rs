@@ -9,6 +9,7 @@ mod edit;
 mod files;
 mod history;
 mod import;
+mod import_options;
 mod login;
 mod migrate;
 mod output;
@@ -143,7 +144,7 @@ async fn put_reads_pipe_file_and_prompt() {
     assert_eq!(read_value(&vault, "a").await, "from a pipe");
     fs::write(vault.home().join("value"), "two\nlines\n").unwrap();
     expect_code(&run(&vault, &["secret", "put", "a", "--value-file", "value"]), 0, "version 2");
-    assert_eq!(read_value(&vault, "a").await, "two\nlines");
+    assert_eq!(read_value(&vault, "a").await, "two\nlines\n");
     expect_code(
         &run_piped(&vault, &["secret", "put", "a", "--value-file", "-"], "windows\r\n"),
         0,

@@ -105,9 +105,9 @@ async fn import_names_the_missing_list_capability() {
     let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
     let policy = r#"path "secret/data/*" { capabilities = ["create", "read", "update"] }"#;
     let token = policy_token(&vault, policy).await;
-    fs::write(vault.home().join("v"), "KEY=value").unwrap();
-    for (code, expected) in [(0, "imported 1 secret"), (1, "needs `list`")] {
-        let mut cli = command(&vault, &["secret", "import", "v", "--into", "map", "--yes"]);
+    fs::write(vault.home().join("v"), "A=1\nB=2").unwrap();
+    for (code, expected) in [(0, "imported 2 secrets"), (1, "needs `list`")] {
+        let mut cli = command(&vault, &["secret", "import", "v", "--into", "app", "--each", "--yes"]);
         expect_code(&cli.env("VAULT_TOKEN", &token).output().unwrap(), code, expected);
     }
 }

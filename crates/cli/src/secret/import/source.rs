@@ -1,0 +1,92 @@
+//! Parses the input of `secret import`.
+
+use anyhow::{anyhow, bail};
+use hyperion_vault_formats::{
+    Entries, Entry, ImportedSecret, InputFormat, Note, ReadError, ReadErrorCause, ReadOptions, SkippedItem,
+    Warning, import as read_export, read_file,
+};
+
+use super::ImportArgs;
+
+/// The parsed input.
+pub(super) struct Source {
+    pub(super) secrets: Vec<ImportedSecret>,
+    /// Lines to print after the preview.
+    pub(super) remarks: Vec<String>,
+}
+
+pub(super) fn read(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<Source> {
+    let source = match args.from {
+        Some(tool) => {
+            let export = read_export(tool.into(), bytes)?;
+            Source { secrets: export.secrets, remarks: export.skipped.iter().map(describe_skipped).collect() }
+        }
+        None => read_plain_file(args, bytes)?,
+    };
+    if !args.allow_encrypted {
+        source.secrets.iter().try_for_each(|secret| secret.fields.check_decrypted()).map_err(with_flag)?;
+    }
+    Ok(source)
+}
+
+fn read_plain_file(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<Source> {
+    let from_name = InputFormat::from_file_name(&args.file.to_string_lossy());
+    let options = ReadOptions {
+        format: args.format.map(InputFormat::from).or(from_name),
+        dialect: args.dialect.map(Into::into),
+        documents: args.document.clone(),
+        flatten: args.flatten,
+    };
+    let file = read_file(bytes, &options).map_err(with_flag)?;
+    if let Some(tool) = exporting_tool(&file.entries).filter(|_| args.format.is_none()) {
+        bail!(
+            "this looks like another tool's export; pass --from {tool}, or --format json to import it as plain JSON"
+        );
+    }
+    let mut remarks: Vec<_> = file.notes.iter().map(|note| format!("note: {note}")).collect();
+    let warnings = || file.entries.iter().flat_map(|(_, entry)| entry.warnings());
+    let hints = [
+        (
+            file.notes.iter().any(|note| matches!(note, Note::ProfileSkipped { .. })),
+            "to include a profile, list the documents to merge, as in --document 1,2",
+        ),
+        (
+            warnings().any(|warning| *warning == Warning::Nested),
+            "--flatten gives each nested value its own key, such as db.password",
+        ),
+        (
+            warnings().any(|warning| warning.depends_on_dialect()),
+            "--dialect node or --dialect compose reads the file as that program does",
+        ),
+    ];
+    remarks
+        .extend(hints.into_iter().filter(|(applies, _)| *applies).map(|(_, hint)| format!("hint: {hint}")));
+    Ok(Source { secrets: vec![ImportedSecret { path: String::new(), fields: file.entries }], remarks })
+}
+
+/// Recognizes another tool's export by its top-level keys.
+fn exporting_tool(entries: &Entries) -> Option<&'static str> {
+    let has_all = |keys: [&str; 2]| keys.iter().all(|key| entries.get(key).is_some());
+    let secrets = entries.get("secrets").and_then(Entry::json).unwrap_or_default();
+    if has_all(["lease_id", "data"]) {
+        return Some("vault");
+    }
+    (has_all(["encrypted", "items"]) || secrets.contains("\"projectIds\":")).then_some("bitwarden")
+}
+
+/// Names the flag that resolves `error`, if there is one.
+fn with_flag(error: ReadError) -> anyhow::Error {
+    match error.cause {
+        ReadErrorCause::Ciphertext(_) => {
+            anyhow!("{error}, or pass --allow-encrypted to store the ciphertext")
+        }
+        ReadErrorCause::SeveralSecrets { first, .. } => anyhow!("{error}, as in --document {first}"),
+        ReadErrorCause::UnknownFormat => anyhow!("{error} with --format"),
+        _ => error.into(),
+    }
+}
+
+fn describe_skipped(item: &SkippedItem) -> String {
+    let field = item.field.as_ref().map(|field| format!("#{field}")).unwrap_or_default();
+    format!("skipped: {}{field}: {}", item.path, item.reason.as_str())
+}
