@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 const MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 /// Sized for large maps, since the editor submits several fields per key.
-const FIELDS_MAX: usize = 20_000;
+pub(crate) const FIELDS_MAX: usize = 20_000;
 
 /// Form fields in submission order.
 #[derive(Default)]

@@ -2,6 +2,7 @@
 
 mod buttons;
 mod draft;
+mod import;
 mod pairs;
 mod save;
 mod settings;

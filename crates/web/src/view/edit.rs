@@ -48,6 +48,10 @@ pub struct Edit {
     pub env_error: Option<String>,
     /// Preview of the import.
     pub env_lines: Vec<EnvLine>,
+    /// Parts of the text that the import leaves out.
+    pub env_notes: Vec<String>,
+    /// Identifies the latest preview. Empty if there was none.
+    pub env_digest: String,
     pub generator: Generator,
     pub description: Field,
     /// Rotation interval. Zero disables automatic rotation.

@@ -67,6 +67,8 @@ fn new(text: Text) -> Edit {
         env_format: None,
         env_error: None,
         env_lines: Vec::new(),
+        env_notes: Vec::new(),
+        env_digest: String::new(),
         generator: Generator {
             target_field: text("value"),
             length: Field::new(text("43")),
@@ -121,6 +123,7 @@ fn edit(text: Text) -> Edit {
         ],
         env: Some(plain(text, ENV)),
         env_error: Some(text("Line 5: expected = after the key. Nothing was imported.")),
+        env_notes: vec![text("Document 2 (line 9) is skipped, because it is not a Secret.")],
         env_lines: vec![
             line("QUEUE_URL", ImportEffect::New),
             line("DATABASE_POOL_SIZE", ImportEffect::Changed),

@@ -63,6 +63,35 @@ async fn imports_env_json_and_yaml() {
     tab.shows("invalid JSON").shows("A=1</textarea>");
 }
 
+#[tokio::test]
+async fn imports_only_what_was_previewed() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    tab.open("/ui/new?as=map").await.press("preview", &[("name", "edited"), ("env", "A=1")]).await;
+    tab.press("take", &[("env", "A=2\nB=3")]).await.shows("changed after the preview");
+    tab.press("take", &[]).await.press("save", &[]).await;
+    assert_eq!(data(&tab, "edited").await, json!({"A": "2", "B": "3"}));
+
+    // Saving without a preview stops once if there is something to read.
+    for (name, text, note, expected) in [
+        ("repeated", "A=1\nA=2", "the last value is used", json!({"A": "2"})),
+        ("profile", "A: 1\n---\nspring.profiles: x\nA: 2", "Document 2 (line 3) is skipped", json!({"A": 1})),
+    ] {
+        tab.open("/ui/new?as=map").await.press("save", &[("name", name), ("env", text)]).await;
+        tab.expect(400, note).press("save", &[]).await;
+        assert_eq!(data(&tab, name).await, expected);
+    }
+    for (text, error) in [
+        ("A=ENC[AES256_GCM,data:aGk=]".to_owned(), "encrypted with sops"),
+        ("apiVersion: v1\nkind: Secret\ndata: {A: AP8=}".to_owned(), "contains binary data"),
+        (format!("A='{}'", "\u{1}".repeat(180_000)), "at most 1048576 bytes"),
+        ((0..4_000).map(|number| format!("K{number}=")).collect::<Vec<_>>().join("\n"), "at most 3980 keys"),
+    ] {
+        tab.open("/ui/new?as=map").await.press("preview", &[("env", &text)]).await;
+        tab.shows(error).lacks("Import preview");
+    }
+}
+
 /// Regression test: saving from an older tab restored the settings that it had been opened with.
 #[tokio::test]
 async fn older_tab_undoes_no_change() {

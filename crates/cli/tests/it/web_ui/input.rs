@@ -7,11 +7,11 @@ use super::{put, read_secret, sign_in};
 use crate::audit_log::records;
 use crate::vault::{ADMIN, Vault};
 
-/// Selects a file containing `bytes` in the `.env` file input.
-fn choose_file(browser: &mut Browser, bytes: &[u8]) {
+/// Selects a file containing `bytes` in the file input.
+fn choose_file(browser: &mut Browser, name: &str, bytes: &[u8]) {
     browser.eval(&format!(
         "(() => {{ const chosen = new DataTransfer(); \
-         chosen.items.add(new File([new Uint8Array({})], 'prod.env')); \
+         chosen.items.add(new File([new Uint8Array({})], '{name}')); \
          const input = document.querySelector('[data-into]'); input.files = chosen.files; \
          input.dispatchEvent(new Event('change', {{ bubbles: true }})) }})()",
         json!(bytes)
@@ -36,10 +36,12 @@ async fn decodes_files_and_trims_pasted_newline() {
     sign_in(&mut browser, &vault, ADMIN);
     browser.open(&format!("http://{}/ui/new?as=map", vault.address()));
     // Regression test: a Latin-1 `é` was stored as U+FFFD.
-    choose_file(&mut browser, b"A=caf\xe9");
+    choose_file(&mut browser, "prod.env", b"A=caf\xe9");
     browser.wait_for_text("prod.env is not valid UTF-8");
     assert_eq!(browser.eval("document.querySelector('#paste').value"), "");
-    choose_file(&mut browser, b"\xff\xfeA\0=\0\xe9\0");
+    choose_file(&mut browser, "app.properties", b"a=caf\xe9");
+    browser.wait_for("document.querySelector('#paste').value === 'a=café'");
+    choose_file(&mut browser, "prod.env", b"\xff\xfeA\0=\0\xe9\0");
     browser.wait_for("document.querySelector('#paste').value === 'A=é'");
     assert_eq!(browser.eval("document.querySelector('#paste-error').textContent"), "");
     // Text copied from a terminal often has a trailing newline.

@@ -4,16 +4,16 @@ use hyperion_vault_app::secrets::OpenedSecret;
 use hyperion_vault_core::generator::Generator as Rule;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::generate_from_alphabet;
-use hyperion_vault_formats::{Entries, read};
 use hyperion_vault_pipeline::query::parse_number;
 
 use super::draft::{blank_pair, to_plaintext};
+use super::import::{self, preview, take};
 use super::pairs;
 use super::save::conflict_message;
 use crate::failure::sentence;
 use crate::form::Form;
 use crate::payload::value_of;
-use crate::view::{Alphabet, Edit, Entry, EnvLine, Field, Format, Generated, ImportEffect, Pair, Plaintext};
+use crate::view::{Alphabet, Edit, Entry, Field, Format, Generated, Pair, Plaintext};
 
 /// Applies the submitted button's action. Returns `false` if the caller must handle the button.
 pub(super) fn handle_button(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool {
@@ -77,22 +77,8 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
 /// value is unused.
 pub(super) fn prepare_save(edit: &mut Edit) -> Result<(), Option<String>> {
     let has_text = edit.env.as_ref().is_some_and(|env| !env.as_input().trim().is_empty());
-    if edit.format == Format::Pairs && has_text {
-        preview(edit);
-        if edit.env_error.is_some() {
-            return Err(None);
-        }
-        let others = edit.env_lines.iter().filter(|line| line.effect == ImportEffect::Changed);
-        let typed = others.filter(|line| has_input_for(edit, &line.key)).map(|line| line.key.as_str());
-        let typed: Vec<_> = typed.collect();
-        if !typed.is_empty() {
-            let keys = typed.join(", ");
-            edit.env_error = Some(format!(
-                "Not saved: the text to import conflicts with the value entered for {keys}. Import or remove these lines."
-            ));
-            return Err(None);
-        }
-        take(edit);
+    if edit.format == Format::Pairs && has_text && !import::take_before_save(edit) {
+        return Err(None);
     }
     if has_unused_generated_value(edit) {
         let problem =
@@ -102,13 +88,7 @@ pub(super) fn prepare_save(edit: &mut Edit) -> Result<(), Option<String>> {
     Ok(())
 }
 
-/// Whether the user entered a value for `key`.
-fn has_input_for(edit: &Edit, key: &str) -> bool {
-    let mut typed = edit.pairs.iter().filter(|pair| has_input(&pair.value));
-    typed.any(|pair| pair.key.value == key)
-}
-
-fn has_input(entry: &Entry) -> bool {
+pub(super) fn has_input(entry: &Entry) -> bool {
     matches!(entry, Entry::Input { text, .. } if !text.as_input().is_empty())
 }
 
@@ -172,66 +152,6 @@ fn set_entry(edit: &mut Edit, label: &str, entry: Entry) {
     }
 }
 
-/// Parses the pasted text. One invalid line rejects the whole input.
-fn env(edit: &Edit) -> Result<Entries, String> {
-    let text = edit.env.as_ref().map(Plaintext::as_input).unwrap_or_default();
-    let entries = read(text.as_bytes(), edit.env_format).map_err(|error| {
-        let whole = if error.line.is_none() && error.key.is_none() { "the text " } else { "" };
-        format!("{} Nothing was imported.", sentence(&format!("{whole}{error}")))
-    })?;
-    if entries.is_empty() { Err("The text contains no keys.".to_owned()) } else { Ok(entries) }
-}
-
-fn preview(edit: &mut Edit) {
-    (edit.env_lines, edit.env_error) = (Vec::new(), None);
-    let entries = match env(edit) {
-        Ok(entries) => entries,
-        Err(reason) => {
-            edit.env_error = Some(reason);
-            return;
-        }
-    };
-    let effect = |imported: Pair| match edit.pairs.iter().find(|pair| pair.key.value == imported.key.value) {
-        None => ImportEffect::New,
-        Some(pair) if has_same_input(pair, &imported) => ImportEffect::Same,
-        Some(_) => ImportEffect::Changed,
-    };
-    let lines = entries.iter().map(|(key, entry)| EnvLine {
-        key: key.to_owned(),
-        effect: effect(imported_pair(key, entry)),
-        warnings: entry.warnings().iter().map(|warning| warning.as_str()).collect(),
-    });
-    edit.env_lines = lines.collect();
-}
-
-fn imported_pair(key: &str, entry: &hyperion_vault_formats::Entry) -> Pair {
-    let mut pair = Pair { key: Field::new(key), ..blank_pair() };
-    pairs::load(&mut pair, entry.json().unwrap_or(entry.text()), entry.json().is_some());
-    pair
-}
-
-fn has_same_input(one: &Pair, other: &Pair) -> bool {
-    let (Entry::Input { text, .. }, Entry::Input { text: other_text, .. }) = (&one.value, &other.value)
-    else {
-        return false;
-    };
-    one.is_json == other.is_json && text.as_input() == other_text.as_input()
-}
-
-fn take(edit: &mut Edit) {
-    let Ok(entries) = env(edit) else { return preview(edit) };
-    let is_blank = |entry: &Entry| matches!(entry, Entry::Input { text, .. } if text.as_input().is_empty());
-    edit.pairs.retain(|pair| !pair.key.value.is_empty() || !is_blank(&pair.value));
-    for (key, entry) in entries.iter() {
-        let imported = imported_pair(key, entry);
-        match edit.pairs.iter_mut().find(|pair| pair.key.value == key) {
-            Some(pair) => *pair = imported,
-            None => edit.pairs.push(imported),
-        }
-    }
-    (edit.env, edit.env_lines) = (None, Vec::new());
-}
-
 fn charset(alphabet: Alphabet) -> String {
     let all = (b'!'..=b'~').map(char::from);
     let is_allowed = |letter: &char| match alphabet {
@@ -277,7 +197,7 @@ fn generate(edit: &mut Edit, entropy: &dyn Entropy) {
 mod tests {
     use super::super::draft;
     use super::*;
-    use crate::view::{Format, Frame, Identity, Sections};
+    use crate::view::{Format, Frame, Identity, ImportEffect, Sections};
 
     struct FixedEntropy;
 

@@ -35,6 +35,8 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
         env_format: None,
         env_error: None,
         env_lines: Vec::new(),
+        env_notes: Vec::new(),
+        env_digest: String::new(),
         generator: Generator {
             target_field: String::new(),
             length: Field::new(LENGTH),
@@ -112,6 +114,7 @@ pub(super) fn from_form(frame: Frame, form: &Form, edited: Option<ExistingSecret
         username: entry(form.text("username"), form.text("username_kept")),
         password: entry(form.text("password"), form.text("password_kept")),
         pairs: pairs(form),
+        env_digest: form.text("env_digest").to_owned(),
         env_format: env_format.and_then(|(format, ..)| *format),
         env: Some(form.text("env")).filter(|env| !env.is_empty()).map(to_plaintext),
         generator: Generator {
