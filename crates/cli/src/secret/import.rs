@@ -122,12 +122,19 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
     let listing = list(client, args.root()).await?;
     let Plan { secrets, remarks } = Plan::new(args, source, &listing).with_context(file)?;
     if secrets.is_empty() {
-        print_remarks(&remarks)?;
-        bail!("no secrets found in {}", file());
+        let reasons = remarks.iter().map(|remark| printable(remark));
+        bail!(
+            "{}",
+            [format!("no secrets found in {}", file())]
+                .into_iter()
+                .chain(reasons)
+                .collect::<Vec<_>>()
+                .join("\n")
+        );
     }
     let steps = step::prepare(client, secrets, &listing, args.merge).await?;
     line(&table(["SECRET", "FIELD", "CHANGE", "NOTE"], steps.iter().flat_map(Step::rows)))?;
-    print_remarks(&remarks)?;
+    remarks.iter().try_for_each(|remark| line(&printable(remark)))?;
     for Step { name, .. } in steps.iter().filter(|step| step.replaces_unreadable_map()) {
         line(&format!("warning: this token cannot read {name}; any other keys in it are removed"))?;
     }
@@ -150,10 +157,6 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
 async fn list(client: &Client, prefix: &str) -> anyhow::Result<Listing> {
     let listed = client.describe_secrets(prefix, "").await.map_err(with_hint)?;
     Ok(listed.into_iter().map(|secret| (secret.metadata.name.clone(), secret)).collect())
-}
-
-fn print_remarks(remarks: &[String]) -> anyhow::Result<()> {
-    remarks.iter().try_for_each(|remark| line(&printable(remark)))
 }
 
 /// Each write is conditional, but a change during the prompt would otherwise stop the import halfway.

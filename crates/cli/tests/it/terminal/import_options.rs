@@ -34,6 +34,8 @@ async fn preview_names_the_flag_that_changes_the_result() {
         expect_code(&import(&vault, &format!("--into app {flag}"), text), 0, "imported");
         assert_eq!(exported(&vault, "app"), with_flag);
     }
+    let only_profiles = "spring.profiles: a\n---\nspring.profiles: b\n";
+    expect_code(&import(&vault, "--into app", only_profiles), 1, "--document");
     let encrypted = "A=ENC[AES256_GCM,data:aGk=,type:str]\n";
     expect_code(&import(&vault, "--into app", encrypted), 1, "--allow-encrypted");
     expect_code(&import(&vault, "--into app --allow-encrypted", encrypted), 0, "imported");

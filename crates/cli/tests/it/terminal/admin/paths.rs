@@ -24,7 +24,7 @@ fn writes_values_from_files(cli: &Cli<'_>) {
     cli.save("notepad", utf_16("one\r\ntwo\r\n"));
     cli.piped("write secret/data/db data.password=- data.lines=@notepad options.cas=0", VALUE, 0, "version");
     assert_eq!(cli.ok("read secret/data/db --field password"), VALUE);
-    assert_eq!(cli.ok("read /secret/data/db --field data.lines"), "one\r\ntwo");
+    assert_eq!(cli.ok("read /secret/data/db --field data.lines"), "one\r\ntwo\r\n");
     cli.piped("write secret/data/db -", utf_16("{\"data\": {\"port\": 1.10}}\r\n"), 0, "");
     assert_eq!(cli.ok("read secret/data/db --field port"), "1.10");
     assert_eq!(cli.json("read secret/data/db version=1")["data"]["data"]["password"], VALUE);
