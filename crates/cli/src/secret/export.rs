@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal};
 
 use anyhow::{Context, bail};
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_formats::{OutputFormat, write};
@@ -37,6 +38,9 @@ pub(super) struct ExportArgs {
     /// Name of the Kubernetes Secret [default: app-staging if the name or last layer is app/staging]
     #[arg(long = "as", value_name = "NAME")]
     manifest_name: Option<String>,
+    /// Type of the Kubernetes Secret [default: inferred from the keys]
+    #[arg(long = "type", value_name = "TYPE", value_parser = NonEmptyStringValueParser::new())]
+    secret_type: Option<String>,
     /// Allow printing values to a terminal
     #[arg(long)]
     reveal: bool,
@@ -66,6 +70,9 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources)
     if io::stdout().is_terminal() && !args.reveal && !args.sources.show_sources {
         bail!("refusing to print secret values to a terminal; pass --reveal or redirect standard output");
     }
+    if args.secret_type.is_some() && args.format != FormatArg::K8sSecret {
+        bail!("--type needs --format k8s-secret");
+    }
     let manifest_name =
         args.manifest_name.clone().or_else(|| sources.layer_names().last().map(|name| kubernetes_name(name)));
     let naming = match args.format {
@@ -90,9 +97,13 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources)
         FormatArg::Json => OutputFormat::Json,
         FormatArg::Yaml => OutputFormat::Yaml,
         FormatArg::Properties => OutputFormat::Properties,
-        FormatArg::K8sSecret => OutputFormat::KubernetesSecret {
-            name: manifest_name.as_deref().context("pass --as to name the Kubernetes Secret")?,
-        },
+        FormatArg::K8sSecret => {
+            let name = manifest_name.as_deref().context("pass --as to name the Kubernetes Secret")?;
+            match args.secret_type.as_deref() {
+                Some(secret_type) => OutputFormat::TypedKubernetesSecret { name, secret_type },
+                None => OutputFormat::KubernetesSecret { name },
+            }
+        }
     };
     let written = write(&entries, format)?;
     for misread in &written.misread {

@@ -82,6 +82,12 @@ async fn exports_come_back_with_their_keys() {
         |name| run(&vault, &["secret", "export", name, "--format", "k8s-secret", "--as", "x"]).stdout;
     expect_code(&import(&vault, "--into b", manifest("a")), 0, "imported 2 secrets");
     assert_eq!(manifest("b"), manifest("a"));
+
+    expect_code(&import(&vault, "--into tls", r#"{"tls.crt": "c", "tls.key": "k"}"#), 0, "imported");
+    let export = |options: &[&str]| run(&vault, &[&["secret", "export", "tls"], options].concat());
+    expect_code(&export(&["--format", "k8s-secret"]), 0, "type: kubernetes.io/tls");
+    expect_code(&export(&["--format", "k8s-secret", "--type", "Opaque"]), 0, "type: Opaque");
+    expect_code(&export(&["--type", "Opaque"]), 1, "needs --format k8s-secret");
 }
 
 #[tokio::test]
