@@ -26,6 +26,7 @@ use clap::{Args, Subcommand};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::DescribedSecret;
 use hyperion_vault_api::secrets::{Kind, SecretMetadata, VerifyRequest, VersionInfo};
+use hyperion_vault_api::text::SecretText;
 
 use self::precondition::Precondition;
 use crate::confirm::confirm;
@@ -404,7 +405,16 @@ async fn verify(client: &Client, args: &VerifyArgs) -> anyhow::Result<ExitCode> 
         false,
         EMPTY_INPUT_HINT,
     )?;
-    let verdict = client.verify_secret(&args.name, &VerifyRequest { value }).await.map_err(with_hint)?;
+    let check = async |text: &str| {
+        let request = VerifyRequest { value: SecretText::new(text.to_owned().into()) };
+        client.verify_secret(&args.name, &request).await.map_err(with_hint)
+    };
+    let (text, stripped) = (value.expose(), value_input::strip_line_ending(value.expose()));
+    let mut verdict = check(text).await?;
+    // Released versions stored multi-line text without its final newline.
+    if !verdict.valid && !args.exact && value_input::is_multiline(text) && stripped.len() < text.len() {
+        verdict = check(stripped).await?;
+    }
     output::print(&args.format, &verdict, |verdict| match verdict.version {
         Some(version) => format!("valid: matches version {version}"),
         None => "not valid".to_owned(),

@@ -123,9 +123,10 @@ fn read_value(from: impl Read, input_mode: InputMode) -> anyhow::Result<Zeroizin
 
 /// Multi-line text keeps its final newline, without which OpenSSH rejects a private key.
 fn strip_single_line_ending(text: &str) -> &str {
-    if is_multiline(text) {
-        return text;
-    }
+    if is_multiline(text) { text } else { strip_line_ending(text) }
+}
+
+pub(crate) fn strip_line_ending(text: &str) -> &str {
     text.strip_suffix('\n').map_or(text, |text| text.strip_suffix('\r').unwrap_or(text))
 }
 

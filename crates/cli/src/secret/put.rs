@@ -33,7 +33,8 @@ const EMPTY_INPUT_HINT: &str =
 
 /// Create or update a secret.
 ///
-/// The value is read from a pipe, a file or a hidden prompt, never from an argument. One trailing newline is removed.
+/// The value is read from a pipe, a file or a hidden prompt, never from an argument. The newline after a single line is
+/// removed; multi-line text keeps it.
 /// If the secret has a username, the value is its password. With --kind automatic the value is generated, unless
 /// --value-file, --target or --applied is given. Use --if-version 0 to avoid overwriting an existing secret.
 #[derive(Args)]

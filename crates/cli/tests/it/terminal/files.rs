@@ -66,6 +66,14 @@ async fn exact_preserves_every_byte() {
     expect_code(&run_piped(&vault, &["secret", "verify", "a"], exact), 1, "not valid");
 }
 
+#[tokio::test]
+async fn verifies_multiline_value_stored_without_final_newline() {
+    let vault = Vault::start(&[]);
+    expect_code(&run_piped(&vault, &["secret", "put", "a"], b"one\ntwo"), 0, "created");
+    expect_code(&run_piped(&vault, &["secret", "verify", "a"], b"one\ntwo\n"), 0, "matches version 1");
+    expect_code(&run_piped(&vault, &["secret", "verify", "a", "--exact"], b"one\ntwo\n"), 1, "not valid");
+}
+
 /// Regression test: OpenSSH rejected a stored key, because its final newline was dropped.
 #[tokio::test]
 async fn ssh_key_survives_put_and_get() {
