@@ -27,4 +27,5 @@ pub mod text_file;
 pub mod time;
 pub mod token;
 pub mod token_limits;
+pub mod watch;
 pub mod wrap;

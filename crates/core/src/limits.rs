@@ -56,6 +56,10 @@ pub const TOKENS_MAX: u64 = 100_000;
 pub const TOKEN_ALLOWED_IPS_MAX: usize = 64;
 /// Maximum number of items in a batch command, such as versions to remove or tokens to mark as used.
 pub const COMMAND_ITEMS_MAX: usize = 256;
+/// The number of changes that a cluster retains for watchers until its leader sets another.
+pub const WATCH_KEEP_DEFAULT: u64 = 10_000;
+/// Maximum number of prefixes in one watch.
+pub const WATCH_PREFIXES_MAX: usize = 100;
 /// Maximum length of a rule's path pattern: a secret name plus a trailing `*`.
 pub const PATH_PATTERN_BYTES_MAX: usize = SECRET_NAME_BYTES_MAX + 1;
 /// Maximum number of hosts per rotation target.

@@ -17,7 +17,7 @@ pub const CUBBYHOLE_MOUNT: &str = "cubbyhole";
 /// First path segments that belong to the Vault API.
 const VAULT_ROOTS: [&str; 4] = ["auth", CUBBYHOLE_MOUNT, "identity", "sys"];
 /// First path segments below `/v1/` that belong to the native API.
-pub const NATIVE_ROOTS: [&str; 12] = [
+pub const NATIVE_ROOTS: [&str; 13] = [
     "account",
     "admin",
     "backup",
@@ -30,6 +30,7 @@ pub const NATIVE_ROOTS: [&str; 12] = [
     "shares",
     "tokens",
     "versions",
+    "watch",
 ];
 
 /// A path at which no mount can be enabled.

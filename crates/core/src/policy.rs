@@ -26,6 +26,7 @@ mod role_compiler;
 mod rule_path;
 mod template;
 mod unversioned;
+mod watching;
 
 use std::sync::Arc;
 
@@ -43,6 +44,7 @@ pub use permit::{ApiCall, Permit, Requirement};
 pub use placeholder::Placeholder;
 pub use rule_path::RulePathError;
 pub use template::TemplateValues;
+pub use watching::Watcher;
 
 use crate::grant::{self, GrantMac};
 use crate::identity::CallerEntity;

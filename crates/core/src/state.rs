@@ -5,6 +5,7 @@
 mod access_content;
 mod apply;
 mod bearer;
+mod change_recorder;
 pub mod command;
 pub mod content;
 mod encode;
@@ -31,7 +32,7 @@ pub use feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE,
     KNOWN_TOKENS_SINCE, MOUNTS_SINCE, ORIGINS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE,
     RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
-    SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
+    SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel, WATCH_SINCE,
 };
 pub use login_source::{
     has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,

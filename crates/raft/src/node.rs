@@ -228,6 +228,12 @@ impl Node {
         self.consensus.node_id()
     }
 
+    /// Identifies the cluster's history of log entries. `None` until this node has joined a cluster.
+    #[must_use]
+    pub fn lineage(&self) -> Option<[u8; 16]> {
+        self.peer_service.lineage.current().map(|id| id.0)
+    }
+
     /// Registers the handler for application requests from peers. Only the first call has an effect.
     pub fn set_peer_handler(&self, app_handler: Arc<dyn PeerRequestHandler>) {
         let _ = self.peer_service.app_handler.set(app_handler);

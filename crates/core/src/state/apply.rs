@@ -1,11 +1,12 @@
 //! Dispatches commands, advances the monotonic clock and filters duplicate proposals.
 
+use super::change_recorder::ChangeRecorder;
 use super::command::{AnchorAuditHead, Command, Origin, Proposal};
 use super::feature_level::{CONDITIONS_SINCE, ORIGINS_SINCE};
 use super::overlay::Overlay;
 use super::rows::{Rows, RowsMut, StateFault};
 use super::slot::InSlot;
-use super::table::{meta, receipts, sessions};
+use super::table::{changes, meta, receipts, sessions};
 use super::{Outcome, Refusal};
 use crate::time::Timestamp;
 
@@ -21,7 +22,9 @@ pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, S
     if is_duplicate(proposal.origin, rows)? {
         return Ok(Refusal::AppliedBefore.outcome());
     }
-    let outcome = dispatch(&proposal.command, now, rows)?;
+    let mut recorder = ChangeRecorder::new(rows, &proposal.command);
+    let outcome = dispatch(&proposal.command, now, &mut recorder)?;
+    recorder.finish(now)?;
     if matches!(outcome, Outcome::Applied(_))
         && proposal.command.may_change_settings()
         && meta::feature_level(rows)? >= CONDITIONS_SINCE
@@ -46,15 +49,14 @@ fn is_duplicate(origin: Option<Origin>, rows: &mut dyn RowsMut) -> Result<bool, 
 pub fn preview(command: &Command, now: Timestamp, rows: &dyn Rows) -> Result<Outcome, StateFault> {
     // Surface faults now, when they fail a request, rather than during apply, when they halt the node.
     meta::feature_level(rows)?;
+    changes::bounds(rows)?;
     let now = now.max(meta::clock(rows)?);
     dispatch(command, now, &mut Overlay::over(rows))
 }
 
-pub(super) fn dispatch(
-    command: &Command,
-    now: Timestamp,
-    rows: &mut dyn RowsMut,
-) -> Result<Outcome, StateFault> {
+type ApplyResult = Result<Outcome, StateFault>;
+
+pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut) -> ApplyResult {
     match command {
         Command::InitializeCluster(command) => command.apply(now, rows),
         Command::Bootstrap(command) => command.apply(now, rows),
@@ -115,6 +117,7 @@ pub(super) fn dispatch(
         Command::DeleteAuthSetting(command) => command.apply(now, rows),
         Command::DeleteAuthMount(command) => command.apply(now, rows),
         Command::ChangeIdentities(command) => command.apply(rows),
+        Command::KeepChanges(command) => command.apply(rows),
         Command::AddSecretId(command) => command.apply(rows),
         Command::RemoveSecretId(command) => command.apply(now, rows),
         Command::LoginWithSecretId(command) => command.apply(now, rows),

@@ -31,6 +31,7 @@ mod install_integrity_key;
 mod issue_marked_token;
 mod issue_service_token;
 mod issue_token;
+mod keep_changes;
 mod level;
 mod login_with_secret_id;
 mod orphan_tokens;
@@ -102,6 +103,7 @@ pub use install_integrity_key::InstallIntegrityKey;
 pub use issue_marked_token::IssueMarkedToken;
 pub use issue_service_token::IssueServiceToken;
 pub use issue_token::IssueToken;
+pub use keep_changes::KeepChanges;
 pub use login_with_secret_id::LoginWithSecretId;
 pub use orphan_tokens::{OrphanTokens, OrphanedToken};
 pub use prepare_rotation::PrepareRotation;
@@ -266,6 +268,8 @@ pub enum Command {
     PurgeMount(#[n(0)] PurgeMount),
     #[n(83)]
     OrphanTokens(#[n(0)] OrphanTokens),
+    #[n(84)]
+    KeepChanges(#[n(0)] KeepChanges),
     #[n(90)]
     ChangeIdentities(#[n(0)] ChangeIdentities),
 }

@@ -15,6 +15,9 @@ pub const MOUNTS_SINCE: u32 = 12;
 /// The first level with entities and groups, and with templates and parameter constraints in policies.
 pub const IDENTITY_SINCE: u32 = 12;
 
+/// The first level that records changes to secrets for watchers.
+pub const WATCH_SINCE: u32 = 12;
+
 /// The first level with recovery copies of data keys.
 pub const RECOVERY_SINCE: u32 = 11;
 

@@ -34,6 +34,12 @@ impl CorruptRow {
         }
     }
 
+    /// Whether the row is an entry of the change log, which a salvage may discard.
+    #[must_use]
+    pub fn is_of_change_log(&self) -> bool {
+        self.table == Tag::Changes as u8
+    }
+
     /// Whether the row holds a secret or one of its versions. Such a key starts with the secret's name.
     #[must_use]
     pub fn is_of_secret(&self) -> bool {

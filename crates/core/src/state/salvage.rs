@@ -11,7 +11,7 @@ use super::table::expiry_due::ExpiryDue;
 use super::table::purge_due::PurgeDue;
 use super::table::rotation_due::RotationDue;
 use super::table::wraps::{self, EpochCount, Wrap};
-use super::table::{Keyed, Tag, for_each_record, meta, secrets, versions};
+use super::table::{Keyed, Tag, changes, for_each_record, meta, secrets, versions};
 use crate::history::History;
 use crate::name::SecretName;
 
@@ -41,6 +41,8 @@ pub fn discard_damaged_secrets(
         counts.secrets = counts.secrets.saturating_sub(lost.len() as u64);
         counts.versions = counts.versions.saturating_sub(lost_versions.len() as u64);
     })?;
+    let now = meta::clock(rows)?;
+    changes::mark_restored(rows, now)?;
     Ok(lost)
 }
 

@@ -5,6 +5,7 @@ pub mod access_counts;
 pub mod audit_heads;
 pub mod auth_settings;
 pub mod bootstraps;
+pub mod changes;
 pub mod deadlines;
 pub mod entity_uses;
 pub mod expiry_due;
@@ -64,6 +65,7 @@ pub enum Tag {
     HiddenSecrets = 17,
     PurgeDue = 18,
     KvMountPaths = 19,
+    Changes = 20,
     AccessCounts = 32,
     Policies = 33,
     ServiceTokens = 34,

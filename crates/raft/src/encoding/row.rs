@@ -15,6 +15,13 @@ pub(crate) struct DamagedRow {
     pub(crate) secret: Option<String>,
 }
 
+impl DamagedRow {
+    /// Whether a salvage can remove the row and leave the remaining state consistent.
+    pub(crate) fn is_discardable(&self) -> bool {
+        self.secret.is_some() || self.row.is_of_change_log()
+    }
+}
+
 pub(crate) fn verify_row(key: &[u8], value: &[u8]) -> Result<(), DamagedRow> {
     let Some(row) = CorruptRow::detect(key, value) else { return Ok(()) };
     let name = key.iter().skip(1).take(SECRET_NAME_BYTES_MAX).take_while(|byte| !byte.is_ascii_control());

@@ -51,6 +51,6 @@ impl StateHealth {
     }
 
     pub(crate) fn tolerates(&self, row: &DamagedRow) -> bool {
-        self.is_degraded() && row.secret.is_some()
+        self.is_degraded() && row.is_discardable()
     }
 }

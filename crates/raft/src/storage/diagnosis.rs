@@ -162,7 +162,7 @@ impl StateFindings {
 
     fn only_secrets_are_damaged(&self) -> bool {
         self.scan.as_ref().is_some_and(|scan| scan.resume_after.is_none() && !scan.damaged.is_empty())
-            && self.damaged_rows().all(|row| row.secret.is_some())
+            && self.damaged_rows().all(DamagedRow::is_discardable)
     }
 
     fn describe(&self, has_log: bool, purged: Option<LogId>) -> Vec<String> {

@@ -158,6 +158,7 @@ impl Command {
                     | Command::RewrapKeys(_)
                     | Command::StoreRecoveryCopies(_)
                     | Command::TouchTokens(_)
+                    | Command::KeepChanges(_)
                     | Command::AnchorAuditHead(_)
                     | Command::IssueServiceToken(_)
                     | Command::LoginWithSecretId(_)

@@ -26,6 +26,9 @@ mod hidden;
 #[path = "model_tests.rs"]
 mod model;
 
+#[path = "watch_tests.rs"]
+mod watch;
+
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
 #[derive(Clone)]

@@ -11,7 +11,7 @@ use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE, INERT_FIELDS_SINCE,
     KNOWN_TOKENS_SINCE, MOUNTS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE,
-    REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
+    REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE, WATCH_SINCE,
 };
 
 impl Command {
@@ -157,6 +157,7 @@ impl Command {
             | Command::FailRotation(_)
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::ChangeIdentities(_) => IDENTITY_SINCE,
+            Command::KeepChanges(_) => WATCH_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
             Command::StoreRecoveryCopies(_) => RECOVERY_SINCE,
             Command::PurgeMount(_) | Command::OrphanTokens(_) => MOUNTS_SINCE,
@@ -192,8 +193,7 @@ impl Command {
             | Command::AddSecretId(_)
             | Command::RemoveSecretId(_)
             | Command::LoginWithSecretId(_) => SERVICE_TOKENS_SINCE,
-            // This command must work at the first level in order to leave it. Its proposer checks the levels of all
-            // members.
+            // It must work at the first level in order to leave it. Its proposer checks the levels of all members.
             Command::RaiseFeatureLevel(_) => FIRST_FEATURE_LEVEL,
         }
     }

@@ -12,7 +12,7 @@ use crate::secret::Secret;
 use crate::state::content::{self, ContentRecord};
 use crate::state::slot::{InSlot, OtherSlot};
 use crate::state::table::restore::{self, EndedRestore, Restore, RestoreId, Staging};
-use crate::state::table::{bootstraps, meta, revocations, rewrap, secrets, tokens};
+use crate::state::table::{bootstraps, changes, meta, revocations, rewrap, secrets, tokens};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -60,6 +60,7 @@ impl SwitchRestore {
             Ok(()) => {
                 let last = Some(EndedRestore { id: self.id, at: now, by: caller.name });
                 restore::put(rows, &Restore { staging: None, sweeping: true, last })?;
+                changes::mark_restored(rows, now)?;
                 Effect::Done.outcome()
             }
             Err(refusal) => refusal.outcome(),

@@ -1,0 +1,42 @@
+//! Decides which changes a watcher may see.
+
+use super::operation::Folder;
+use super::{Capability, Operation, Principal, permit_tokenless_read};
+use crate::name::SecretName;
+
+/// The permissions of a watcher at one moment.
+#[derive(Debug, Clone)]
+pub struct Watcher {
+    pub principal: Option<Principal>,
+    /// Whether the client's address may read the built-in mount without a token.
+    pub reads_by_address: bool,
+}
+
+impl Watcher {
+    /// Whether a watch of `prefix` reports changes to `name`, which begins with it. A prefix that is the full name
+    /// reveals no other name, so read access is enough.
+    #[must_use]
+    pub fn sees(&self, name: &SecretName, prefix: &str) -> bool {
+        let may = |operation| self.principal.as_ref().is_some_and(|principal| principal.may(operation, name));
+        let may_read =
+            || may(Operation::Describe) || (self.reads_by_address && permit_tokenless_read(name).is_ok());
+        may(Operation::List) || (name.as_str() == prefix && may_read())
+    }
+
+    /// Returns `false` only if [`Watcher::sees`] is false for every name that begins with `prefix`.
+    #[must_use]
+    pub fn may_see_any(&self, prefix: &str) -> bool {
+        let mount = self.principal.as_ref().and_then(|principal| principal.mount.id());
+        SecretName::parse(prefix).is_ok_and(|name| self.sees(&name.in_mount(mount), prefix))
+            || self.principal.as_ref().is_some_and(|principal| may_list_under(principal, prefix))
+    }
+}
+
+fn may_list_under(principal: &Principal, prefix: &str) -> bool {
+    let Principal { acl, mount, .. } = principal;
+    let folder = prefix.trim_end_matches(|character| character != '/');
+    let path = |name| [mount.path(), Folder::Metadata.path_in(mount), name].concat();
+    principal.can_list(folder)
+        || acl.grants_under(&path(folder), Capability::List)
+        || acl.roles_only().is_some_and(|roles| roles.grants_under(&path(prefix), Capability::Read))
+}

@@ -1,0 +1,109 @@
+//! Derives change log entries from the secret rows that a command writes, so that no command can omit one.
+
+use super::command::Command;
+use super::feature_level::WATCH_SINCE;
+use super::row::{self, CorruptRow};
+use super::rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
+use super::table::{Tag, changes, meta};
+use crate::mount::MountId;
+use crate::secret::Secret;
+use crate::time::Timestamp;
+use crate::watch::ChangeKind;
+
+/// Passes writes on to the logical rows, and remembers the earlier value of each visible secret.
+pub(super) struct ChangeRecorder<'a> {
+    rows: &'a mut dyn RowsMut,
+    command: &'a Command,
+    /// In the order of the first write. A recorded command writes at most `COMMAND_ITEMS_MAX` secrets.
+    written: Vec<WrittenRow>,
+}
+
+struct WrittenRow {
+    key: Vec<u8>,
+    before: Option<Vec<u8>>,
+}
+
+impl<'a> ChangeRecorder<'a> {
+    pub(super) fn new(rows: &'a mut dyn RowsMut, command: &'a Command) -> ChangeRecorder<'a> {
+        ChangeRecorder { rows, command: command.inner(), written: Vec::new() }
+    }
+
+    /// Appends an entry for each secret that changed.
+    pub(super) fn finish(self, now: Timestamp) -> Result<(), StateFault> {
+        if self.written.is_empty() || meta::feature_level(self.rows)? < WATCH_SINCE {
+            return Ok(());
+        }
+        for WrittenRow { key, before } in self.written {
+            let (before, after) = (decode(&key, before)?, decode(&key, self.rows.get(&key)?)?);
+            let kind = classify(self.command, before.as_ref(), after.as_ref(), now);
+            if let Some((kind, secret)) = kind.zip(after.or(before))
+                && !matches!(secret.name.mount(), Some(MountId::Cubbyhole(_)))
+            {
+                changes::append(self.rows, secret, kind, now)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn note_write(&mut self, key: &[u8]) -> Result<(), StorageFault> {
+        // A restore invalidates all cursors instead, and a disabled mount cannot be watched.
+        let is_recorded = key.first() == Some(&(Tag::Secrets as u8))
+            && !matches!(self.command, Command::SwitchRestore(_) | Command::PurgeMount(_));
+        if is_recorded && self.written.iter().all(|row| row.key != key) {
+            self.written.push(WrittenRow { key: key.to_vec(), before: self.rows.get(key)? });
+        }
+        Ok(())
+    }
+}
+
+fn decode(key: &[u8], value: Option<Vec<u8>>) -> Result<Option<Secret>, CorruptRow> {
+    value.map(|value| row::decode(key, &value)).transpose()
+}
+
+/// Returns `None` for bookkeeping, such as the progress of a rotation or the end of a grace period.
+fn classify(
+    command: &Command,
+    before: Option<&Secret>,
+    after: Option<&Secret>,
+    now: Timestamp,
+) -> Option<ChangeKind> {
+    let Some(after) = after else { return before.map(|_| ChangeKind::Deleted) };
+    let Some(before) = before.filter(|before| before.id == after.id) else {
+        let is_undelete = matches!(command, Command::UndeleteSecret(_));
+        return Some(if is_undelete { ChangeKind::Undeleted } else { ChangeKind::Created });
+    };
+    if before.current != after.current {
+        let is_rotation = matches!(command, Command::RotateSecret(_) | Command::PromoteVersion(_));
+        return Some(if is_rotation { ChangeKind::Rotated } else { ChangeKind::Updated });
+    }
+    match (before.is_readable(now), after.is_readable(now)) {
+        (true, false) => Some(ChangeKind::Deleted),
+        (false, true) => Some(ChangeKind::Undeleted),
+        _ => {
+            matches!(command, Command::UpdateSecret(_) | Command::SetHistory(_) | Command::ChangeVersions(_))
+                .then_some(ChangeKind::Metadata)
+        }
+    }
+}
+
+impl Rows for ChangeRecorder<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
+        self.rows.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
+        self.rows.scan(from, to, limit)
+    }
+}
+
+impl RowsMut for ChangeRecorder<'_> {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFault> {
+        self.note_write(key)?;
+        self.rows.put(key, value)
+    }
+
+    fn remove(&mut self, key: &[u8]) -> Result<(), StorageFault> {
+        self.note_write(key)?;
+        self.rows.remove(key)
+    }
+}
