@@ -25,6 +25,7 @@ mod retry;
 mod session;
 mod stream;
 mod vault_path;
+mod watch;
 mod write;
 
 use std::sync::Arc;
@@ -45,6 +46,7 @@ pub use refusal::NO_REASON;
 pub use session::Login;
 pub use stream::{Download, RestoreOptions, Upload};
 pub use vault_path::PathVerb;
+pub use watch::Watch;
 
 use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
 use crate::json;

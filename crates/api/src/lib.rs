@@ -23,4 +23,5 @@ pub mod secrets;
 pub mod text;
 pub mod time;
 pub mod tokens;
+pub mod watch;
 pub mod wiped;

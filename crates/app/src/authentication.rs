@@ -148,6 +148,17 @@ impl Authenticator {
         Err(AppError::Unauthenticated { detail, token })
     }
 
+    /// Verifies the token of a request that is already audited and still in progress.
+    ///
+    /// # Errors
+    /// See [`Authenticator::authenticate`].
+    pub fn reauthenticate(&self, token: &[u8], client: IpAddr) -> Result<Principal, AppError> {
+        self.principal(token, client).map_err(|error| match error {
+            TokenError::Unchecked(error) => error,
+            _ => AppError::Unauthenticated { detail: REVOKED_OR_EXPIRED, token: TokenProblem::Invalid },
+        })
+    }
+
     fn principal(&self, token: &[u8], client: IpAddr) -> Result<Principal, TokenError> {
         self.grants.ensure_ready()?;
         let refused = TokenError::Refused;

@@ -51,6 +51,9 @@ pub enum AppError {
     NotFound(&'static str),
     #[error("{0}")]
     Conflict(String),
+    /// The cursor of a watch is no longer valid.
+    #[error("{0}")]
+    Gone(String),
     /// The change is unsafe, but can be forced.
     #[error("{0}")]
     NotForced(String),

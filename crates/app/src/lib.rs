@@ -38,5 +38,6 @@ pub mod setup;
 pub mod shares;
 pub mod tokenless_reads;
 pub mod tokens;
+pub mod watch;
 pub mod worker;
 pub mod wrapping;

@@ -52,6 +52,11 @@ pub trait Consensus: Send + Sync + 'static {
         false
     }
 
+    /// Identifies the cluster's history of log entries. `None` until this node has joined a cluster.
+    fn lineage(&self) -> Option<[u8; 16]> {
+        None
+    }
+
     /// Time since this node last confirmed that it had applied every acknowledged change.
     fn staleness(&self) -> Duration {
         Duration::MAX

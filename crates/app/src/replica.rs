@@ -192,6 +192,12 @@ impl Replica {
         self.consensus.is_single_node()
     }
 
+    /// See [`Consensus::lineage`].
+    #[must_use]
+    pub fn lineage(&self) -> Option<[u8; 16]> {
+        self.consensus.lineage()
+    }
+
     /// See [`Consensus::staleness`].
     #[must_use]
     pub fn staleness(&self) -> Duration {

@@ -16,6 +16,7 @@ mod rotation;
 mod stale_tokens;
 mod supervisor;
 mod token_use;
+mod watch_keep;
 
 pub use access_sweep::AccessSweep;
 pub use audit_anchor::AuditAnchor;
@@ -31,3 +32,4 @@ pub use rotation::{Rotation, RotationAttempts};
 pub use stale_tokens::StaleTokens;
 pub use supervisor::{Job, RunsOn, Supervisor};
 pub use token_use::TokenUsage;
+pub use watch_keep::WatchKeep;

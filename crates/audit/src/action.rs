@@ -70,6 +70,7 @@ string_enum! {
     SecretVersions = "secret.versions",
     SecretExpire = "secret.expire",
     SecretListDeleted = "secret.list_deleted",
+    SecretWatch = "secret.watch",
     SecretUndelete = "secret.undelete",
     SecretPurge = "secret.purge",
     SecretMove = "secret.move",

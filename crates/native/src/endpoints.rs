@@ -6,7 +6,7 @@ use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::{
     HandlerResult, NativeApi, access, audit, backup, cluster, deletion, description, import, kms, lockouts,
-    move_copy, people, probes, roles, secrets, setup, shares, tokens,
+    move_copy, people, probes, roles, secrets, setup, shares, tokens, watch,
 };
 
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
@@ -67,6 +67,7 @@ endpoints! {
     MoveSecret        POST   "/v1/secrets/{name}/move"                200 Applied      Token   SecretMove          move_copy::relocate(secrets),
     CopySecret        POST   "/v1/secrets/{name}/copy"                200 Applied      Token   SecretCopy          move_copy::copy(secrets),
     ImportSecret      POST   "/v1/secrets/{name}/import"              200 Applied      Token   SecretImport        import::import(secrets),
+    Watch             GET    "/v1/watch"                              200 Configurable Address SecretWatch         watch::watch(watches, kv_mounts),
     CreateShare       POST   "/v1/shares"                             201 Applied      Token   ShareCreate         shares::create(shares),
     OpenShare         POST   "/v1/shares/open"                        200 Applied      Guess   ShareOpen           shares::open(shares),
     ListShares        GET    "/v1/shares"                             200 Configurable Token   ShareList           shares::list(shares),

@@ -27,6 +27,7 @@ mod secrets;
 mod setup;
 mod shares;
 mod tokens;
+mod watch;
 
 use std::sync::Arc;
 
@@ -51,6 +52,7 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::watch::Watches;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError};
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -61,6 +63,7 @@ type HandlerResult = Result<Response, RequestError>;
 pub struct NativeApi {
     pub secrets: Arc<Secrets>,
     pub kv_mounts: Arc<KvMounts>,
+    pub watches: Arc<Watches>,
     pub shares: Shares,
     pub roles: Roles,
     pub tokens: Tokens,

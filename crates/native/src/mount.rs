@@ -23,6 +23,7 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::MoveSecret,
     Endpoint::CopySecret,
     Endpoint::ImportSecret,
+    Endpoint::Watch,
     Endpoint::Restore,
     Endpoint::ReviewAccess,
 ];

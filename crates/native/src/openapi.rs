@@ -23,6 +23,7 @@ use hyperion_vault_api::material::{
 use hyperion_vault_api::roles::{CreateRoleRequest, RoleInfo, SetPermissionsRequest};
 use hyperion_vault_api::secrets::{BatchReadRequest, SecretValue, VerifyAnswer, VerifyRequest, VersionInfo};
 use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use hyperion_vault_api::watch::{EVENT_STREAM_MEDIA_TYPE, JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
 use utoipa::ToSchema;
 use utoipa::openapi::content::ContentBuilder;
 use utoipa::openapi::path::{
@@ -186,6 +187,7 @@ impl EndpointDoc {
             Endpoint::MoveSecret => new("Move a secret with its history", Token).request::<RelocateRequest>(schemas).response::<MetadataAnswer>(schemas),
             Endpoint::CopySecret => new("Copy a secret with its history", Token).request::<RelocateRequest>(schemas).response::<MetadataAnswer>(schemas),
             Endpoint::ImportSecret => new("Create or replace a secret with a history from another system", Token).request::<ImportRequest>(schemas).response::<MetadataAnswer>(schemas),
+            Endpoint::Watch => new("Stream changes to secrets. Each line is a WatchEvent or a WatchProgress", Readers).text_response(JSON_LINES_MEDIA_TYPE).with_schema::<WatchEvent>(schemas).with_schema::<WatchProgress>(schemas),
             Endpoint::CreateShare => new("Create a one-time share", Token).request::<ShareRequest>(schemas).response::<ShareAnswer>(schemas),
             Endpoint::OpenShare => new("Read and delete a one-time share", Public).request::<OpenShareRequest>(schemas).response::<OpenedShare>(schemas),
             Endpoint::ListShares => new("List the caller's unopened shares, or all for an admin", Token).list_response::<ShareInfo>(schemas),
@@ -285,6 +287,7 @@ impl EndpointDoc {
                 .query("prefix", text_schema(), "Filter by name prefix")
                 .query("limit", number_schema(1, 10_000), "Maximum number of results")
                 .query("after", text_schema(), "Cursor from X-Next-After"),
+            Endpoint::Watch => self.with_watch_options(),
             Endpoint::Restore => self.with_restore_options(),
             Endpoint::ReadAudit => self.with_audit_filters(),
             Endpoint::RemoveNode => self.query(
@@ -294,6 +297,15 @@ impl EndpointDoc {
             ),
             _ => self,
         }
+    }
+
+    fn with_watch_options(self) -> EndpointDoc {
+        let prefixes = Schema::Array(ArrayBuilder::new().items(text_schema()).build()).into();
+        self.query("prefix", prefixes, "Report only names that begin with one of these prefixes").query(
+            "after",
+            text_schema(),
+            "Cursor from an earlier line. Defaults to the present",
+        )
     }
 
     fn with_restore_options(self) -> EndpointDoc {
@@ -369,6 +381,10 @@ impl EndpointDoc {
         if let Some((media_type, schema)) = &self.response {
             success =
                 success.content(*media_type, ContentBuilder::new().schema(Some(schema.clone())).build());
+        }
+        if route.endpoint == Endpoint::Watch {
+            let events = ContentBuilder::new().schema(Some(text_schema())).build();
+            success = success.content(EVENT_STREAM_MEDIA_TYPE, events);
         }
         let mut responses = ResponsesBuilder::new().response(route.success.to_string(), success.build());
         if route.endpoint == Endpoint::Restore {

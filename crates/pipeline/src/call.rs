@@ -192,7 +192,27 @@ impl Call {
     /// # Errors
     /// [`AppError::Invalid`].
     pub fn query<const N: usize>(&self, known: [&str; N]) -> Result<[Option<String>; N], AppError> {
-        let mut values = [const { None }; N];
+        Ok(self.parse_query(None, known)?.1)
+    }
+
+    /// Like [`Call::query`], and also returns all values of the parameter `repeated`.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`].
+    pub fn query_with_repeated<const N: usize>(
+        &self,
+        repeated: &str,
+        known: [&str; N],
+    ) -> Result<(Vec<String>, [Option<String>; N]), AppError> {
+        self.parse_query(Some(repeated), known)
+    }
+
+    fn parse_query<const N: usize>(
+        &self,
+        repeated: Option<&str>,
+        known: [&str; N],
+    ) -> Result<(Vec<String>, [Option<String>; N]), AppError> {
+        let (mut list, mut values) = (Vec::new(), [const { None }; N]);
         let query = self.query.as_deref().unwrap_or_default();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -200,10 +220,11 @@ impl Call {
             match slot {
                 Some(slot @ None) => *slot = Some(decode(value)?),
                 Some(_) => return Err(duplicate_parameter()),
-                None => return Err(self.unknown_parameter(&known)),
+                None if repeated == Some(name) => list.push(decode(value)?),
+                None => return Err(self.unknown_parameter(&[repeated.as_slice(), &known].concat())),
             }
         }
-        Ok(values)
+        Ok((list, values))
     }
 
     /// Refuses any query parameter.

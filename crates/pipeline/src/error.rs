@@ -124,6 +124,7 @@ fn http_status(error: &AppError) -> StatusCode {
         AppError::Denied { .. } | AppError::ReaderDenied => StatusCode::FORBIDDEN,
         AppError::LockedOut { .. } => StatusCode::TOO_MANY_REQUESTS,
         AppError::NotFound(_) => StatusCode::NOT_FOUND,
+        AppError::Gone(_) => StatusCode::GONE,
         AppError::Conflict(_) | AppError::NotForced(_) => StatusCode::CONFLICT,
         AppError::OtherVersion { .. }
         | AppError::Replaced

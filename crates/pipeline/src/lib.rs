@@ -22,6 +22,7 @@ pub mod router;
 mod strategy;
 mod token;
 mod trace;
+mod watcher;
 
 pub use call::Call;
 pub use caller::Guard;

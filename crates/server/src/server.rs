@@ -318,7 +318,9 @@ impl Components {
             idle_max: Duration::from_secs(settings.idle_max.get()),
             ..ConnectionLimits::behind(&settings.access.proxies)
         };
-        let frontends = self.frontends(settings, tls.clone(), &stop);
+        let watches = self.watches(&limits, &stop);
+        tokio::spawn(Arc::clone(&watches).follow());
+        let frontends = self.frontends(settings, tls.clone(), &watches, &stop);
         let tls_watcher = tls.clone().map(|tls| tokio::spawn(tls.follow()));
         let serve_task = serve(listener, tls.clone(), frontends, limits, stop.clone());
         Server {

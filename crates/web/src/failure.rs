@@ -117,7 +117,7 @@ pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
         AppError::OtherVersion { .. } | AppError::Replaced | AppError::NoVersionExpected => {
             ErrorKind::Changed
         }
-        AppError::Invalid(_) | AppError::Conflict(_) | AppError::NotForced(_) => {
+        AppError::Invalid(_) | AppError::Conflict(_) | AppError::NotForced(_) | AppError::Gone(_) => {
             ErrorKind::Invalid { reason: reason() }
         }
         AppError::Unconfirmed { .. } => ErrorKind::Unavailable { reason: UNCONFIRMED.to_owned() },

@@ -193,6 +193,14 @@ impl Consensus for Member {
         self.applied().index
     }
 
+    fn lineage(&self) -> Option<[u8; 16]> {
+        Some([1; 16])
+    }
+
+    fn staleness(&self) -> Duration {
+        if self.local.is_some() { Duration::MAX } else { Duration::ZERO }
+    }
+
     fn is_leader(&self) -> bool {
         self.cluster.leader.load(Ordering::Relaxed) == self.id
     }

@@ -24,4 +24,5 @@ mod stale_tokens;
 mod supervisor;
 mod tamper;
 mod vault_fixture;
+mod watch;
 mod wrap_stamps;

@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 61] = [
+const SUCCESSES: [Step; 62] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -86,6 +86,7 @@ const SUCCESSES: [Step; 61] = [
     (Caller::AllowlistedAdmin, "POST /v1/secrets/db/b/move", r#"{"to": "db/c"}"#, 200, "secret.move", "db/b", 3),
     (Caller::Admin, "POST /v1/secrets/db/i/import", r#"{"created_at": "2020-01-01T00:00:00Z", "updated_at": "2020-01-01T00:00:00Z", "versions": [{"version": 7, "created_at": "2020-01-01T00:00:00Z", "data": {}}]}"#, 200, "secret.import", "db/i", 7),
     (Caller::Admin, "DELETE /v1/secrets/db/c?recoverable=true", "", 204, "secret.delete", "db/c", 3),
+    (Caller::AllowlistedAdmin, "GET /v1/watch?prefix=db/", "", 200, "secret.watch", "db/", 0),
     (Caller::Admin, "GET /v1/deleted", "", 200, "secret.list_deleted", "", 0),
     (Caller::Admin, "POST /v1/secrets/db/c/undelete", "{}", 200, "secret.undelete", "db/c", 3),
     (Caller::Admin, "DELETE /v1/secrets/db/c", "", 204, "secret.delete", "db/c", 3),
@@ -232,6 +233,9 @@ async fn records_each_request_once_in_response_order() {
         let response = send_step(&mut connection, &bearers, step, &[media_type]).await;
         assert_eq!(response.status, step.3, "{step:?}: {response:?}");
         expected.push(expected_fields(step, response.request_id()));
+        if response.is_endless() {
+            connection = Connection::open(vault.address()).await;
+        }
         // Health probes are not audited.
         for probe in ["/healthz", "/readyz", "/servingz"] {
             assert_eq!(connection.exchange("GET", probe, &[], "").await.status, 200);

@@ -15,6 +15,7 @@ use crate::callers::{BEHIND_PROXY, from_address, new_guess};
 use crate::leak::{Canaries, canary, files_under};
 use crate::offline_storage::open_node;
 use crate::vault::Vault;
+use crate::watch::stream::Stream;
 
 /// An allowlisted address. Denied requests and lockouts use addresses outside 10.0.0.0/8.
 const READER: &str = "10.0.0.1";
@@ -250,7 +251,14 @@ async fn moved_secrets(run: &mut Run, scenario: &str) {
     let name = format!("{scenario}/here");
     let value = run.secret(&format!("{scenario} moving value"));
     let body = json!({"name": name, "kind": "manual", "value": value});
+    let mut watch = Stream::open(run.admin(Method::GET, &format!("/v1/watch?prefix={name}"))).await;
     run.send_revealing("created", run.admin(Method::POST, "/v1/secrets").json(&body), 201).await;
+    while let Some(line) = watch.text().await {
+        run.captured.push(("watch".to_owned(), line.clone()));
+        if line.contains("created") {
+            break;
+        }
+    }
     let relocate = |run: &Run, from: &str, verb: &str, to: &str| {
         let path = format!("/v1/secrets/{scenario}/{from}/{verb}");
         run.admin(Method::POST, &path).json(&json!({"to": format!("{scenario}/{to}")}))

@@ -41,6 +41,7 @@ mod typed_client;
 mod untrusted_peers;
 mod vault_api;
 mod volume;
+mod watch;
 mod web_ui;
 mod writers;
 

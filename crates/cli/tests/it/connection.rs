@@ -23,6 +23,11 @@ impl RawResponse {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
 
+    /// Whether this is a watch. Its body is not read, so the connection cannot be reused.
+    pub(crate) fn is_endless(&self) -> bool {
+        self.header("x-accel-buffering").is_some()
+    }
+
     pub(crate) fn request_id(&self) -> &str {
         self.header("x-request-id").unwrap()
     }
@@ -74,6 +79,7 @@ impl Connection {
         let mut response = RawResponse { status, headers, body: String::new() };
         response.body = match response.header("content-length") {
             Some(length) => self.text(length.parse().unwrap()).await,
+            None if response.is_endless() => String::new(),
             None if response.header("transfer-encoding") == Some("chunked") => self.chunks().await,
             None => String::new(),
         };

@@ -60,6 +60,7 @@ mod validators;
 mod vault;
 mod vault_access;
 mod vault_clients;
+mod watch;
 mod web_ui;
 
 use hyperion_vault_fixtures::{emulator, postgres_server};

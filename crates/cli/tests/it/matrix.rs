@@ -12,6 +12,7 @@ use crate::callers::{
     behind_proxy, create_role, from_address, issue_token, new_guess, revoke_token, token_with_permissions,
 };
 use crate::vault::{ADMIN, Vault, expect};
+use crate::watch::stream::available_text;
 
 /// The authorization that a route requires.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +21,8 @@ enum Access {
     Probe,
     /// An allowlisted address, plus a matching rule if `VAULT_READ_AUTH=token`.
     Reader,
+    /// Like `Reader`, but a token that is sent must be valid.
+    Watcher,
     /// Any valid token.
     Token,
     /// A token whose role has a matching rule.
@@ -33,7 +36,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 57] = [
+const TABLE: [(&str, Access); 58] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -47,6 +50,7 @@ const TABLE: [(&str, Access); 57] = [
     ("GET /v1/versions/{name}", Access::Rule),
     ("POST /v1/secrets/{name}/undelete", Access::Rule),
     ("GET /v1/deleted", Access::Token),
+    ("GET /v1/watch", Access::Watcher),
     ("POST /v1/secrets/{name}/move", Access::RuleAndAddress),
     ("POST /v1/secrets/{name}/copy", Access::RuleAndAddress),
     ("POST /v1/secrets/{name}/import", Access::Rule),
@@ -124,6 +128,7 @@ type Grid = [[u16; CALLERS.len()]; ADDRESSES.len()];
 const PROBE: Grid = [[OK; 7]; 3];
 const READER: Grid = [[OK; 7], [403; 7], [403; 7]];
 const READER_WITH_TOKEN: Grid = [[401, 401, 401, 401, 403, OK, OK], [403; 7], [403; 7]];
+const WATCHER: Grid = [[OK, 401, 401, 401, OK, OK, OK], [403; 7], [403; 7]];
 const TOKEN: Grid = [[401, 401, 401, 401, OK, OK, OK]; 3];
 const RULE: Grid = [[401, 401, 401, 401, 403, OK, OK]; 3];
 const RULE_FROM_INSIDE: Grid = [
@@ -141,8 +146,9 @@ const METRICS: Grid = [
 fn grid(access: Access, read_auth: &str) -> Grid {
     match access {
         Access::Probe => PROBE,
-        Access::Reader if read_auth == "token" => READER_WITH_TOKEN,
+        Access::Reader | Access::Watcher if read_auth == "token" => READER_WITH_TOKEN,
         Access::Reader => READER,
+        Access::Watcher => WATCHER,
         Access::Token => TOKEN,
         Access::Rule => RULE,
         Access::RuleAndAddress => RULE_FROM_INSIDE,
@@ -315,6 +321,7 @@ impl Matrix {
             }
             Endpoint::RevokeShare => (path("0"), Value::Null),
             Endpoint::ChangePassword => (path(""), json!({"current_password": "a", "new_password": "b"})),
+            Endpoint::Watch => (path("") + "?prefix=" + &secret, Value::Null),
             Endpoint::ReviewAccess => (path("") + "?name=a", Value::Null),
             Endpoint::ListHolders => (path("") + "?role=with", Value::Null),
             Endpoint::DisablePerson | Endpoint::EnablePerson | Endpoint::OffboardPerson => {
@@ -369,7 +376,7 @@ impl Matrix {
             let response = self.response(cell).await;
             let challenged = response.headers().contains_key(WWW_AUTHENTICATE);
             let status = response.status().as_u16();
-            let text = response.text().await.unwrap();
+            let text = available_text(response).await;
             let body: Value = serde_json::from_str(&text).unwrap_or_default();
             let has_only_error =
                 body.as_object().is_some_and(|body| body.len() == 1 && body.contains_key("error"));

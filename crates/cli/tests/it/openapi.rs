@@ -75,6 +75,8 @@ fn responses_match_schema() {
         schemathesis
             .args(["run", &format!("http://{}/v1/openapi.json", vault.address())])
             .args(["--header", &format!("Authorization: Bearer {ADMIN}")])
+            // A cursor of no cluster, so that a watch gets 410 instead of an endless response.
+            .args(["--header", &format!("Last-Event-ID: {}", "0".repeat(40))])
             .args([which, "RevokeToken"])
             .args(["--phases", "examples,coverage,fuzzing", "--max-examples", "20"])
             .args(["--checks", CHECKS, "--generation-deterministic", "--request-timeout", "20"])

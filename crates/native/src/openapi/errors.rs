@@ -16,13 +16,14 @@ struct ErrorResponse {
 }
 
 #[rustfmt::skip]
-const ERROR_RESPONSES: [ErrorResponse; 12] = [
+const ERROR_RESPONSES: [ErrorResponse; 13] = [
     ErrorResponse { status: 400, name: "Invalid", description: "The request is invalid; see the error message" },
     ErrorResponse { status: 401, name: "Unauthenticated", description: "The token is missing or invalid" },
     ErrorResponse { status: 403, name: "Denied", description: "The client's address or token lacks permission" },
     ErrorResponse { status: 404, name: "NotFound", description: "The resource does not exist" },
     ErrorResponse { status: 408, name: "TooSlow", description: "Reading the request body timed out" },
     ErrorResponse { status: 409, name: "Conflict", description: "The request conflicts with the current state" },
+    ErrorResponse { status: 410, name: "Gone", description: "The changes after the cursor are no longer available" },
     ErrorResponse { status: 412, name: "Precondition", description: "If-Match does not match, or this node has not reached X-Vault-Index" },
     ErrorResponse { status: 413, name: "TooLarge", description: "The body is too large" },
     ErrorResponse { status: 415, name: "MediaType", description: "The content type is not supported" },
@@ -75,7 +76,8 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
                 )
         }
         408 | 413 | 415 => takes_body,
-        409 => route.method != "GET" && !is_read_only,
+        409 => (route.method != "GET" && !is_read_only) || route.endpoint == Endpoint::Watch,
+        410 => route.endpoint == Endpoint::Watch,
         _ => true,
     }
 }

@@ -49,6 +49,10 @@ impl Consensus for RaftConsensus {
         self.0.is_single_node()
     }
 
+    fn lineage(&self) -> Option<[u8; 16]> {
+        self.0.lineage()
+    }
+
     fn staleness(&self) -> Duration {
         self.0.staleness()
     }

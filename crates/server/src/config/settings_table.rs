@@ -290,6 +290,12 @@ pub const DELETED_KEEP_SECS: Setting = Setting {
     default: Default::Is("2592000"),
     doc: "How long a secret deleted with `?recoverable=true`, or a disabled KV mount, can be recovered, in seconds.",
 };
+pub const WATCH_KEEP: Setting = Setting {
+    name: "VAULT_WATCH_KEEP",
+    values: Values::Number { min: 1, max: 1_000_000 },
+    default: Default::Is("10000"),
+    doc: "Number of changes retained so that a [watch](watch.md) can resume. The leader's value applies to the cluster.",
+};
 pub const TARGET_CA_FILE: Setting = Setting {
     name: "VAULT_TARGET_CA_FILE",
     values: Values::Path,
@@ -432,6 +438,7 @@ pub const TABLE: &[&Setting] = &[
     &ROTATION_ENABLED,
     &ROTATION_POLL_SECS,
     &DELETED_KEEP_SECS,
+    &WATCH_KEEP,
     &TARGET_CA_FILE,
     &NODE_ID,
     &PEERS,

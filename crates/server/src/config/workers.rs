@@ -8,7 +8,7 @@ use hyperion_vault_core::time::Seconds;
 use super::environment::Environment;
 use super::settings_table::{
     AUDIT_ANCHOR_SECS, DELETED_KEEP_SECS, KMS_REWRAP_ENABLED, KMS_REWRAP_MAX_PER_SEC, KMS_REWRAP_POLL_SECS,
-    ROTATION_ENABLED, ROTATION_POLL_SECS, TARGET_CA_FILE,
+    ROTATION_ENABLED, ROTATION_POLL_SECS, TARGET_CA_FILE, WATCH_KEEP,
 };
 
 /// All durations are at least one second.
@@ -20,6 +20,8 @@ pub struct Workers {
     pub rotation_poll: Seconds,
     /// Retention period of recoverably deleted secrets.
     pub deleted_keep: Seconds,
+    /// Number of changes retained for watches.
+    pub watch_keep: u64,
     /// PEM file of CA certificates used to verify databases.
     pub target_ca_file: Option<PathBuf>,
     /// Interval at which the audit log head is anchored.
@@ -33,6 +35,7 @@ impl Workers {
             rotation_enabled: env.flag(&ROTATION_ENABLED),
             rotation_poll: Seconds::new(env.number(&ROTATION_POLL_SECS)),
             deleted_keep: Seconds::new(env.number(&DELETED_KEEP_SECS)),
+            watch_keep: env.number(&WATCH_KEEP),
             target_ca_file: env.path(&TARGET_CA_FILE),
             audit_anchor: Seconds::new(env.number(&AUDIT_ANCHOR_SECS)),
             rewrap: read_rewrap(env),

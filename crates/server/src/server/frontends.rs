@@ -24,9 +24,10 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::watch::{KEEP_ALIVE_INTERVAL, WatchLimits, Watches};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_compat::VaultApi;
-use hyperion_vault_http::serve::Handler;
+use hyperion_vault_http::serve::{ConnectionLimits, Handler};
 use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_native::NativeApi;
 use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError};
@@ -89,6 +90,7 @@ impl Components {
         &self,
         settings: Settings,
         tls: Option<Arc<ReloadableTls>>,
+        watches: &Arc<Watches>,
         stop: &CancellationToken,
     ) -> Frontends {
         // Use a monotonic clock, so that a clock jump neither ends nor extends lockouts.
@@ -96,11 +98,22 @@ impl Components {
         let lockouts = Arc::new(LockoutGuard::new(settings.access.lockout, clock, Arc::clone(&self.metrics)));
         // All frontends share the issuer cache and the concurrency limit for password hashing.
         let logins = Arc::new(self.logins());
-        let native = self.native_api(&settings, Arc::clone(&lockouts), Arc::clone(&logins), stop);
+        let use_cases =
+            || self.native_api(&settings, Arc::clone(&lockouts), Arc::clone(&logins), watches, stop);
+        let native = use_cases();
         let vault = settings.access.serves_vault_api.then(|| Arc::new(self.vault_api(Arc::clone(&logins))));
-        let web_ui = Arc::new(self.web_ui(&settings, Arc::clone(&lockouts), logins, tls.is_some(), stop));
+        let web_ui = Arc::new(self.web_ui(&settings, use_cases(), tls.is_some()));
         let pipeline = self.pipeline(settings, tls, lockouts);
         Frontends { pipeline: Arc::new(pipeline), native: Arc::new(native), web_ui, vault }
+    }
+
+    /// Watches may take only half of the connections, and must send data often enough not to appear idle.
+    pub(super) fn watches(&self, connections: &ConnectionLimits, stop: &CancellationToken) -> Arc<Watches> {
+        let limits = WatchLimits {
+            watches_max: connections.connections_max / 2,
+            keep_alive: KEEP_ALIVE_INTERVAL.min(connections.idle_max / 2),
+        };
+        Arc::new(Watches::new(Arc::clone(&self.replica), limits, stop.clone()))
     }
 
     fn auth_settings(&self) -> Arc<AuthSettings> {
@@ -214,6 +227,7 @@ impl Components {
         settings: &Settings,
         lockouts: Arc<LockoutGuard>,
         logins: Arc<Logins>,
+        watches: &Arc<Watches>,
         stop: &CancellationToken,
     ) -> NativeApi {
         let (replica, grants, sealing) = (&self.replica, &self.grants, &self.sealing);
@@ -221,6 +235,7 @@ impl Components {
         NativeApi {
             secrets: Arc::clone(&self.secrets),
             kv_mounts: self.kv_mounts(),
+            watches: Arc::clone(watches),
             shares: Shares::new(Arc::clone(replica), Arc::clone(&self.entropy)),
             roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
             tokens: Tokens::new(Arc::clone(replica), Arc::clone(sealing), Arc::clone(grants)),
@@ -266,14 +281,7 @@ impl Components {
         }
     }
 
-    fn web_ui(
-        &self,
-        settings: &Settings,
-        lockouts: Arc<LockoutGuard>,
-        logins: Arc<Logins>,
-        has_tls: bool,
-        stop: &CancellationToken,
-    ) -> WebUi {
+    fn web_ui(&self, settings: &Settings, use_cases: NativeApi, has_tls: bool) -> WebUi {
         let (replica, grants) = (&self.replica, &self.grants);
         let NativeApi {
             secrets,
@@ -295,7 +303,8 @@ impl Components {
             lockouts,
             readiness,
             metrics: _,
-        } = self.native_api(settings, lockouts, logins, stop);
+            watches: _,
+        } = use_cases;
         WebUi {
             audit_trails: Arc::new(self.audit_trails(settings)),
             target_tester: TargetTester::new(Arc::clone(&secrets), Arc::clone(&self.target)),

@@ -7,7 +7,7 @@ use hyperion_vault_app::secrets::RotationDependencies;
 use hyperion_vault_app::worker::{
     AccessSweep, AuditAnchor, BackfillTimer, BackupTimer, Expiry, GrantCheck, MountPurge, Purge,
     RecoveryBackfill, RestoreCleanup, Rewrap, RewrapTimers, Rotation, RotationAttempts, ScheduledBackup,
-    StaleTokens, Supervisor, TokenUsage,
+    StaleTokens, Supervisor, TokenUsage, WatchKeep,
 };
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
@@ -86,6 +86,7 @@ impl Components {
         workers.run(AccessSweep { replica: Arc::clone(&self.replica) });
         workers.run(StaleTokens::new(Arc::clone(&self.replica)));
         workers.run(RestoreCleanup { replica: Arc::clone(&self.replica) });
+        workers.run(WatchKeep { replica: Arc::clone(&self.replica), keep: settings.watch_keep });
         workers.run(TokenUsage { replica: Arc::clone(&self.replica), uses: Arc::clone(&self.uses) });
         workers
     }

@@ -8,6 +8,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use axum::extract::Request;
 use axum::response::Response;
+use futures::FutureExt;
+use futures::future::join;
 use hyperion_vault_app::access_review::AccessReview;
 use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::audit_trails::AuditTrails;
@@ -35,6 +37,7 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::watch::{WatchLimits, Watches};
 use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_audit::AuditLog;
@@ -63,6 +66,7 @@ pub(crate) const ADMIN_TOKEN: &str = "bootstrap-token-of-the-simulated-cluster";
 const MASTER_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 const NO_LOCKOUTS: LockoutConfig =
     LockoutConfig { failures_max: 0, window: Seconds::new(1), lockout: Seconds::new(1), entries_max: 1 };
+const WATCH_LIMITS: WatchLimits = WatchLimits { watches_max: 64, keep_alive: Duration::from_millis(300) };
 
 pub(crate) struct Server {
     pub(crate) node: Arc<Node>,
@@ -78,7 +82,8 @@ impl Server {
         let native = parts.native_api(&node);
         let server =
             Server { pipeline: parts.pipeline(&native), vault: parts.vault_api(&native), native, node };
-        (Arc::new(server), parts.run_in_background())
+        let feed = parts.watches.clone().follow();
+        (Arc::new(server), join(feed, parts.run_in_background()).map(drop))
     }
 
     pub(crate) async fn handle(&self, mut request: Request) -> Response {
@@ -99,6 +104,7 @@ struct Parts {
     sealing: Arc<Sealing>,
     settings: Arc<AuthSettings>,
     audit_log: Arc<AuditLog>,
+    watches: Arc<Watches>,
 }
 
 impl Parts {
@@ -107,6 +113,7 @@ impl Parts {
         let keys = Arc::new(LocalProvider::new(parse_master_key(MASTER_KEY).unwrap(), entropy.clone()));
         let replica = Arc::new(Replica::new(Arc::new(RaftConsensus(node.clone())), node.cluster_clock()));
         Parts {
+            watches: Arc::new(Watches::new(replica.clone(), WATCH_LIMITS, CancellationToken::new())),
             sealing: Arc::new(Sealing::new(keys.clone(), entropy.clone())),
             settings: Arc::new(AuthSettings::new(replica.clone(), grants.clone())),
             audit_log: Arc::new(AuditLog::danger_discarding(node.cluster_clock())),
@@ -204,6 +211,7 @@ impl Parts {
             logins,
             secrets,
             kv_mounts,
+            watches: self.watches.clone(),
             shares: Shares::new(replica.clone(), entropy.clone()),
             roles: Roles::new(replica.clone(), grants.clone()),
             tokens: Tokens::new(replica.clone(), sealing.clone(), grants.clone()),

@@ -154,7 +154,9 @@ fn action_category(action: Action) -> &'static str {
         Action::SecretRotate | Action::SecretPrepare | Action::SecretApply | Action::SecretConfirm => {
             "rotate"
         }
-        Action::SecretList | Action::SecretListDeleted | Action::SecretVersions => "list",
+        Action::SecretList | Action::SecretListDeleted | Action::SecretVersions | Action::SecretWatch => {
+            "list"
+        }
         Action::SecretDelete
         | Action::SecretDeleteVersions
         | Action::SecretDestroyVersions

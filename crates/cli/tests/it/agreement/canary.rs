@@ -32,6 +32,7 @@ const MORE_REQUESTS: &[&str] = &[
     "POST /ui/edit/app/db seen=2&pair_key=renamed&pair_value=&pair_value_kept=key",
     "POST /ui/health retry=app/db",
     r#"POST /v1/secrets/app/db/import {"created_at":"2020-01-01T00:00:00Z","updated_at":"2020-01-01T00:00:00Z","versions":[{"version":1,"created_at":"2020-01-01T00:00:00Z"}]}"#,
+    "GET /v1/watch?prefix=app/db",
     "LIST /v1/secret/metadata",
     "GET /v1/secrets/app%2Fdb",
     "GET /v1/secrets/app/db/",

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::caller::Caller;
 use super::policy::{self, Rules};
 use crate::vault::{ADMIN, Vault};
+use crate::watch::stream::available_text;
 
 /// Part of every stored value of `app/db`.
 pub(super) const CANARY: &str = "CANARY";
@@ -105,7 +106,7 @@ impl Fixture {
         }
         let response = caller.build(&request).send().await.unwrap();
         let (status, headers) = (response.status().as_u16(), format!("{:?}", response.headers()));
-        let body = response.text().await.unwrap();
+        let body = available_text(response).await;
         let has_changed = self.snapshot().await != before;
         self.prepared = (!has_changed).then_some((state, before));
         Outcome { status, headers, body, has_changed }

@@ -16,7 +16,7 @@ fn text(text: &str) -> SecretText {
     SecretText::new(Zeroizing::new(text.to_owned()))
 }
 
-fn client(cluster: &Cluster, ids: &[u64], try_for_secs: u64) -> Client {
+pub(super) fn client(cluster: &Cluster, ids: &[u64], try_for_secs: u64) -> Client {
     let addresses = ids.iter().map(|id| cluster.url(*id)).collect();
     let try_for = Duration::from_secs(try_for_secs);
     Client::new(ClientConfig {
