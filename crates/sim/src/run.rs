@@ -55,6 +55,7 @@ async fn phases(main: &Arc<Process>) -> Result<(), String> {
     let until = Instant::now() + FAULT_PHASE;
     let mut tasks = vec![faults::inject(Arc::clone(main), Arc::clone(&cluster), until).boxed()];
     tasks.extend((0..CLIENTS).map(|_| Arc::clone(&workload).run_client(until).boxed()));
+    tasks.push(Arc::clone(&workload).run_watcher(until).boxed());
     // Never both: a simulated backup must be small.
     match main.world.random.number(0..100) {
         0..35 => tasks.push(Arc::clone(&workload).back_up_and_restore(until).boxed()),

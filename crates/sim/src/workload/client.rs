@@ -49,7 +49,7 @@ impl Request {
         Request { body: body.to_string().into(), ..self }
     }
 
-    fn to_http(&self) -> axum::extract::Request {
+    pub(super) fn to_http(&self) -> axum::extract::Request {
         let (method, path) = self.line.split_once(' ').unwrap();
         let mut request = axum::http::Request::builder()
             .method(method)

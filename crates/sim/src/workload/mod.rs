@@ -3,6 +3,7 @@
 mod client;
 mod credentials;
 mod secrets;
+mod watcher;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ pub(crate) struct Workload {
     client: Client,
     secrets: secrets::Secrets,
     credentials: credentials::Credentials,
+    watcher: watcher::Watcher,
     backup_history: Mutex<Vec<(Span, Operation)>>,
 }
 
@@ -30,6 +32,7 @@ impl Workload {
             client: Client::new(Arc::clone(cluster)),
             secrets: secrets::Secrets::default(),
             credentials: credentials::Credentials::default(),
+            watcher: watcher::Watcher::default(),
             backup_history: Mutex::default(),
         })
     }
@@ -44,6 +47,10 @@ impl Workload {
             }
             sleep(random.millis(1..120)).await;
         }
+    }
+
+    pub(crate) async fn run_watcher(self: Arc<Self>, until: Instant) {
+        self.watcher.run(&self.client, until).await;
     }
 
     /// Takes one backup and restores it a few seconds later, while the clients continue.
@@ -96,6 +103,7 @@ impl Workload {
         let shared = self.backup_history.lock().clone();
         let restore = shared.last().map(|(span, _)| *span);
         self.credentials.verify(&self.client, restore.as_slice()).await?;
-        self.secrets.verify(&self.client, &shared).await
+        self.secrets.verify(&self.client, &shared).await?;
+        self.watcher.verify(&self.client, &self.secrets.acknowledged(), restore.as_slice().len()).await
     }
 }

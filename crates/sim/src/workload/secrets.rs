@@ -77,6 +77,19 @@ impl Secrets {
         Ok(())
     }
 
+    /// Returns the start, name and version of each acknowledged write.
+    pub(super) fn acknowledged(&self) -> Vec<(u64, String, u64)> {
+        let mut writes = Vec::new();
+        for (key, history) in &*self.histories.lock() {
+            for (span, operation) in history {
+                if let Operation::Write { version: Some(version), .. } = operation {
+                    writes.push((span.start, key.name.clone(), *version));
+                }
+            }
+        }
+        writes
+    }
+
     fn last_written(&self, key: &Key) -> u64 {
         let version = |(_, operation): &(Span, Operation)| match *operation {
             Operation::Write { version, .. } => version,
