@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::{Parser, Subcommand, ValueEnum};
 
-use part::{builds, growth, one_node, peer, remote_kms, three_nodes};
+use part::{builds, growth, one_node, peer, remote_kms, three_nodes, watch};
 use report::Report;
 use rounds::Schedule;
 
@@ -45,6 +45,9 @@ struct RunArguments {
     /// The `--release` build, which the part `builds` compares with `--vault`
     #[arg(long)]
     release: Option<PathBuf>,
+    /// A build without the change log, whose writes the part `watch` compares with `--vault`
+    #[arg(long)]
+    baseline: Option<PathBuf>,
     /// Path of the OpenBao binary to compare with
     #[arg(long)]
     openbao: Option<PathBuf>,
@@ -65,6 +68,9 @@ struct RunArguments {
     /// Maximum number of secrets in the `growth` part
     #[arg(long, default_value_t = 1_000_000)]
     secrets: u32,
+    /// Number of watchers in the `watch` part
+    #[arg(long, default_value_t = 1_000)]
+    watchers: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -75,6 +81,7 @@ enum Part {
     Peer,
     RemoteKms,
     Growth,
+    Watch,
 }
 
 #[tokio::main]
@@ -114,6 +121,11 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     }
     if is_wanted(Part::Growth) {
         report.add(growth::run(&environment, arguments.secrets, schedule).await.context("growth")?)?;
+    }
+    if is_wanted(Part::Watch) {
+        let baseline = arguments.baseline.as_deref();
+        report
+            .add(watch::run(&environment, baseline, arguments.watchers, schedule).await.context("watch")?)?;
     }
     report.write(&arguments.json)
 }

@@ -6,3 +6,4 @@ pub(crate) mod one_node;
 pub(crate) mod peer;
 pub(crate) mod remote_kms;
 pub(crate) mod three_nodes;
+pub(crate) mod watch;

@@ -254,6 +254,10 @@ impl Vault {
         client(&self.nodes.first().context("the cluster has no nodes")?.address, self.ca_certificate()?)
     }
 
+    pub(crate) fn client_of(&self, node: &Server) -> anyhow::Result<Client> {
+        client(&node.address, self.ca_certificate()?)
+    }
+
     /// Returns a CLI command that is signed in to the first node.
     pub(crate) fn cli(&self, environment: &Environment) -> anyhow::Result<Command> {
         let address = &self.nodes.first().context("the cluster has no nodes")?.address;
@@ -295,7 +299,7 @@ fn client(address: &str, authorities: Option<Vec<u8>>) -> anyhow::Result<Client>
     Ok(Client::new(config)?)
 }
 
-fn secret(name: String) -> CreateSecretRequest {
+pub(crate) fn secret(name: String) -> CreateSecretRequest {
     CreateSecretRequest {
         name,
         kind: Kind::Manual,
