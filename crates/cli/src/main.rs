@@ -33,6 +33,7 @@ mod server;
 mod signals;
 mod value_input;
 mod vaults;
+mod watch;
 
 use std::process::ExitCode;
 
@@ -65,6 +66,7 @@ enum Command {
     #[command(flatten)]
     Admin(admin::AdminCommand),
     Run(run::RunArgs),
+    Watch(watch::WatchArgs),
     Login(login::LoginArgs),
     Vaults(vaults::VaultsArgs),
     Status(members::NodesArgs),
@@ -143,6 +145,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Token(args) => grants::run_token(&args)?,
         Command::Admin(command) => return admin::run(&command),
         Command::Run(args) => return run::run(&args),
+        Command::Watch(args) => watch::run(&args)?,
         Command::Login(args) => login::run(&args)?,
         Command::Vaults(args) => vaults::run(&args)?,
         Command::Status(args) => {

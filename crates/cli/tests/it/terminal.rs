@@ -22,6 +22,7 @@ mod shell;
 mod typo;
 mod vault_api;
 mod vaults;
+mod watch;
 
 use std::fs;
 use std::io::{Read, Write};

@@ -1,0 +1,44 @@
+//! The `watch` command.
+
+use std::fs::File;
+
+use serde_json::Value;
+
+use super::program::wait_for_text;
+use super::{command, expect_code, run};
+use crate::callers::{revoke_token, token_with_permissions};
+use crate::vault::Vault;
+use crate::watch::put;
+
+#[tokio::test]
+async fn prints_changes_across_restart_until_access_ends() {
+    let mut vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    let token = token_with_permissions(&vault, "app", &[("read", "app/*")]).await;
+    let start = |vault: &Vault, file: &str, words: &[&str]| {
+        let out = File::create(vault.home().join(file)).unwrap();
+        let mut watch = command(vault, words);
+        watch.env("VAULT_TOKEN", &token).stderr(out.try_clone().unwrap()).stdout(out).spawn().unwrap()
+    };
+    let mut json = start(&vault, "json", &["watch", "--json", "app/"]);
+    wait_for_text(&vault.home().join("json"), "watching").await;
+    put(&vault, "app/a").await;
+    let printed = wait_for_text(&vault.home().join("json"), "\"created\"}\n").await;
+    let first: Value = serde_json::from_str(printed.lines().nth(1).unwrap()).unwrap();
+
+    let address = vault.address().to_owned();
+    vault.kill();
+    vault.set("VAULT_API_LISTEN", &address);
+    vault.resume();
+    vault.http = reqwest::Client::new();
+    put(&vault, "app/a").await;
+    let printed = wait_for_text(&vault.home().join("json"), "updated").await;
+    assert_eq!(printed.matches("app/a").count(), 2, "{printed}");
+    let mut text = start(&vault, "text", &["watch", "--after", first["cursor"].as_str().unwrap()]);
+    let printed = wait_for_text(&vault.home().join("text"), "Z  updated      2  app/a\n").await;
+    assert_eq!(printed.lines().count(), 2, "{printed}");
+
+    revoke_token(&vault, "app").await;
+    put(&vault, "app/a").await;
+    assert_eq!([json.wait().unwrap().code(), text.wait().unwrap().code()], [Some(4); 2]);
+    expect_code(&run(&vault, &["watch", "--after", "x"]), 1, "invalid cursor");
+}
