@@ -5,6 +5,7 @@ mod audit;
 mod backup;
 mod backup_file;
 mod bulk;
+mod change_waiter;
 mod cluster;
 mod collection;
 mod compose;

@@ -27,9 +27,10 @@ use termination::Termination;
 use token_renewer::TokenRenewer;
 use tokio::process::Command;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
+use crate::change_waiter::ChangeWaiter;
 use crate::collection::ReadError;
 use crate::duration::parse_secs;
 use crate::failure::SpawnError;
@@ -67,7 +68,7 @@ pub(crate) struct RunArgs {
     /// Action to take when a secret changes
     #[arg(long, value_name = "restart|signal:NAME|ignore", value_parser = OnRotate::parse, default_value = "ignore")]
     on_rotate: OnRotate,
-    /// Interval between checks for new versions
+    /// Interval between checks for new versions while changes cannot be watched
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "15s")]
     poll: u64,
     /// Time to wait between SIGTERM and SIGKILL on a restart
@@ -140,6 +141,7 @@ struct Runner<'a> {
     /// The most recently observed versions.
     versions: Versions,
     next_poll: Instant,
+    changes: ChangeWaiter,
     /// The poll in progress. It runs as a task so that it cannot delay signal handling.
     poll_task: Option<JoinHandle<Result<Secrets, ReadError>>>,
     denials: u32,
@@ -168,7 +170,20 @@ impl<'a> Runner<'a> {
             (client, token)
         });
         let (next_poll, poll_task, denials, paused_until) = (next_poll(args.poll), None, 0, None);
-        Ok(Runner { args, sources, client, program, versions, next_poll, poll_task, denials, paused_until })
+        let mut changes = ChangeWaiter::default();
+        client.iter().for_each(|(client, _)| changes.track(client, secrets.selection()));
+        Ok(Runner {
+            args,
+            sources,
+            client,
+            program,
+            versions,
+            next_poll,
+            changes,
+            poll_task,
+            denials,
+            paused_until,
+        })
     }
 
     async fn supervise(mut self, mut signals: ForwardedSignals) -> anyhow::Result<Termination> {
@@ -217,7 +232,7 @@ impl<'a> Runner<'a> {
             status = self.program.ended() => Event::Exited(status.context("failed to wait for the program")?),
             number = signals.next() => Event::Signalled(number),
             poll_result = join_or_pending(&mut self.poll_task) => Event::PollFinished(poll_result.context("the polling task failed")?),
-            () = sleep_until(self.next_poll), if can_poll => Event::PollDue,
+            () = self.changes.changed(self.next_poll), if can_poll => Event::PollDue,
         };
         if matches!(event, Event::PollFinished(_)) {
             self.poll_task = None;
@@ -239,6 +254,7 @@ impl<'a> Runner<'a> {
             }
         };
         (self.next_poll, self.denials, self.paused_until) = (next_poll(self.args.poll), 0, None);
+        self.client.iter().for_each(|(client, _)| self.changes.track(client, secrets.selection()));
         let found = secrets.versions();
         if found == self.versions {
             return Ok(None);

@@ -7,6 +7,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::SecretMaterial;
 use zeroize::Zeroizing;
 
+use crate::change_waiter::Selection;
 use crate::collection::{Collection, Environment, ReadError, read_secret};
 use crate::field::{find_field, primary_value};
 
@@ -155,6 +156,13 @@ impl Secrets {
             self.named.insert(name.to_owned(), secret);
         }
         Ok(())
+    }
+
+    /// Returns the secrets and folders to watch. Only the name of a folder ends in a slash.
+    pub(super) fn selection(&self) -> Selection {
+        let all = self.named.keys().cloned().chain(self.all.iter().map(|source| source.name().to_owned()));
+        let (prefixes, names) = all.partition(|name| name.ends_with('/'));
+        Selection { names, prefixes }
     }
 
     pub(super) fn versions(&self) -> Versions {

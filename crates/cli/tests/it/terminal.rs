@@ -17,6 +17,7 @@ mod put;
 mod relocate;
 mod restart;
 mod run_all;
+mod run_watch;
 mod share;
 mod shell;
 mod typo;
