@@ -5,6 +5,7 @@ mod audit;
 mod backup;
 mod backup_file;
 mod bulk;
+mod change_waiter;
 mod cluster;
 mod collection;
 mod compose;
@@ -35,6 +36,7 @@ mod signals;
 mod sources;
 mod value_input;
 mod vaults;
+mod watch;
 
 use std::process::ExitCode;
 
@@ -67,6 +69,7 @@ enum Command {
     #[command(flatten)]
     Admin(admin::AdminCommand),
     Run(run::RunArgs),
+    Watch(watch::WatchArgs),
     Login(login::LoginArgs),
     Vaults(vaults::VaultsArgs),
     Status(members::NodesArgs),
@@ -145,6 +148,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Token(args) => grants::run_token(&args)?,
         Command::Admin(command) => return admin::run(&command),
         Command::Run(args) => return run::run(&args),
+        Command::Watch(args) => watch::run(&args)?,
         Command::Login(args) => login::run(&args)?,
         Command::Vaults(args) => vaults::run(&args)?,
         Command::Status(args) => {

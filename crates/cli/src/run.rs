@@ -26,8 +26,9 @@ use termination::Termination;
 use token_renewer::TokenRenewer;
 use tokio::process::Command;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 
+use crate::change_waiter::{ChangeWaiter, Selection};
 use crate::collection::ReadError;
 use crate::duration::parse_secs;
 use crate::failure::SpawnError;
@@ -75,9 +76,12 @@ pub(crate) struct RunArgs {
     /// Action to take when a secret changes
     #[arg(long, value_name = "restart|signal:NAME|ignore", value_parser = OnRotate::parse, default_value = "ignore")]
     on_rotate: OnRotate,
-    /// Interval between checks for new versions
+    /// Interval between checks for new versions while changes are not watched
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "15s")]
     poll: u64,
+    /// Only poll, so that several instances do not restart at the same time
+    #[arg(long)]
+    no_watch: bool,
     /// Time to wait between SIGTERM and SIGKILL on a restart
     #[arg(long, value_name = "TIME", value_parser = parse_secs, default_value = "10s")]
     stop_timeout: u64,
@@ -167,6 +171,7 @@ struct Runner<'a> {
     /// The most recently observed versions.
     versions: Versions,
     next_poll: Instant,
+    changes: ChangeWaiter,
     /// The poll in progress. It runs as a task so that it cannot delay signal handling.
     poll_task: Option<JoinHandle<Result<Snapshot, ReadError>>>,
     denials: u32,
@@ -189,7 +194,7 @@ impl<'a> Runner<'a> {
         client: Client,
         snapshot: Snapshot,
     ) -> anyhow::Result<Runner<'a>> {
-        let (versions, values) = (snapshot.versions(), snapshot.values?);
+        let (versions, selection, values) = (snapshot.versions(), snapshot.selection(), snapshot.values?);
         variables::check(&values.list, &args.program)?;
         let program = spawn(args, &values.list)?;
         let client = Some(client).filter(|_| !matches!(args.on_rotate, OnRotate::Ignore));
@@ -198,7 +203,7 @@ impl<'a> Runner<'a> {
             (client, token)
         });
         let (next_poll, poll_task, denials, paused_until) = (next_poll(args.poll), None, 0, None);
-        Ok(Runner {
+        let mut runner = Runner {
             args,
             remote,
             sources,
@@ -206,10 +211,20 @@ impl<'a> Runner<'a> {
             program,
             versions,
             next_poll,
+            changes: ChangeWaiter::default(),
             poll_task,
             denials,
             paused_until,
-        })
+        };
+        runner.track(selection);
+        Ok(runner)
+    }
+
+    /// Watches the secrets of a successful read.
+    fn track(&mut self, selection: Selection) {
+        if let Some((client, _)) = self.client.as_ref().filter(|_| !self.args.no_watch) {
+            self.changes.track(client, selection);
+        }
     }
 
     async fn supervise(mut self, mut signals: ForwardedSignals) -> anyhow::Result<Termination> {
@@ -259,7 +274,7 @@ impl<'a> Runner<'a> {
             status = self.program.ended() => Event::Exited(status.context("failed to wait for the program")?),
             number = signals.next() => Event::Signalled(number),
             poll_result = join_or_pending(&mut self.poll_task) => Event::PollFinished(Box::new(poll_result.context("the polling task failed")?)),
-            () = sleep_until(self.next_poll), if can_poll => Event::PollDue,
+            () = self.changes.changed(self.next_poll), if can_poll => Event::PollDue,
         };
         if matches!(event, Event::PollFinished(_)) {
             self.poll_task = None;
@@ -281,6 +296,7 @@ impl<'a> Runner<'a> {
             }
         };
         (self.next_poll, self.denials, self.paused_until) = (next_poll(self.args.poll), 0, None);
+        self.track(snapshot.selection());
         let found = snapshot.versions();
         if found == self.versions {
             return Ok(None);

@@ -16,6 +16,7 @@ pub(crate) use self::assignment::Assignment;
 use self::secrets::Secrets;
 pub(crate) use self::secrets::Versions;
 pub(crate) use self::values::{Naming, Value, Values};
+use crate::change_waiter::Selection;
 use crate::collection::{Collection, ReadError};
 use crate::failure::UsageError;
 use crate::output::printable;
@@ -178,6 +179,10 @@ impl Sources {
 impl Snapshot {
     pub(crate) fn versions(&self) -> Versions {
         self.secrets.versions()
+    }
+
+    pub(crate) fn selection(&self) -> Selection {
+        self.secrets.selection()
     }
 
     pub(crate) fn collections(&self) -> &[Collection] {

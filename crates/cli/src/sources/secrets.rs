@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::SecretMaterial;
 
+use crate::change_waiter::Selection;
 use crate::collection::{Collection, ReadError, read_secret};
 
 /// Each secret's version number and creation time in Unix milliseconds. The time is needed because a recreated secret
@@ -31,6 +32,14 @@ impl Secrets {
 
     pub(super) fn get(&self, name: &str) -> Option<&SecretMaterial> {
         self.named.get(name).or_else(|| self.collected().find(|secret| secret.name == name))
+    }
+
+    /// Returns the secrets and folders to watch. Only the name of a folder ends in a slash.
+    pub(super) fn selection(&self) -> Selection {
+        let collections = self.collections.iter().map(|collection| collection.name().to_owned());
+        let (prefixes, names) =
+            self.named.keys().cloned().chain(collections).partition(|name| name.ends_with('/'));
+        Selection { names, prefixes }
     }
 
     pub(super) fn versions(&self) -> Versions {

@@ -22,11 +22,13 @@ mod references;
 mod relocate;
 mod restart;
 mod run_all;
+mod run_watch;
 mod share;
 mod shell;
 mod typo;
 mod vault_api;
 mod vaults;
+mod watch;
 
 use std::fs;
 use std::io::{Read, Write};

@@ -115,7 +115,7 @@ async fn url_follows_rotation_and_survives_unusable_versions() {
     create(&vault, "app", json!({"DATABASE_URL": "postgres://app:${db/password}@db"})).await;
     let (out, err) = (vault.home().join("out"), vault.home().join("err"));
     let script = "echo \"has $DATABASE_URL\"; exec sleep 60";
-    let options = "run --layer app --expand-from db --on-rotate restart --poll 1s -- sh -c";
+    let options = "run --layer app --expand-from db --on-rotate restart --poll 1h -- sh -c";
     let mut run = command(&vault, &options.split(' ').chain([script]).collect::<Vec<_>>());
     let mut child =
         run.stdout(File::create(&out).unwrap()).stderr(File::create(&err).unwrap()).spawn().unwrap();
