@@ -1,4 +1,4 @@
-//! Combines the documents of a JSON or YAML file into one map.
+//! Combines the documents of a file into one map.
 //!
 //! Kubernetes manifests yield their one Secret. Other documents are merged in order, as Spring Boot merges them.
 
@@ -10,8 +10,15 @@ use crate::tree::{Mapping, Tree};
 use crate::warning::Warning;
 
 /// Keys that restrict a Spring Boot document to a profile or platform.
-const SPRING_CONDITIONS: [&str; 3] =
-    ["spring.config.activate.on-profile", "spring.config.activate.on-cloud-platform", "spring.profiles"];
+const SPRING_CONDITIONS: [&str; 7] = [
+    "spring.config.activate.on-profile",
+    "spring.config.activate.on_profile",
+    "spring.config.activate.onProfile",
+    "spring.config.activate.on-cloud-platform",
+    "spring.config.activate.on_cloud_platform",
+    "spring.config.activate.onCloudPlatform",
+    "spring.profiles",
+];
 
 /// A non-empty document, or an item of a Kubernetes `List`.
 struct Document {
@@ -49,6 +56,26 @@ pub(crate) fn combine(trees: Vec<(usize, Tree)>, options: &ReadOptions) -> Resul
         if options.flatten { merged.into_flat_entries() } else { Tree::Map(merged).into_entries() }?;
     warn_about_nesting(&mut entries);
     Ok(File { entries, notes })
+}
+
+/// Like [`combine`], for the documents of a properties file.
+pub(crate) fn combine_flat(
+    documents: Vec<(usize, Entries)>,
+    options: &ReadOptions,
+) -> Result<File, ReadError> {
+    let count = documents.len();
+    options.check_documents(count)?;
+    let mut file = File { entries: Entries::default(), notes: Vec::new() };
+    for ((line, mut entries), number) in documents.into_iter().zip(1..) {
+        let is_conditional =
+            count > 1 && SPRING_CONDITIONS.map(|key| entries.remove(key).is_some()).contains(&true);
+        if is_conditional && options.documents.is_empty() {
+            file.notes.push(Note::ProfileSkipped { document: number, line });
+        } else if options.documents.is_empty() || options.documents.contains(&number) {
+            file.entries.extend_last(entries)?;
+        }
+    }
+    Ok(file)
 }
 
 fn read_secret(documents: Vec<Document>) -> Result<File, ReadError> {

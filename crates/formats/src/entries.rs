@@ -66,6 +66,15 @@ impl Entries {
         self.insert_entry(key.to_owned(), entry).map_err(|error| ReadError::of(key, line, error))
     }
 
+    /// Calls [`insert_last`](Self::insert_last) for each entry of `later`.
+    pub(crate) fn extend_last(&mut self, later: Entries) -> Result<(), ReadError> {
+        later.0.into_iter().try_for_each(|(key, entry)| self.insert_last(&key, entry))
+    }
+
+    pub(crate) fn remove_with_prefix(&mut self, prefix: &str) {
+        self.0.retain(|key, _| !key.starts_with(prefix));
+    }
+
     pub(crate) fn warn_if(&mut self, warning: Warning, applies: impl Fn(&Entry) -> bool) {
         self.0.values_mut().filter(|entry| applies(entry)).for_each(|entry| entry.warn(warning));
     }

@@ -4,19 +4,30 @@
 //! Output is ASCII, so it reads the same as Latin-1 or UTF-8.
 
 use std::fmt::Write;
+use std::mem;
 use std::str::Chars;
 
-use crate::entries::{Entries, Entry};
+use crate::entries::{Entries, Entry, EntryError};
+use crate::limits::{DOCUMENTS_MAX, ENTRIES_MAX};
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::SecretBuffer;
 use crate::warning::Warning;
 
 const WHITESPACE: [char; 3] = [' ', '\t', '\x0c'];
 
-pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
-    let mut entries = Entries::default();
-    let mut lines = text.split('\n').map(|line| line.trim_start_matches(WHITESPACE)).zip(1..);
-    while let Some((first, number)) = lines.next() {
+/// Returns each document with its first line. Only Spring Boot has documents; to Java, a separator is a comment.
+pub(crate) fn read_documents(text: &str) -> Result<Vec<(usize, Entries)>, ReadError> {
+    let (mut documents, mut start, mut entries) = (Vec::new(), 1, Entries::default());
+    let (mut lines, mut previous, mut count) = (text.split('\n').zip(1..), "", 0);
+    while let Some((raw, number)) = lines.next() {
+        let next = lines.clone().next().map_or("", |(next, _)| next);
+        if is_separator(mem::replace(&mut previous, raw), raw, next) && !entries.is_empty() {
+            documents.push((mem::replace(&mut start, number), mem::take(&mut entries)));
+            if documents.len() >= DOCUMENTS_MAX {
+                return Err(ReadError::at(number, ReadErrorCause::TooManyDocuments));
+            }
+        }
+        let first = raw.trim_start_matches(WHITESPACE);
         // A lone backslash continues an empty line, so the next line can still be a comment.
         if matches!(first, "" | "\\") || first.starts_with(['#', '!']) {
             continue;
@@ -25,16 +36,29 @@ pub(crate) fn read(text: &str) -> Result<Entries, ReadError> {
         let mut line = first;
         while let Some(part) = strip_continuation(line) {
             logical_line.push_str(part);
-            line = lines.next().map_or("", |(next, _)| next);
+            line = lines.next().map_or("", |(next, _)| next.trim_start_matches(WHITESPACE));
         }
         logical_line.push_str(line);
         let (key, value) = split(logical_line.as_str());
         let key = unescape(key).map_err(|cause| ReadError::at(number, cause))?.finish();
         let text = unescape(value).map_err(|cause| ReadError::of(&key, number, cause))?;
         let warning = value.ends_with(WHITESPACE).then_some(Warning::TrailingWhitespace);
+        count += usize::from(entries.get(&key).is_none());
+        if count > ENTRIES_MAX {
+            return Err(ReadError::of(&key, number, EntryError::TooMany));
+        }
         entries.insert_last(&key, Entry::new(text.finish()).on_line(number).with_warnings(warning))?;
     }
-    Ok(entries)
+    if documents.is_empty() || !entries.is_empty() {
+        documents.push((start, entries));
+    }
+    Ok(documents)
+}
+
+/// Whether `line` is `#---` or `!---`, and not part of a longer comment.
+fn is_separator(previous: &str, line: &str, next: &str) -> bool {
+    let prefix = line.trim_end().strip_suffix("---").filter(|prefix| matches!(*prefix, "#" | "!"));
+    prefix.is_some_and(|prefix| !previous.starts_with(prefix) && !next.starts_with(prefix))
 }
 
 /// Strips an unescaped trailing backslash. Returns `None` if the line is not continued.

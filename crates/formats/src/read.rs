@@ -66,7 +66,7 @@ pub struct ReadOptions {
     pub format: Option<InputFormat>,
     /// Reads a `.env` file as this program does.
     pub dialect: Option<Dialect>,
-    /// The YAML documents to read, numbered from 1. If empty, reads those that apply unconditionally.
+    /// The documents to read, numbered from 1. If empty, reads those that apply unconditionally.
     pub documents: Vec<usize>,
     /// Gives each nested value its own dotted key, such as `db.hosts.0`.
     pub flatten: bool,
@@ -165,7 +165,7 @@ pub(crate) fn parse(text: &str, options: &ReadOptions) -> Result<File, ReadError
         _ if options.dialect.is_some() => return Err(ReadErrorCause::DialectWithoutEnv.into()),
         InputFormat::Json => return documents::combine(vec![(1, json::read(text)?)], options),
         InputFormat::Yaml => documents::combine(yaml::read_documents(text)?, options)?,
-        InputFormat::Properties => single(properties::read(text)?)?,
+        InputFormat::Properties => documents::combine_flat(properties::read_documents(text)?, options)?,
     };
     // Spring and Rails resolve these when they load the file.
     file.entries.warn_if(Warning::Variable, |entry| entry.text().contains("${"));

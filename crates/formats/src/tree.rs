@@ -41,7 +41,12 @@ impl MappingValue {
     }
 
     fn flatten_into(self, path: &str, entries: &mut Entries) -> Result<(), ReadError> {
-        let MappingValue { line, warning, .. } = self;
+        let MappingValue { line, mut warning, .. } = self;
+        // A list replaces an earlier one as a whole, even if one path is nested and the other is dotted.
+        if matches!(self.value, Tree::List(_)) && entries.get(&format!("{path}.0")).is_some() {
+            entries.remove_with_prefix(&format!("{path}."));
+            warning = Some(Warning::Repeated);
+        }
         let mut add = |key: &dyn Display, child: MappingValue| {
             if path.len() > KEY_BYTES_MAX {
                 return Err(ReadError::at(line, EntryError::Key));

@@ -42,7 +42,12 @@ fn only_document(mut documents: Vec<(usize, Tree)>) -> Result<Tree, ReadError> {
     }
 }
 
-fn syntax_error(error: &ScanError) -> ReadError {
+fn syntax_error(error: &ScanError, text: &str) -> ReadError {
+    let mut lines = text.lines().zip(1..).take(error.marker().line());
+    if let Some((_, line)) = lines.find(|(line, _)| line.trim_start().starts_with("<%")) {
+        let message = "the file is an ERB template; import its output, as in `erb FILE`";
+        return ReadError::at(line, ReadErrorCause::Yaml(message.to_owned()));
+    }
     let message = match error.kind() {
         // The parser's message quotes the character, which may be part of a secret.
         ErrorKind::UnexpectedCharacter { .. } => "unexpected character; quote the value".to_owned(),
@@ -92,7 +97,8 @@ impl<'a> Reader<'a> {
     /// Returns the next event and its line.
     fn next(&mut self) -> Result<(Event<'a>, usize), ReadError> {
         let ended = || ReadErrorCause::Yaml("unexpected end of input".to_owned());
-        let (event, span) = self.events.next().ok_or_else(ended)?.map_err(|error| syntax_error(&error))?;
+        let (event, span) =
+            self.events.next().ok_or_else(ended)?.map_err(|error| syntax_error(&error, self.text))?;
         self.rest = span.end.byte_offset().and_then(|end| self.text.get(end..)).unwrap_or_default();
         Ok((event, span.start.line()))
     }

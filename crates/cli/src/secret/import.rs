@@ -53,7 +53,7 @@ pub(super) struct ImportArgs {
     /// Give each nested JSON or YAML value its own key, such as db.password
     #[arg(long, conflicts_with = "from")]
     flatten: bool,
-    /// YAML documents to merge, numbered from 1 [default: all except those for a Spring profile]
+    /// Documents to merge, numbered from 1 [default: all except those for a Spring profile]
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',', conflicts_with = "from")]
     document: Vec<usize>,
     /// Read the quotes, escapes and comments of a .env file as this program does

@@ -40,6 +40,27 @@ fn skips_spring_profiles_unless_selected() {
 }
 
 #[test]
+fn skips_spring_profiles_in_properties() {
+    let text = "db.a=base\n#---\nspring.config.activate.onProfile=dev\n# x\n#---\ndb.a=dev\n!---\ndb.b=all\n";
+    let base = flat(text, &[]).unwrap();
+    assert_eq!(texts(&base.entries), [("db.a", "base"), ("db.b", "all")]);
+    assert_eq!(base.notes, [Note::ProfileSkipped { document: 2, line: 2 }]);
+    assert_eq!(texts(&flat(text, &[1, 2]).unwrap().entries), [("db.a", "dev")]);
+}
+
+#[test]
+fn later_list_replaces_one_with_another_spelling() {
+    let file = flat("db: {hosts: [a, b]}\n---\ndb.hosts: [c]\n", &[]).unwrap();
+    assert_eq!(texts(&file.entries), [("db.hosts.0", "c")]);
+}
+
+#[test]
+fn names_erb_as_the_cause_of_a_syntax_error() {
+    let error = flat("a: 1\n<% if x %>\nb: 2\n<% end %>\n", &[]).unwrap_err().to_string();
+    assert!(error.contains("line 2") && error.contains("ERB template"), "{error}");
+}
+
+#[test]
 fn warns_about_nesting_templates_and_comments() {
     let yaml = "a: {b: 1}\nc: <%= ENV['C'] %>\nd: ${D:x}\ne: #abc\nf: x #y\ng: x # why\nh: []\n";
     let read = read(yaml.as_bytes(), None).unwrap();
