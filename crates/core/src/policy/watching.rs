@@ -20,7 +20,8 @@ impl Watcher {
         let may = |operation| self.principal.as_ref().is_some_and(|principal| principal.may(operation, name));
         let may_read =
             || may(Operation::Describe) || (self.reads_by_address && permit_tokenless_read(name).is_ok());
-        may(Operation::List) || (name.as_str() == prefix && may_read())
+        let lists_folder = || self.principal.as_ref().is_some_and(|principal| may_list_name(principal, name));
+        may(Operation::List) || lists_folder() || (name.as_str() == prefix && may_read())
     }
 
     /// Returns `false` only if [`Watcher::sees`] is false for every name that begins with `prefix`.
@@ -30,6 +31,15 @@ impl Watcher {
         SecretName::parse(prefix).is_ok_and(|name| self.sees(&name.in_mount(mount), prefix))
             || self.principal.as_ref().is_some_and(|principal| may_list_under(principal, prefix))
     }
+}
+
+/// As in the Vault API, `list` on the folder is enough. A `deny` on the secret's metadata still hides it.
+fn may_list_name(principal: &Principal, name: &SecretName) -> bool {
+    let Principal { acl, mount, .. } = principal;
+    let path = [mount.path(), Folder::Metadata.path_in(mount), name.as_str()].concat();
+    name.mount() == mount.id()
+        && principal.can_list(name.as_str().trim_end_matches(|character| character != '/'))
+        && acl.rule(&path).is_none_or(|granted| granted.allows_any())
 }
 
 fn may_list_under(principal: &Principal, prefix: &str) -> bool {

@@ -72,6 +72,17 @@ async fn access_changes_apply_to_open_streams() {
 }
 
 #[tokio::test]
+async fn list_capability_alone_reports_names() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    set_policy(&vault, &[("secret/metadata/app/", "list"), ("secret/metadata/app/denied", "deny")]).await;
+    let mut stream = Stream::open(request(&vault, &policy_token(&vault).await, "")).await;
+    for name in ["other", "app/denied", "app/sub/db", "app/db"] {
+        put(&vault, name).await;
+    }
+    assert_eq!(stream.events(1).await, ["created app/db 1"]);
+}
+
+#[tokio::test]
 async fn address_alone_watches_exact_names() {
     let vault = Vault::start(&behind_proxy(&[
         ("VAULT_AUTH_MAX_FAILURES", "2"),
