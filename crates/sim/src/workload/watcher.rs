@@ -63,7 +63,10 @@ impl Watcher {
         let later: Vec<_> = later.map(|(_, name, version)| (name.clone(), *version)).collect();
         // Requests with an unknown outcome can still be applied between the two reads.
         session.read_to_end(client).await;
-        session.events.truncate(replay.events.len());
+        let extra = session.events.split_off(replay.events.len().min(session.events.len()));
+        if let Some(repeated) = extra.iter().find(|event| replay.events.contains(event)) {
+            return Err(format!("a watcher received {repeated:?} twice"));
+        }
         check(&session.events, &replay.events, &later)
     }
 }
