@@ -87,6 +87,12 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources)
         omissions::warn(client, collection, "exported").await;
     }
     let values = snapshot.values?;
+    for (earlier, later) in values.shadowed() {
+        let (earlier, later) = (earlier.describe(), later.describe());
+        report_error(&format!(
+            "warning: {later} does not override {earlier} in this format; give both the same key"
+        ));
+    }
     if args.sources.show_sources {
         return output::line(&values.sources_table());
     }

@@ -191,6 +191,17 @@ impl Values {
         Ok(entries)
     }
 
+    /// Returns the values that a later layer would override in `run`, but that remain because their keys differ. Each is
+    /// paired with the value that would replace it.
+    pub(crate) fn shadowed(&self) -> Vec<(&Value, &Value)> {
+        let mut by_precedence: Vec<_> = self.list.iter().collect();
+        by_precedence.sort_by_key(|value| value.precedence);
+        let named = || by_precedence.iter().filter_map(|value| Some((value.variable.as_ref()?, *value)));
+        let winners: HashMap<_, _> = named().collect();
+        let pairs = named().filter_map(|(variable, value)| Some((value, *winners.get(variable)?)));
+        pairs.filter(|(value, winner)| value.precedence < winner.precedence).collect()
+    }
+
     /// Renders the table of `--show-sources`.
     pub(crate) fn sources_table(&self) -> String {
         let list = |names: &[String]| or_dash((!names.is_empty()).then(|| names.join(", ")));

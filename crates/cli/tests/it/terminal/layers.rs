@@ -62,6 +62,8 @@ async fn later_layers_win() {
     let exported: Value = serde_json::from_str(&stdout(layered("secret export", "--format json"))).unwrap();
     assert_eq!(exported, json!({"HOST": "harbour", "PORT": 2, "DEBUG": true}));
     expect_code(&layered("secret export", "--format k8s-secret"), 0, "name: \"app-eu\"");
+    let both = layered("secret export", "--layer app/prod --format k8s-secret");
+    expect_code(&both, 0, "host (from app/prod/host) does not override HOST (from app/eu)");
     for command in ["run", "secret export"] {
         let mut sources = rows(&stdout(layered(command, "--layer app/prod --show-sources")));
         sources.sort();
