@@ -10,13 +10,12 @@ mod rotation;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use dev_vault::DevVault;
 use examples::{examples, examples_with_setup, run};
 use hyperion_vault_audit::{Action, Outcome};
-use hyperion_vault_fixtures::port::free_port;
+use hyperion_vault_fixtures::port::{free_port, reserve_ports};
 use hyperion_vault_fixtures::prerequisite::has;
 use hyperion_vault_native::endpoints::ROUTES;
 use tempfile::TempDir;
@@ -221,11 +220,21 @@ fn three_node_curl_example_works() {
 
 /// Runs the examples of a page that starts three nodes on this machine.
 fn on_three_nodes(page: &str, section: &str) {
-    let [api, raft] = free_port_prefixes();
+    // The pages append the node's ID as the last digit of its ports.
+    let [api, raft] = [reserve_ports(), reserve_ports()].map(|ports| ports.start / 10);
     let document = document(page)
         .replace("127.0.0.1:820", &format!("127.0.0.1:{api}"))
         .replace("127.0.0.1:830", &format!("127.0.0.1:{raft}"));
     run_in_demo_directory(&document, section, &[]);
+}
+
+/// Both calls start their search at the same block, so only the reservation separates them, as it does two processes.
+#[test]
+fn reserved_ports_are_not_handed_out_again() {
+    let (first, second) = (reserve_ports(), reserve_ports());
+    assert_eq!((first.start % 10, first.len()), (1, 9));
+    assert!(!second.contains(&first.start), "{first:?} and {second:?}");
+    assert!(!first.contains(&free_port()));
 }
 
 #[test]
@@ -307,17 +316,6 @@ fn node_accepts_documented_certificate() {
     assert!(refusal.contains("must carry the DNS name node-1.hyperion-vault.internal"), "{refusal}");
     let mut node = Server(start("2").stderr(Stdio::null()).spawn().unwrap());
     node.wait_for_listener(&port);
-}
-
-/// Returns two numbers `N` for which ports `N1`, `N2` and `N3` are free and below the ephemeral range.
-fn free_port_prefixes() -> [u16; 2] {
-    // Nothing reserves the ports, so each test in this process starts its search elsewhere.
-    static CALLS: AtomicU32 = AtomicU32::new(0);
-    let offset = std::process::id() + 50 * CALLS.fetch_add(1, Ordering::Relaxed);
-    let first = 1_100 + u16::try_from(offset % 1_000).unwrap();
-    let free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let mut prefixes = (first..first + 1_000).filter(|prefix| (1..=3).all(|node| free(prefix * 10 + node)));
-    [prefixes.next().unwrap(), prefixes.next().unwrap()]
 }
 
 struct Server(Child);
