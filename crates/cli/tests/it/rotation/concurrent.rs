@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use hyperion_vault_fixtures::wait::until;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -21,6 +22,8 @@ const CONNECTIONS_MAX: usize = 16;
 const COUNT_CONNECTIONS: &str =
     "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'hyperion-vault'";
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// Listing all secrets more often would compete with their rotations.
+const LIST_INTERVAL: Duration = Duration::from_millis(75);
 
 /// Uses 300 secrets with `VAULT_TEST_LONG=1`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -47,13 +50,7 @@ async fn limits_connections_per_host() {
     // The runtime waits for the sampler, so it must also stop after a panic.
     let sampling = stop.drop_guard();
     vault.resume();
-    // Each rotation derives several SCRAM keys, so the limit applies per 30 secrets.
-    for count in (30..=secrets).step_by(30) {
-        until(&vault, &format!("{count} are rotated"), |now| {
-            before.iter().filter(|(name, version)| now[*name] > **version).count() >= count
-        })
-        .await;
-    }
+    wait_until_rotated(&vault, &before).await;
     vault.terminate();
     drop(sampling);
     let (server, mut seen) = seen.await.unwrap();
@@ -65,6 +62,20 @@ async fn limits_connections_per_host() {
     for number in (0..secrets).step_by(secrets / 6) {
         let role = format!("r{number}");
         assert!(server.can_log_in(&role, &settled_password(&vault, &format!("db/{role}")).await), "{role}");
+    }
+}
+
+/// Waits until every secret is newer than in `before`, for as long as rotations make progress.
+async fn wait_until_rotated(vault: &Vault, before: &BTreeMap<String, u64>) {
+    let mut rotated = 0;
+    while rotated < before.len() {
+        rotated = until("another secret is rotated", async || {
+            sleep(LIST_INTERVAL).await;
+            let now = versions(vault).await;
+            let count = before.iter().filter(|(name, version)| now[*name] > **version).count();
+            (count > rotated).then_some(count)
+        })
+        .await;
     }
 }
 
@@ -114,8 +125,10 @@ async fn unresponsive_database_does_not_block_other_rotations() {
     );
     create_all(&vault, plain).await;
     let started = Instant::now();
-    until(&vault, "the others are rotated three times", |now| {
-        now.iter().filter(|(name, _)| name.starts_with("plain/")).all(|(_, version)| *version >= 4)
+    until("the others are rotated three times", async || {
+        sleep(LIST_INTERVAL).await;
+        let now = versions(&vault).await;
+        now.iter().all(|(name, version)| !name.starts_with("plain/") || *version >= 4).then_some(())
     })
     .await;
     assert!(started.elapsed() < THREE_ROTATIONS_WITHIN, "{:?}", started.elapsed());
@@ -139,14 +152,6 @@ async fn versions(vault: &Vault) -> BTreeMap<String, u64> {
     let named =
         |secret: &Value| (secret["name"].as_str().unwrap().to_owned(), secret["version"].as_u64().unwrap());
     listed.as_array().unwrap().iter().map(named).collect()
-}
-
-async fn until(vault: &Vault, label: &str, condition: impl Fn(&BTreeMap<String, u64>) -> bool) {
-    let started = Instant::now();
-    while !condition(&versions(vault).await) {
-        assert!(started.elapsed() < TIMEOUT, "timed out waiting until {label}");
-        sleep(Duration::from_millis(100)).await;
-    }
 }
 
 /// Samples the number of database connections until `stop` is cancelled. Returns the samples in ascending order.
