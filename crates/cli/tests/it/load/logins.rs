@@ -47,12 +47,9 @@ async fn log_in(vault: &Vault, logins: u64) {
         }
     }))
     .await;
-    println!(
-        "{logins} logins in {:.1?}, {} KiB of files",
-        started.elapsed(),
-        file_bytes(vault.home()) / 1_024
-    );
-    assert!(file_bytes(vault.home()) < FILE_BYTES_MAX, "the files grow with the logins");
+    let files = file_bytes(&vault.data_dir());
+    println!("{logins} logins in {:.1?}, {} KiB of files", started.elapsed(), files / 1_024);
+    assert!(files < FILE_BYTES_MAX, "the files grow with the logins");
     until("all tokens have expired", async || {
         let list = vault.request(Method::GET, "/v1/auth/token/accessors?list=true");
         let response = list.header("x-vault-token", ADMIN).send().await.unwrap();
