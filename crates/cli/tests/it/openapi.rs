@@ -32,6 +32,22 @@ async fn served_document_is_current_and_complete() {
     assert_eq!(operations, ROUTES.len());
 }
 
+/// The 404 for an unknown role or policy was undocumented, because the name is not in the path.
+#[tokio::test]
+async fn documents_404_for_unknown_names_in_queries() {
+    let vault = Vault::start(&[]);
+    let served = expect(vault.request(Method::GET, "/v1/openapi.json"), 200).await;
+    for (path, query) in [
+        ("/v1/admin/access", "who=unknown&name=a"),
+        ("/v1/admin/access/holders", "role=unknown"),
+        ("/v1/admin/access/holders", "policy=unknown"),
+        ("/v1/secrets", "mount=unknown"),
+    ] {
+        vault.expect(Method::GET, &format!("{path}?{query}"), Value::Null, 404).await;
+        assert!(served["paths"][path]["get"]["responses"]["404"].is_object(), "{path}");
+    }
+}
+
 #[test]
 fn document_passes_validator() {
     let mut validator = tool("python");

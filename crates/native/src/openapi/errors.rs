@@ -70,6 +70,7 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
                 || matches!(
                     route.endpoint,
                     Endpoint::OpenShare
+                        | Endpoint::ListHolders
                         | Endpoint::DisablePerson
                         | Endpoint::EnablePerson
                         | Endpoint::OffboardPerson
