@@ -1,13 +1,11 @@
 //! Scenarios with one fault each, which must cause either one quick election or none.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
-use crate::run::{all_serve, in_time, simulate};
-use crate::workload::Workload;
+use crate::run::with_cluster;
 use crate::world::network::LinkFault;
 
 /// Shorter than the leader's lease, so no election timeout can meet it.
@@ -58,18 +56,6 @@ fn running_leader_is_not_replaced() {
         leader.process().set_paused(false);
         expect_same_term("a pause").await
     });
-}
-
-fn with_cluster<F>(seed: u64, size: u64, scenario: impl FnOnce(Arc<Cluster>) -> F + Send + 'static)
-where
-    F: Future<Output = Result<(), String>> + Send,
-{
-    let report = simulate(seed, |main| async move {
-        let cluster = Cluster::start(&main, size);
-        in_time(&cluster, "forming the cluster", all_serve(&cluster, &Workload::new(&cluster))).await?;
-        scenario(cluster).await
-    });
-    assert_eq!(report.violation, None, "seed {seed}");
 }
 
 /// The highest term of any running node.

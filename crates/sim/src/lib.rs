@@ -4,6 +4,7 @@
 //! ```text
 //! tests      the CI sample, the soak and the replay of one seed
 //! failover   scenarios that time elections, or expect none
+//! disk_loss  a scenario in which a follower is readmitted under write load
 //! run        the phases of one run
 //! faults     which faults are injected, and when
 //! workload   clients, and the history of their requests
@@ -15,6 +16,7 @@
 
 mod check;
 mod cluster;
+mod disk_loss;
 mod failover;
 mod faults;
 mod run;

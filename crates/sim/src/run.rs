@@ -29,8 +29,21 @@ pub(crate) fn run(seed: u64) -> Report {
     simulate(seed, |main| async move { phases(&main).await })
 }
 
+/// Runs `scenario` on a formed cluster, and panics on a violation.
+pub(crate) fn with_cluster<F>(seed: u64, size: u64, scenario: impl FnOnce(Arc<Cluster>) -> F + Send + 'static)
+where
+    F: Future<Output = Result<(), String>> + Send,
+{
+    let report = simulate(seed, |main| async move {
+        let cluster = Cluster::start(&main, size);
+        in_time(&cluster, "forming the cluster", all_serve(&cluster, &Workload::new(&cluster))).await?;
+        scenario(cluster).await
+    });
+    assert_eq!(report.violation, None, "seed {seed}");
+}
+
 /// Runs `scenario` in the main process of a new world. An error is a violation.
-pub(crate) fn simulate<F>(seed: u64, scenario: impl FnOnce(Arc<Process>) -> F) -> Report
+fn simulate<F>(seed: u64, scenario: impl FnOnce(Arc<Process>) -> F) -> Report
 where
     F: Future<Output = Result<(), String>> + Send + 'static,
 {

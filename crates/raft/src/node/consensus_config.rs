@@ -39,8 +39,9 @@ pub(super) fn consensus_config(config: &NodeConfig) -> Result<openraft::Config, 
         enable_pre_vote: Some(true),
         // Enabled once the membership is confirmed to record this node's disk.
         enable_elect: false,
-        // A member whose log shrank has lost data and must be readmitted.
-        allow_log_reversion: Some(false),
+        // A member whose log shrank gets no appends until it is readmitted. openraft must then reset its progress,
+        // possibly several times, because a rejection of the old position can arrive late (ADR 0009).
+        allow_log_reversion: Some(true),
         ..openraft::Config::default()
     };
     config.validate().map_err(|error| StartError::Config(error.to_string()))

@@ -66,6 +66,11 @@ impl Machine {
         self.drive.lock().lose_power(&self.world.random);
     }
 
+    pub(crate) fn lose_disk(&self) {
+        self.process().kill();
+        self.drive.lock().erase();
+    }
+
     pub(super) async fn supervise(self: Arc<Self>, network: Arc<Network>) {
         let random = &self.world.random;
         loop {

@@ -53,11 +53,6 @@ pub(super) fn row(world: &World, machine: &Machine) {
     finish(world, &mut drive, offsets.first().map(|_| "bit flip in a row"));
 }
 
-pub(super) fn erase(machine: &Machine) {
-    machine.process().kill();
-    machine.drive.lock().erase();
-}
-
 fn corrupt(file: &mut File, random: &Random) -> Option<&'static str> {
     let sector = file.used_sector(random)?;
     match random.number(0..5) {

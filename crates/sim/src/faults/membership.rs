@@ -5,7 +5,6 @@ use std::sync::Arc;
 use hyperion_vault_raft::MemberChange;
 use tokio::time::sleep;
 
-use super::damage;
 use crate::cluster::Cluster;
 use crate::cluster::machine::Machine;
 use crate::world::network::address;
@@ -18,7 +17,7 @@ pub(super) async fn replace(cluster: Arc<Cluster>, machine: Arc<Machine>) {
     let is_removed = cluster.change_members("remove", MemberChange::Remove { node_id, force: false }).await;
     sleep(random.millis(0..2_000)).await;
     if is_removed && random.percent(70) {
-        damage::erase(&machine);
+        machine.lose_disk();
     }
     loop {
         readmit(&cluster, &machine).await;
@@ -35,7 +34,7 @@ async fn readmit(cluster: &Cluster, machine: &Machine) {
         Some(_) => ("promote", MemberChange::Promote { node_id }),
         // Only a member rebuilds itself from its peers.
         None if machine.server().is_none() && machine.drive.lock().is_damaged => {
-            return damage::erase(machine);
+            return machine.lose_disk();
         }
         None => ("add", MemberChange::Add { node_id, address: address(node_id) }),
     };

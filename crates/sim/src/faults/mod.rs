@@ -153,7 +153,7 @@ impl Fault {
                 damage::row(world, &victim);
                 links.cut(victim.id, target.id);
             }
-            Fault::DiskLoss => damage::erase(&victim),
+            Fault::DiskLoss => victim.lose_disk(),
             Fault::ClockJump => target.clock.set_offset_ms(random.number(0..240_000) as i64 - 120_000),
             Fault::StepDown => {
                 _ = cluster.change_members("step down", MemberChange::StepDown { to: None }).await

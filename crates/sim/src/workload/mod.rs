@@ -123,10 +123,14 @@ impl Workload {
     /// Whether the node is ready and commits a write.
     pub(crate) async fn is_served_by(&self, machine: &Machine) -> bool {
         let ready = Request::new("readiness", "GET /readyz", &[200, 503]);
-        let write = Request::new("kv write", "POST /v1/secret/data/progress", &[200])
-            .json(json!({"data": {"a": "b"}}));
         self.client.send_to(machine, &ready).await.is_some_and(|response| response.is_success())
-            && self.client.send_to(machine, &write).await.is_some()
+            && self.write(machine, "progress").await
+    }
+
+    /// Writes a secret that no check reads. Returns whether the write was acknowledged.
+    pub(crate) async fn write(&self, machine: &Machine, name: &str) -> bool {
+        let write = Request::new("kv write", format!("POST /v1/secret/data/{name}"), &[200]);
+        self.client.send_to(machine, &write.json(json!({"data": {"a": "b"}}))).await.is_some()
     }
 
     /// Observes the final state of every secret, credential and ciphertext, and checks all histories.

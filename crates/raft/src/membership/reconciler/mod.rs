@@ -22,7 +22,7 @@ use crate::log_throttle::LogThrottle;
 use crate::peers::{PeerTable, REACHABLE_WITHIN};
 use crate::proposal::Proposer;
 use crate::quorum::has_quorum;
-use crate::types::{MemberNode, StoredMembership};
+use crate::types::StoredMembership;
 use plan::{ClusterView, Step, next_step};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -128,12 +128,10 @@ impl Reconciler {
         let change = match step.clone() {
             Step::FinishChange => ChangeMembers::AddVoterIds(BTreeSet::new()),
             Step::AddUnreached(nodes) => ChangeMembers::AddNodes(nodes),
-            Step::Record { node_id, member } => set_node(node_id, member),
-            Step::Demote { node_id } => ChangeMembers::RemoveVoters(BTreeSet::from([node_id])),
-            Step::Readmit { node_id, member } => {
-                self.allow_shorter_log(node_id).await?;
-                set_node(node_id, member)
+            Step::Record { node_id, member } | Step::Readmit { node_id, member } => {
+                ChangeMembers::SetNodes(BTreeMap::from([(node_id, member)]))
             }
+            Step::Demote { node_id } => ChangeMembers::RemoveVoters(BTreeSet::from([node_id])),
             Step::Promote { node_id } => ChangeMembers::AddVoterIds(BTreeSet::from([node_id])),
             Step::RaiseFeatureLevel(level) => {
                 let raised = self.proposer.raise_feature_level(level).await;
@@ -144,14 +142,4 @@ impl Reconciler {
         let changed = self.consensus.raft.change_membership_if(change, true, [precondition]).await;
         changed.map(drop).map_err(|error| error.to_string())
     }
-
-    /// openraft treats the loss of acknowledged entries as a bug. Allow it once, before replicating to the new disk.
-    async fn allow_shorter_log(&self, node_id: u64) -> Result<(), String> {
-        let allowed = self.consensus.raft.trigger().allow_next_revert(&node_id, true).await;
-        allowed.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
-    }
-}
-
-fn set_node(node_id: u64, member: MemberNode) -> ChangeMembers<u64, MemberNode> {
-    ChangeMembers::SetNodes(BTreeMap::from([(node_id, member)]))
 }
