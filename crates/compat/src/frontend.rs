@@ -157,13 +157,12 @@ impl Frontend for VaultApi {
 
     /// `bao kv` looks up the mount before every command, and clients send their current token with a login.
     fn spends_token_use(&self, endpoint: Endpoint) -> bool {
-        use Operation::{BeginSignOn, FinishSignOn, LogIn, LogInByPassword, LookUpWrapping, ReadMount};
+        use Operation as O;
         let is_public = endpoint.engine.is_some() && endpoint.access == Access::Open;
-        !is_public
-            && !matches!(
-                endpoint.operation,
-                ReadMount | LookUpWrapping | LogIn | LogInByPassword | BeginSignOn | FinishSignOn
-            )
+        let is_lookup = matches!(endpoint.operation, O::ReadMount | O::ListVisibleMounts | O::LookUpWrapping);
+        let is_login =
+            matches!(endpoint.operation, O::LogIn | O::LogInByPassword | O::BeginSignOn | O::FinishSignOn);
+        !(is_public || is_lookup || is_login)
     }
 
     fn ignores_invalid_index(&self) -> bool {

@@ -22,6 +22,7 @@ async fn mount_lookups_and_logins_spend_no_token_use() {
     api.post(once, "auth/approle/login", api.secret_id(json!({})).await, 200).await;
     api.post(once, "sys/wrapping/lookup", json!({"token": "unknown"}), 400).await;
     for status in [200, 403] {
+        api.send(once, "GET", "sys/internal/ui/mounts", Value::Null, status).await;
         api.send(once, "GET", "sys/internal/ui/mounts/secret/db", Value::Null, status).await;
         api.send(once, "GET", "secret/data/db", Value::Null, status).await;
     }
