@@ -127,7 +127,8 @@ def root_token_cidrs(case: Case) -> bool:
 
 @_rule("CIDRs", end_sequence)
 def ancestor_cidrs(case: Case) -> bool:
-    return case.vault_says("^permission denied$") and case.world.ancestor_excludes(case.step.caller, case.step.source)
+    is_refused = case.vault_says("^permission denied invalid token$")
+    return is_refused and case.world.ancestor_excludes(case.step.caller, case.step.source)
 
 
 @_rule("Wrapping", discard)
@@ -156,6 +157,11 @@ def malformed_accessor(case: Case) -> bool:
 def path_below_mount(case: Case) -> bool:
     is_refused = case.vault_says("nothing is mounted|no mount at|No (secret|auth) engine")
     return case.at("sys/(mounts|auth)/(auth/)?team/.+") and case.exchange.openbao.ok and is_refused
+
+
+@_rule("Mount list")
+def anonymous_mount_list(case: Case) -> bool:
+    return case.at("sys/internal/ui/mounts") and not case.step.caller and case.statuses(200, 403)
 
 
 @_rule("Lenient requests")

@@ -15,6 +15,17 @@ def capped_lease(case: Case) -> bool:
     return is_capped and case.name in ("lease.lease_duration", "data.ttl") and (case.vault or 0) < case.openbao
 
 
+@_rule("Last token use", end_sequence)
+def renewal_with_last_use(case: Case) -> bool:
+    return case.at("sys/(leases/)?renew.*") and case.statuses(400, 200) and case.openbao_says("had one use left")
+
+
+@_rule("Static role changes", end_sequence)
+def disallowed_static_role(case: Case) -> bool:
+    # OpenBao checks `allowed_roles` only when it creates the role.
+    return case.at("database/static-roles/.+") and case.statuses(204, 400) and case.vault_says("not an allowed role")
+
+
 @_rule("Shared accounts", end_sequence)
 def shared_root_account(case: Case) -> bool:
     return case.at("database/rotate-root/.+") and case.statuses(204, 400) and case.vault_says("uses the same account")
@@ -46,6 +57,13 @@ def digest_length(case: Case) -> bool:
 def undecryptable_rsa_item(case: Case) -> bool:
     # OpenBao fails the whole batch.
     return case.openbao_says("failed to RSA decrypt") and any(item.get("error") for item in _results(case))
+
+
+@_rule("Batches")
+def associated_data_for_rsa(case: Case) -> bool:
+    errors = [item.get("error", "") for item in case.exchange.openbao.section("data").get("batch_results", ())]
+    has_same_failures = [bool(error) for error in errors] == [bool(item.get("error")) for item in _results(case)]
+    return case.statuses(200, 400) and has_same_failures and any("non-AEAD" in error for error in errors)
 
 
 @_rule("Invalid input")
