@@ -12,8 +12,8 @@ pub(crate) const START_WITHIN: Seconds = Seconds::new(CALL_SECONDS_MAX);
 
 pub(crate) struct Logins {
     pub(crate) current: Connection,
-    /// Has the password of an unfinished root rotation, which the database may already use.
-    pub(crate) pending: Option<Connection>,
+    /// Have the other passwords that a root rotation may have set.
+    pub(crate) fallbacks: Vec<Connection>,
 }
 
 impl Logins {
@@ -21,7 +21,7 @@ impl Logins {
         self.current.dialect()
     }
 
-    /// Makes the call with the current password and, if the database rejects that, with the pending one.
+    /// Makes the call with the current password and, while the database rejects the login, with each fallback.
     pub(crate) async fn call<'a, T, F>(
         &'a self,
         call: impl Fn(&'a Connection) -> F,
@@ -29,10 +29,14 @@ impl Logins {
     where
         F: Future<Output = Result<T, DatabaseError>>,
     {
-        match (call(&self.current).await, &self.pending) {
-            (Err(error), Some(pending)) if error.fault == RotationFault::LoginRefused => call(pending).await,
-            (result, _) => result,
+        let mut result = call(&self.current).await;
+        for fallback in &self.fallbacks {
+            if !matches!(&result, Err(error) if error.fault == RotationFault::LoginRefused) {
+                break;
+            }
+            result = call(fallback).await;
         }
+        result
     }
 }
 

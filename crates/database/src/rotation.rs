@@ -102,6 +102,9 @@ pub(crate) async fn rotate<T: Record>(
     let result = apply(context, record.value.credential_mut(), account, began_at, is_retry).await;
     if result.is_ok() {
         record.value.reschedule(host.now());
+        if is_retry {
+            record.value.note_retry();
+        }
     }
     record.save(host, Transaction::default()).await?;
     result

@@ -5,7 +5,7 @@ use hyperion_vault_engine::{EngineError, Response, Transaction};
 use super::{Config, load, neighbors};
 use crate::Context;
 use crate::input::parse_statements;
-use crate::logins::{Logins, failed};
+use crate::logins::failed;
 use crate::rotation::{self, Account};
 use crate::store::Stored;
 
@@ -41,13 +41,12 @@ pub(crate) async fn handle_deadline(context: Context<'_>, name: &str) -> Result<
 }
 
 async fn attempt(context: Context<'_>, mut config: Stored<Config>) -> Result<(), EngineError> {
-    let current = config.value.current()?;
+    let logins = config.value.logins()?;
     let statements = &config.value.root_rotation_statements;
     let account = Account {
-        username: current.login().username.clone(),
-        statements: parse_statements(current.dialect(), "root_rotation_statements", statements)?,
-        // A retry tests the pending password first, so it needs no second login.
-        logins: Logins { current, pending: None },
+        username: logins.current.login().username.clone(),
+        statements: parse_statements(logins.dialect(), "root_rotation_statements", statements)?,
+        logins,
     };
     rotation::rotate(context, &mut config, &account, Transaction::default()).await
 }

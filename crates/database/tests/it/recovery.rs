@@ -46,6 +46,28 @@ async fn finishes_interrupted_rotations() {
     fixture.expect_error(Write, "rotate-role/app", Value::Null, "may still take effect").await;
 }
 
+/// Regression test: after a clock jump, a delayed statement undid a later rotation and locked the vault out.
+#[tokio::test]
+async fn connection_survives_statement_that_arrives_after_next_rotation() {
+    let (fixture, server) = Fixture::with_postgres().await;
+    fixture.write("roles/reader", json!({"db_name": "db", "creation_statements": CREATE})).await;
+    fixture.interrupt(Fault::CrashBefore, Write, "rotate-root/db", Value::Null).await;
+    fixture.advance(ATTEMPT_SECONDS).await;
+    let retried = server.sql(ADMIN_VERIFIER);
+    fixture.write("rotate-root/db", Value::Null).await;
+    server.sql(&format!("ALTER ROLE vault PASSWORD '{retried}'"));
+
+    let (username, password) = fixture.credentials("creds/reader").await;
+    assert!(server.can_log_in(&username, &password));
+    fixture.revoke_all().await;
+    assert!(!server.can_log_in(&username, &password));
+    fixture.expect_error(Write, "config/db", json!({"password": "wrong"}), "error verifying").await;
+
+    fixture.write("rotate-root/db", Value::Null).await;
+    assert_ne!(server.sql(ADMIN_VERIFIER), retried);
+    fixture.write("reset/db", Value::Null).await;
+}
+
 #[tokio::test]
 async fn restore_keeps_the_newest_passwords() {
     let (live, server) = Fixture::with_postgres().await;
