@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::*;
+use crate::mount::{KvVersion, MountId};
 
 /// Path and capabilities.
 type ModelRule = (String, Vec<&'static str>);
@@ -322,5 +323,85 @@ fn wildcard_rule_reveals_only_matching_mounts() {
         [("secret/+", true), ("+/config", true), ("+/data/*", true), ("other/+", false), ("+", false)]
     {
         assert_eq!(policy_acl(&[(path, "read")]).has_access_under("secret/"), expected, "{path}");
+    }
+}
+
+#[test]
+fn principal_sees_only_mounts_with_a_grant() {
+    let acl = Arc::new(policy_acl(&[("team/data/db", "read")]));
+    let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
+    let principal = Principal { token, fingerprint, role: None, acl, entity: None, mount: Mount::default() };
+    assert_eq!(["team", "tea", "secret"].map(|path| principal.can_see_mount(path)), [true, false, false]);
+}
+
+#[test]
+fn deny_covers_every_case_of_entity_and_group_names() {
+    for folder in ["identity/entity/name", "identity/group/name"] {
+        let acl = policy_acl(&[("identity/*", "read"), (&format!("{folder}/Ops"), "deny")]);
+        let readable =
+            ["OPS", "ops", "dev"].map(|name| acl.permits(&format!("{folder}/{name}"), Capability::Read));
+        assert_eq!(readable, [false, false, true], "{folder}");
+    }
+}
+
+#[test]
+fn constrained_rule_allows_writes_only_on_the_checked_path() {
+    let acl = Arc::new(acl(&[
+        r#"path "kv/*" { capabilities = ["update", "delete"] denied_parameters = { "ttl" = [] } }
+           path "kv/free" { capabilities = ["update"] }"#,
+    ]));
+    let writable = |acl: &Acl| ["kv/a", "kv/b", "kv/free"].map(|path| acl.permits(path, Capability::Update));
+    assert_eq!(writable(&acl), [false, false, true]);
+    assert!(acl.permits("kv/a", Capability::Delete), "a deletion has no parameters");
+
+    let with = |path, parameter| Arc::clone(&acl).for_request(path, |rules| rules.may_accept(parameter));
+    assert_eq!(writable(&with("kv/a", "value").unwrap()), [true, false, true]);
+    assert!(with("kv/a", "ttl").is_err());
+    assert_eq!(writable(&with("kv/free", "ttl").unwrap()), [false, false, true]);
+}
+
+#[test]
+fn matched_rule_has_the_path_as_written() {
+    let paths = ["kv/a/b", "kv/a/*", "kv/+/c"];
+    let acl = policy_acl(&paths.map(|path| (path, "read")));
+    let matched = |acl: &Acl, path| acl.matched_rule(path).map(|rule| rule.path.unwrap());
+    assert_eq!(["kv/a/b", "kv/a/x", "kv/x/c"].map(|path| matched(&acl, path).unwrap()), paths);
+    assert_eq!(matched(&acl, "kv/x"), None);
+
+    let overridden_role = mixed_acl(Action::Any, &[("secret/*", "deny")]);
+    assert_eq!(matched(&overridden_role, "secret/data/app/db").unwrap(), "secret/*");
+}
+
+#[test]
+fn operations_use_the_paths_of_their_mount() {
+    let mount = |byte, version| Mount::new(MountId::Kv([byte; 16]), "team", version);
+    let (v1, v2) = (mount(1, KvVersion::V1), mount(2, KvVersion::V2));
+    for (mount, data, metadata) in
+        [(&v1, "team/app/db", "team/app/"), (&v2, "team/data/app/db", "team/metadata/app/")]
+    {
+        let (acl, name) = (policy_acl(&[(data, "read"), (metadata, "list")]), mount.name("app/db").unwrap());
+        assert!(acl.allows_in(mount, Operation::Read, &name) && acl.allows_in(mount, Operation::List, &name));
+        assert!(!acl.allows_in(mount, Operation::Update, &name), "{data}");
+        assert!(acl.can_list_in(mount, "app/") && !acl.can_list_in(mount, "other/"), "{metadata}");
+    }
+    let foreign = v1.name("app/db").unwrap();
+    assert!(!Acl::root().allows_in(&v2, Operation::Read, &foreign));
+    assert!(permit_tokenless_read(&foreign).is_err());
+}
+
+#[test]
+fn data_deny_blocks_subkeys_only_if_a_role_grants_them() {
+    let data_deny = ("secret/data/app/db", "deny");
+    assert!(allows(&mixed_acl(Action::Read, &[]), Operation::ReadSubkeys));
+    assert!(!allows(&mixed_acl(Action::Read, &[data_deny]), Operation::ReadSubkeys));
+    assert!(allows(&policy_acl(&[("secret/subkeys/*", "read"), data_deny]), Operation::ReadSubkeys));
+    assert!(!allows(&policy_acl(&[("secret/data/*", "read")]), Operation::ReadSubkeys));
+}
+
+#[test]
+fn rule_path_matches_its_own_paths() {
+    for rule in ["kv/a", "kv/a*", "+/a"] {
+        let path = rule_path::RulePath::parse(rule).unwrap();
+        assert!(path.matches("kv/a") && !path.matches("kv/b"), "{rule}");
     }
 }

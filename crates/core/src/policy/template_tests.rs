@@ -86,6 +86,12 @@ fn deny_without_a_usable_value_covers_every_candidate() {
 }
 
 #[test]
+fn grant_without_a_value_leaves_other_rules_in_effect() {
+    let acl = acl(&[("kv/*", "read"), ("kv/{{identity.entity.metadata.a.name}}", "update")], &entity(""));
+    assert_eq!(acl.capabilities("kv/shop"), ["read"]);
+}
+
+#[test]
 fn rejects_unknown_placeholders() {
     for path in [
         "{{identity.entity.email}}",
