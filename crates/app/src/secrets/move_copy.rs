@@ -29,6 +29,8 @@ use crate::failpoint::reached;
 use crate::ports::View;
 use crate::replica::ChangeError;
 
+/// A KMS limits the calls per second. A round that fails sooner after the previous one does not prove an outage.
+const KMS_QUOTA_PERIOD: Duration = Duration::from_secs(1);
 /// Leaves room in a command for the largest recovery copy of each version.
 pub(super) const CHUNK_VERSIONS_MAX: usize = 64;
 /// How long an idle staged copy is retained. Much longer than one staging step.
@@ -174,6 +176,7 @@ impl Secrets {
         numbers: &[VersionNumber],
     ) -> Result<Vec<CopiedVersion>, AppError> {
         let (mut copied, mut concurrency) = (BTreeMap::new(), numbers.len().clamp(1, CONCURRENT_UNWRAPS));
+        let mut has_paused = false;
         loop {
             let (copied_before, mut outage) = (copied.len(), None);
             let missing = numbers.iter().filter(|number| !copied.contains_key(*number));
@@ -189,10 +192,15 @@ impl Secrets {
             }
             match outage {
                 None => return Ok(copied.into_values().collect()),
-                Some(error) if copied.len() == copied_before && concurrency == 1 => return Err(error),
+                Some(_) if copied.len() > copied_before => {
+                    (concurrency, has_paused) = (concurrency.div_ceil(2), false);
+                }
+                Some(error) if has_paused => return Err(error),
                 // A version takes two calls, so concurrent versions can use up the quota without finishing any.
-                Some(_) if copied.len() == copied_before => concurrency = 1,
-                Some(_) => concurrency = concurrency.div_ceil(2),
+                Some(_) => {
+                    tokio::time::sleep(KMS_QUOTA_PERIOD).await;
+                    (concurrency, has_paused) = (1, true);
+                }
             }
         }
     }

@@ -50,9 +50,10 @@ fn throttling_slows_import_and_run_without_failing_them() {
     assert!(aws.emulator.stats().throttled > 36);
 }
 
+/// Without server retries, the move itself must wait for the quota.
 #[test]
 fn throttling_slows_a_move_without_failing_it() {
-    let aws = with_file(1, &[("VAULT_KMS_MAX_RETRIES", "2")]);
+    let aws = with_file(1, &[("VAULT_KMS_MAX_RETRIES", "0")]);
     for number in 0..10 {
         fs::write(aws.vault.home().join("many.env"), format!("KEY=value-{number}\n")).unwrap();
         expect_code(&run(&aws.vault, &IMPORT), 0, "1 secret");
@@ -60,5 +61,6 @@ fn throttling_slows_a_move_without_failing_it() {
     aws.emulator.throttle(3);
     expect_code(&run(&aws.vault, &["secret", "mv", "app/", "moved/"]), 0, "moved 1 secret");
     assert!(aws.emulator.stats().throttled > 10);
+    aws.emulator.heal();
     expect_code(&run(&aws.vault, &["secret", "get", "moved/KEY", "--version", "1"]), 0, "value-0");
 }
