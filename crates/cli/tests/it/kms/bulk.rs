@@ -61,6 +61,5 @@ fn throttling_slows_a_move_without_failing_it() {
     aws.emulator.throttle(3);
     expect_code(&run(&aws.vault, &["secret", "mv", "app/", "moved/"]), 0, "moved 1 secret");
     assert!(aws.emulator.stats().throttled > 10);
-    aws.emulator.heal();
     expect_code(&run(&aws.vault, &["secret", "get", "moved/KEY", "--version", "1"]), 0, "value-0");
 }
