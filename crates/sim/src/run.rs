@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::check::replicas::ReplicaStates;
 use crate::cluster::Cluster;
 use crate::cluster::machine::Machine;
-use crate::faults;
+use crate::faults::{self, Fault};
 use crate::workload::Workload;
 use crate::world::World;
 use crate::world::process::Process;
@@ -77,16 +77,18 @@ async fn phases(main: &Arc<Process>) -> Result<(), String> {
     main.spawn(keep_comparing(Arc::clone(&cluster)));
 
     let until = Instant::now() + FAULT_PHASE;
-    let mut tasks = vec![faults::inject(Arc::clone(main), Arc::clone(&cluster), until).boxed()];
+    // Never both tasks: a simulated backup must be small.
+    let (extra_task, extra_fault) = match main.world.random.number(0..100) {
+        0..35 => (Some(Arc::clone(&workload).back_up_and_restore(until).boxed()), None),
+        // Only a log of several segments can lose one and still look complete.
+        35..50 => (Some(Arc::clone(&workload).write_large_values(until).boxed()), Some(Fault::ShortLog)),
+        _ => (None, None),
+    };
+    let mut tasks = vec![faults::inject(Arc::clone(main), Arc::clone(&cluster), extra_fault, until).boxed()];
     tasks.extend((0..CLIENTS).map(|_| Arc::clone(&workload).run_client(until).boxed()));
     tasks.extend((0..ENGINE_CLIENTS).map(|_| Arc::clone(&workload).run_engine_client(until).boxed()));
     tasks.push(Arc::clone(&workload).run_watcher(until).boxed());
-    // Never both: a simulated backup must be small.
-    match main.world.random.number(0..100) {
-        0..35 => tasks.push(Arc::clone(&workload).back_up_and_restore(until).boxed()),
-        35..50 => tasks.push(Arc::clone(&workload).write_large_values(until).boxed()),
-        _ => {}
-    }
+    tasks.extend(extra_task);
     let mut running = Vec::new();
     for task in tasks {
         running.push(main.run(task));

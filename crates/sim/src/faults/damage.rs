@@ -4,6 +4,7 @@
 //! to the end of its log could not be told from a torn write (ADR 0029).
 
 use hyperion_vault_core::state::Rows;
+use parking_lot::MutexGuard;
 
 use crate::cluster::machine::Machine;
 use crate::world::World;
@@ -15,14 +16,19 @@ const ROW_SAMPLE_BYTES: usize = 24;
 
 /// Kills the node, then flips a bit, zeroes a sector or truncates one of its files.
 pub(super) fn at_rest(world: &World, machine: &Machine) {
-    let (Some(server), random) = (machine.server(), &world.random) else { return };
-    machine.process().kill();
-    let mut drive = machine.drive.lock();
-    drive.required_index = last_synced_index(&drive).min(server.node.status().committed_index);
+    let (Some(mut drive), random) = (kill(machine), &world.random) else { return };
     // Damage to both the log and its mark is beyond what a node can detect.
     let mut files = vec![drive.log.clone(), drive.log.clone(), drive.state.clone()];
     files.extend(drive.snapshots.values().chain((!drive.is_damaged).then_some(&drive.mark)).cloned());
     let kind = corrupt(&mut random.pick(&files).lock(), random);
+    finish(world, &mut drive, kind);
+}
+
+/// Kills the node, then truncates its log.
+pub(super) fn short_log(world: &World, machine: &Machine) {
+    let (Some(mut drive), random) = (kill(machine), &world.random) else { return };
+    let sector = drive.log.lock().used_sector(random);
+    let kind = sector.map(|sector| truncate(&mut drive.log.lock(), sector.start, random));
     finish(world, &mut drive, kind);
 }
 
@@ -53,6 +59,15 @@ pub(super) fn row(world: &World, machine: &Machine) {
     finish(world, &mut drive, offsets.first().map(|_| "bit flip in a row"));
 }
 
+/// Kills a node that has started, and records the entries that it must still have at its next start.
+fn kill(machine: &Machine) -> Option<MutexGuard<'_, Drive>> {
+    let server = machine.server()?;
+    machine.process().kill();
+    let mut drive = machine.drive.lock();
+    drive.required_index = last_synced_index(&drive).min(server.node.status().committed_index);
+    Some(drive)
+}
+
 fn corrupt(file: &mut File, random: &Random) -> Option<&'static str> {
     let sector = file.used_sector(random)?;
     match random.number(0..5) {
@@ -61,11 +76,14 @@ fn corrupt(file: &mut File, random: &Random) -> Option<&'static str> {
             file.write(sector.start, &vec![0; sector.len()]);
             Some("zeroed sector")
         }
-        _ => {
-            file.set_length(random.pick(&[file.length() - 1, sector.start]));
-            Some("truncation")
-        }
+        _ => Some(truncate(file, sector.start, random)),
     }
+}
+
+/// Removes the last byte, or everything from `offset` on.
+fn truncate(file: &mut File, offset: usize, random: &Random) -> &'static str {
+    file.set_length(random.pick(&[file.length() - 1, offset]));
+    "truncation"
 }
 
 fn flip_any_bit(file: &mut File, random: &Random) -> Option<&'static str> {

@@ -23,7 +23,7 @@ use crate::world::process::Process;
 const DURATION_MS_MAX: u64 = 3_000;
 
 #[derive(Debug, Clone, Copy)]
-enum Fault {
+pub(crate) enum Fault {
     Partition,
     OneWayPartition,
     BrokenLink,
@@ -43,6 +43,7 @@ enum Fault {
     WriteError,
     ReadError,
     DamageAtRest,
+    ShortLog,
     DamageInUse,
     RowBitFlip,
     DiskLoss,
@@ -50,6 +51,7 @@ enum Fault {
     StepDown,
 }
 
+/// Omits `ShortLog`, which is a special case of `DamageAtRest`.
 const FAULTS: &[Fault] = {
     use Fault::*;
     &[
@@ -81,10 +83,12 @@ const FAULTS: &[Fault] = {
 };
 
 /// Injects faults until `until`. When this returns, all of them have ended, but damaged files remain.
-pub(crate) async fn inject(main: Arc<Process>, cluster: Arc<Cluster>, until: Instant) {
+///
+/// `extra` is enabled in addition to the random subset.
+pub(crate) async fn inject(main: Arc<Process>, cluster: Arc<Cluster>, extra: Option<Fault>, until: Instant) {
     let (random, victim) = (&cluster.world.random, cluster.likely_leader());
     let victim = if random.percent(50) { victim } else { cluster.any() };
-    let enabled: Vec<Fault> = (0..random.number(3..12)).map(|_| random.pick(FAULTS)).collect();
+    let enabled: Vec<Fault> = (0..random.number(3..12)).map(|_| random.pick(FAULTS)).chain(extra).collect();
     let interval_ms_max = random.pick(&[600, 1_200, 2_000]);
     if random.percent(30) {
         main.spawn(membership::replace(Arc::clone(&cluster), Arc::clone(&victim)));
@@ -146,6 +150,7 @@ impl Fault {
             Fault::WriteError => arm(&target, change, 30, Failure::Error),
             Fault::ReadError => arm(&victim, Access::Read, 30, Failure::Error),
             Fault::DamageAtRest => damage::at_rest(world, &victim),
+            Fault::ShortLog => damage::short_log(world, &victim),
             Fault::DamageInUse => damage::in_use(world, &victim),
             Fault::RowBitFlip => {
                 // Damage can spread only from a leader to a node that needs its snapshot.
