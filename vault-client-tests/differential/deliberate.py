@@ -131,6 +131,17 @@ def ancestor_cidrs(case: Case) -> bool:
     return is_refused and case.world.ancestor_excludes(case.step.caller, case.step.source)
 
 
+@_rule("CIDRs", end_sequence)
+def use_outside_ancestor_cidrs(case: Case) -> bool:
+    """Both servers refused the operation, but OpenBao first accepted the token and spent a use."""
+    last, token = case.world.last_step, subject(case.step)
+    if not (last and last.caller == token and case.at("auth/token/lookup") and case.is_probe_after(".")):
+        return False
+    has_last_use = case.statuses(403, 200) and case.exchange.vault.section("data")["num_uses"] == 1
+    has_extra_use = case.name == "data.num_uses" and case.vault == (case.openbao or 0) + 1
+    return (has_last_use or has_extra_use) and case.world.ancestor_excludes(token, last.source)
+
+
 @_rule("Wrapping", discard)
 def failed_unwrap(case: Case) -> bool:
     has_fewer_uses = case.statuses(200, 403) or (case.name == "data.num_uses" and case.vault == (case.openbao or 0) - 1)

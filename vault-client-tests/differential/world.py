@@ -33,7 +33,8 @@ class World:
     refused: set[str] = field(default_factory=set)
     # The number of the last step that wrote to each role or user.
     written: dict[str, int] = field(default_factory=dict)
-    # OpenBao's error for the last operation. Probes don't count.
+    # The last operation, and OpenBao's error for it. Probes don't count.
+    last_step: Step | None = None
     last_error: str = ""
     # The last lookup of each token. From the vault, because OpenBao omits limits that come from a token role.
     lookups: dict[str, Object] = field(default_factory=dict)
@@ -70,7 +71,7 @@ class World:
         if step.path == "auth/token/lookup" and step.caller == ROOT and not response.ok:
             self.retire(subject(step))
         if step.route:
-            self.last_error = response.error
+            self.last_step, self.last_error = step, response.error
         if step.path in ("sys/wrapping/unwrap", "sys/wrapping/rewrap") and response.ok:
             self.retire(subject(step))
 
