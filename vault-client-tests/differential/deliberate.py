@@ -13,13 +13,15 @@ from .step import Step, is_positive
 from .world import World, covers, subject
 
 RENEWAL = "auth/token/renew.*"
+# OpenBao serves these only at their exact path.
+STATUS_ROUTES = ("sys/health", "sys/init", "sys/leader", "sys/seal-status", "sys/unseal")
 RULES, _rule = rule_list(*deliberate_engines.RULES)
 
 
 def for_openbao(step: Step, world: World) -> Step:
     """Translates a request that the vault reads differently into OpenBao's equivalent."""
     # Every spelling means the canonical path. OpenBao rejects a trailing slash and duplicates users with capitals.
-    if step.path.startswith(("auth/userpass/users/", "sys/health", "sys/init", "sys/leader", "sys/seal-status")):
+    if step.path.startswith(("auth/userpass/users/", *STATUS_ROUTES)):
         step = replace(step, spelling="")
     elif step.spelling.endswith("/") and step.method != "LIST":
         step = replace(step, spelling=step.spelling[:-1])
