@@ -61,8 +61,13 @@ const SOAKS: &[Soak] = &[
         name: "properties",
         description: "the properties of core and crypto hold in 20,000 cases each",
         needs: &[],
-        // The limit on discarded cases does not grow with the number of cases.
-        step: TESTS.with_env(&[("PROPTEST_CASES", "20000"), ("PROPTEST_MAX_GLOBAL_REJECTS", "20000")]),
+        step: TESTS.with_env(&[
+            ("PROPTEST_CASES", "20000"),
+            // The limit on discarded cases does not grow with the number of cases.
+            ("PROPTEST_MAX_GLOBAL_REJECTS", "20000"),
+            // An unoptimized run takes hours. Debug assertions and overflow checks stay on.
+            ("CARGO_PROFILE_DEV_OPT_LEVEL", "2"),
+        ]),
         args: &["--package", "hyperion-vault-core", "--package", "hyperion-vault-crypto"],
     },
     Soak {
