@@ -27,10 +27,6 @@ pub(crate) struct Config {
     allowed_roles: Vec<String>,
     root_rotation_statements: Vec<String>,
     credential: Credential,
-    /// The last password that took several attempts to set. If cluster time jumps, the statement of a failed attempt
-    /// can arrive after the next rotation and restore this password.
-    #[serde(default)]
-    retried_password: Option<SecretText>,
 }
 
 /// The settings that a read returns as `connection_details`, if they were ever written.
@@ -61,10 +57,6 @@ impl Record for Config {
     fn credential_mut(&mut self) -> &mut Credential {
         &mut self.credential
     }
-
-    fn note_retry(&mut self) {
-        self.retried_password.clone_from(&self.credential.password);
-    }
 }
 
 impl Config {
@@ -73,10 +65,9 @@ impl Config {
     }
 
     pub(crate) fn logins(&self) -> Result<Logins, EngineError> {
-        let current = self.credential.password.as_ref().map(SecretText::expose);
         let pending = self.credential.pending.as_ref().map(|pending| &pending.password);
-        let retried = self.retried_password.as_ref().filter(|retried| Some(retried.expose()) != current);
-        let fallbacks = pending.into_iter().chain(retried).map(|password| self.parse(Some(password)));
+        let earlier = self.credential.earlier_passwords();
+        let fallbacks = pending.into_iter().chain(earlier).map(|password| self.parse(Some(password)));
         Ok(Logins { current: self.current()?, fallbacks: fallbacks.collect::<Result<_, _>>()? })
     }
 

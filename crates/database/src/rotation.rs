@@ -20,6 +20,8 @@ use crate::store::{Record, Stored};
 
 /// After this time, no statement of an attempt can take effect. A retry tests the password before it sends it.
 const ATTEMPT_MAX: Seconds = Seconds::new(START_WITHIN.get() + 2 * CALL_SECONDS_MAX);
+/// Each retried password costs a failed login whenever the database rejects the current one.
+const RETRIED_PASSWORDS_MAX: usize = 3;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Credential {
@@ -29,6 +31,10 @@ pub(crate) struct Credential {
     #[serde(with = "crate::time")]
     pub(crate) set_at: Timestamp,
     pub(crate) pending: Option<Pending>,
+    /// The last passwords that took several attempts to set, newest first. If cluster time jumps, the statement of a
+    /// failed attempt can arrive after later rotations and restore one of them.
+    #[serde(default)]
+    retried: Vec<SecretText>,
     /// An attempt may be running until this time. Nothing else may change the record meanwhile.
     #[serde(with = "crate::time")]
     busy_until: Timestamp,
@@ -57,6 +63,40 @@ impl Credential {
     /// Fails if an attempt may be running.
     pub(crate) fn check_idle(&self, now: Timestamp) -> Result<(), EngineError> {
         wait_until(self.busy_until, now, "a password rotation is in progress")
+    }
+
+    /// Returns the earlier passwords that a delayed statement may have restored.
+    pub(crate) fn earlier_passwords(&self) -> impl Iterator<Item = &SecretText> {
+        let current = self.password.as_ref().map(SecretText::expose);
+        self.retried.iter().filter(move |retried| Some(retried.expose()) != current)
+    }
+
+    pub(crate) fn forget_earlier_passwords(&mut self) {
+        self.retried.clear();
+    }
+
+    pub(crate) fn set_password(&mut self, password: SecretText, now: Timestamp) {
+        self.password = Some(password);
+        // A restore orders passwords by this time, and cluster time can stand still.
+        self.set_at = now.max(Timestamp::from_unix_ms(self.set_at.as_unix_ms().saturating_add(1)));
+    }
+
+    /// Records that the database has an earlier password. The rotation that it undid becomes pending again, unless a
+    /// newer one is pending.
+    pub(crate) fn revert_to(&mut self, earlier: SecretText, now: Timestamp) {
+        if let Some(password) = self.password.replace(earlier) {
+            self.pending.get_or_insert(Pending { password, retry_at: now });
+        }
+    }
+
+    /// Makes the pending password the current one.
+    fn finish(&mut self, is_retry: bool, now: Timestamp) {
+        let Some(Pending { password, .. }) = self.pending.take() else { return };
+        if is_retry && self.retried.iter().all(|retried| retried.expose() != password.expose()) {
+            self.retried.insert(0, password.clone());
+            self.retried.truncate(RETRIED_PASSWORDS_MAX);
+        }
+        self.set_password(password, now);
     }
 
     /// Returns whether the pending password is from an earlier attempt.
@@ -102,9 +142,6 @@ pub(crate) async fn rotate<T: Record>(
     let result = apply(context, record.value.credential_mut(), account, began_at, is_retry).await;
     if result.is_ok() {
         record.value.reschedule(host.now());
-        if is_retry {
-            record.value.note_retry();
-        }
     }
     record.save(host, Transaction::default()).await?;
     result
@@ -132,8 +169,7 @@ async fn apply(
     let result = logins.call(change).await;
     credential.busy_until = Timestamp::EPOCH;
     let Err(error) = result else {
-        credential.password = credential.pending.take().map(|pending| pending.password);
-        credential.set_at = host.now();
+        credential.finish(is_retry, host.now());
         return Ok(());
     };
     if error.fault.is_unavailability() {

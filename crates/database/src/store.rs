@@ -52,9 +52,6 @@ pub(crate) trait Record: Serialize + DeserializeOwned + Send + Sync {
 
     /// Called once the database has accepted a new password.
     fn reschedule(&mut self, _now: Timestamp) {}
-
-    /// Called in addition if the new password took several attempts to set.
-    fn note_retry(&mut self) {}
 }
 
 pub(crate) struct Stored<T> {

@@ -52,7 +52,7 @@ pub(crate) async fn write(
         transaction = check_server(host, name, (before, &after), is_same_server, transaction)?;
         if before.login().username != after.login().username || after.has_literal_password() {
             config.value.credential.pending = None;
-            config.value.retried_password = None;
+            config.value.credential.forget_earlier_passwords();
         }
     }
     check_accounts(host, name, &after)?;
@@ -152,9 +152,8 @@ impl Config {
             }
         }
         if let Some(password) = fields.text("password")?.filter(|password| !password.is_empty()) {
-            self.credential.password = Some(SecretText::from(password));
-            self.credential.set_at = now;
-            self.retried_password = None;
+            self.credential.set_password(SecretText::from(password), now);
+            self.credential.forget_earlier_passwords();
         }
         self.details.apply(fields)
     }

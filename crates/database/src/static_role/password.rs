@@ -76,8 +76,13 @@ pub(crate) async fn read(context: Context<'_>, name: &str) -> Result<Response, E
     }
     // A rotation may have begun since the role was loaded.
     context.host.catch_up().await?;
-    let newer = load(context.host, name)?;
+    let mut newer = load(context.host, name)?;
     if newer.revision != role.revision
+        && let Some(response) = verified_response(context, &newer).await?
+    {
+        return Ok(response);
+    }
+    if reopen_undone_rotation(context, &mut newer).await?
         && let Some(response) = verified_response(context, &newer).await?
     {
         return Ok(response);
@@ -87,7 +92,31 @@ pub(crate) async fn read(context: Context<'_>, name: &str) -> Result<Response, E
     )))
 }
 
-/// Returns `None` if the database rejects every stored password.
+/// Returns whether a delayed statement has restored an earlier password. If so, the leader repeats the rotation.
+async fn reopen_undone_rotation(
+    Context { host, accounts }: Context<'_>,
+    role: &mut Stored<StaticRole>,
+) -> Result<bool, EngineError> {
+    let Account { logins, username, .. } = claimed_account(host, role)?;
+    let earlier: Vec<SecretText> = role.value.credential.earlier_passwords().cloned().collect();
+    for password in earlier {
+        let verification =
+            accounts.verify_password(&logins.current, &username, &password.to_plaintext()).await;
+        if verification != Ok(Verification::Accepted) {
+            continue;
+        }
+        // A pending rotation replaces the password anyway, and a write would conflict with its running attempt.
+        let is_rotating = role.value.credential.pending.is_some();
+        role.value.credential.revert_to(password, host.now());
+        if !is_rotating {
+            role.save(host, Transaction::default()).await?;
+        }
+        return Ok(true);
+    }
+    Ok(false)
+}
+
+/// Returns `None` if the database rejects both the current and the pending password.
 async fn verified_response(
     context: Context<'_>,
     role: &Stored<StaticRole>,

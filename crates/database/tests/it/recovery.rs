@@ -10,6 +10,7 @@ const CREDS: &str = "static-creds/app";
 /// The longest time for which an interrupted attempt blocks the next one.
 const ATTEMPT_SECONDS: u64 = 45;
 const ADMIN_VERIFIER: &str = "SELECT rolpassword FROM pg_authid WHERE rolname = 'vault'";
+const APP_VERIFIER: &str = "SELECT rolpassword FROM pg_authid WHERE rolname = 'app'";
 
 #[tokio::test]
 async fn finishes_interrupted_rotations() {
@@ -51,9 +52,9 @@ async fn finishes_interrupted_rotations() {
 async fn connection_survives_statement_that_arrives_after_next_rotation() {
     let (fixture, server) = Fixture::with_postgres().await;
     fixture.write("roles/reader", json!({"db_name": "db", "creation_statements": CREATE})).await;
-    fixture.interrupt(Fault::CrashBefore, Write, "rotate-root/db", Value::Null).await;
-    fixture.advance(ATTEMPT_SECONDS).await;
+    rotate_with_retry(&fixture, "rotate-root/db").await;
     let retried = server.sql(ADMIN_VERIFIER);
+    rotate_with_retry(&fixture, "rotate-root/db").await;
     fixture.write("rotate-root/db", Value::Null).await;
     server.sql(&format!("ALTER ROLE vault PASSWORD '{retried}'"));
 
@@ -66,6 +67,51 @@ async fn connection_survives_statement_that_arrives_after_next_rotation() {
     fixture.write("rotate-root/db", Value::Null).await;
     assert_ne!(server.sql(ADMIN_VERIFIER), retried);
     fixture.write("reset/db", Value::Null).await;
+}
+
+#[tokio::test]
+async fn static_role_repeats_rotation_that_a_delayed_statement_undid() {
+    let (fixture, server) = Fixture::with_postgres().await;
+    fixture.write("static-roles/app", static_role("app")).await;
+    rotate_with_retry(&fixture, "rotate-role/app").await;
+    let delayed = format!("ALTER ROLE app PASSWORD '{}'", server.sql(APP_VERIFIER));
+    let (_, earlier) = fixture.credentials(CREDS).await;
+    rotate_with_retry(&fixture, "rotate-role/app").await;
+    let (_, newest) = fixture.credentials(CREDS).await;
+    server.sql(&delayed);
+
+    let meanwhile = fixture.read(CREDS).await;
+    assert_eq!(meanwhile["password"], earlier);
+    assert!(meanwhile["warnings"].as_str().unwrap().contains("has not finished"));
+    fixture.advance(0).await;
+    let after = fixture.read(CREDS).await;
+    assert!(after["password"] == newest && after["warnings"].is_null());
+    assert!(!server.can_log_in("app", &earlier));
+
+    // A newer rotation is not replaced by the undone one.
+    server.sql(&delayed);
+    fixture.interrupt(Fault::CrashBefore, Write, "rotate-role/app", Value::Null).await;
+    assert_eq!(fixture.credentials(CREDS).await.1, earlier);
+    fixture.advance(ATTEMPT_SECONDS).await;
+    assert!(![earlier, newest].contains(&fixture.credentials(CREDS).await.1));
+
+    // A fourth retried password displaces the first.
+    rotate_with_retry(&fixture, "rotate-role/app").await;
+    server.sql(&delayed);
+    fixture.expect_error(Read, CREDS, Value::Null, "rejects the stored password").await;
+}
+
+#[tokio::test]
+async fn restore_orders_passwords_that_were_set_while_time_stood_still() {
+    let ((live, _server), standby) = (Fixture::with_postgres().await, Fixture::new());
+    live.write("static-roles/app", static_role("app")).await;
+    restore(&live, &standby).await;
+    live.write("rotate-role/app", Value::Null).await;
+    live.write("rotate-root/db", Value::Null).await;
+
+    restore(&live, &standby).await;
+    assert_eq!(standby.credentials(CREDS).await, live.credentials(CREDS).await);
+    standby.write("reset/db", Value::Null).await;
 }
 
 #[tokio::test]
@@ -95,6 +141,11 @@ async fn restore_keeps_the_newest_passwords() {
     live.expect_error(Write, "rotate-role/app", Value::Null, "\"renamed\" already manages").await;
     live.delete("static-roles/app").await;
     live.write("rotate-role/renamed", Value::Null).await;
+}
+
+async fn rotate_with_retry(fixture: &Fixture, path: &str) {
+    fixture.interrupt(Fault::CrashBefore, Write, path, Value::Null).await;
+    fixture.advance(ATTEMPT_SECONDS).await;
 }
 
 /// Adds the missing rows, as a restore does to tables with [`OnRestore::Keep`].

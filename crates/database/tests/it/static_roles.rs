@@ -81,7 +81,7 @@ async fn rotates_on_time_and_reports_unusable_passwords() {
         "rotation_statements": [],
         "rotation_schedule": "0 10 * * *",
         "rotation_window": 3_600,
-        "last_vault_rotation": "2096-10-02T09:07:00Z",
+        "last_vault_rotation": "2096-10-02T09:07:00.001Z",
     });
     assert_eq!(fixture.read(ROLE).await, expected);
     fixture.advance(2 * 3_600).await;
