@@ -20,10 +20,13 @@ pub fn check(input: &[u8]) -> bool {
     let Ok((header, records)) = read(&with_checksum(input)) else { return false };
     assert_eq!(header.counts, count(&records));
     let mut file = write(&header, &records);
-    assert_eq!(read(&file).unwrap(), (header, records));
+    let content = (header, records);
+    assert_eq!(read(&file).unwrap(), content);
+    let unterminated = file.strip_suffix(b"\n").unwrap();
+    assert_eq!(read(unterminated).unwrap(), content);
 
     let bit = usize::from_le_bytes(*Sha256::digest(input).first_chunk().unwrap()) % (file.len() * 8);
-    assert!(read(&file[..bit / 8]).is_err(), "accepted a truncated file");
+    assert!(read(&file[..bit / 8 % unterminated.len()]).is_err(), "accepted a truncated file");
     file[bit / 8] ^= 1 << (bit % 8);
     assert!(read(&file).is_err(), "accepted a flipped bit");
     true
