@@ -12,6 +12,9 @@ use crate::rotation::{self, Account};
 use crate::secret_text::SecretText;
 use crate::store::{Record, Stored};
 
+/// Limits how often a read starts over because the role has changed.
+const READ_ATTEMPTS_MAX: usize = 5;
+
 pub(super) fn used_by_connection(connection: &str) -> EngineError {
     EngineError::Invalid(format!(
         "a static role cannot manage the account of connection {connection:?}; use rotate-root for that"
@@ -70,26 +73,29 @@ async fn attempt(context: Context<'_>, mut role: Stored<StaticRole>) -> Result<(
 /// Returns the password that the database accepts. The stored one can be out of date after a crash, a restore or a
 /// change by a database administrator, so each read logs in with it.
 pub(crate) async fn read(context: Context<'_>, name: &str) -> Result<Response, EngineError> {
-    let role = load(context.host, name)?;
-    if let Some(response) = verified_response(context, &role).await? {
-        return Ok(response);
-    }
-    // A rotation may have begun since the role was loaded.
-    context.host.catch_up().await?;
-    let mut newer = load(context.host, name)?;
-    if newer.revision != role.revision
-        && let Some(response) = verified_response(context, &newer).await?
-    {
-        return Ok(response);
-    }
-    if reopen_undone_rotation(context, &mut newer).await?
-        && let Some(response) = verified_response(context, &newer).await?
-    {
-        return Ok(response);
+    let mut role = load(context.host, name)?;
+    for _ in 0..READ_ATTEMPTS_MAX {
+        if let Some(response) = verified_response(context, &role).await? {
+            return Ok(response);
+        }
+        // A rotation may begin or end during any of the logins.
+        if reload(context.host, &mut role).await? {
+            continue;
+        }
+        if !reopen_undone_rotation(context, &mut role).await? && !reload(context.host, &mut role).await? {
+            break;
+        }
     }
     Err(EngineError::External(format!(
         "the database rejects the stored password of static role {name:?}; call rotate-role/{name} to set a new one"
     )))
+}
+
+/// Catches up with the leader, and returns whether the role has changed.
+async fn reload(host: &dyn Host, role: &mut Stored<StaticRole>) -> Result<bool, EngineError> {
+    host.catch_up().await?;
+    let previous = std::mem::replace(role, load(host, &role.name)?);
+    Ok(previous.revision != role.revision)
 }
 
 /// Returns whether a delayed statement has restored an earlier password. If so, the leader repeats the rotation.
@@ -110,6 +116,7 @@ async fn reopen_undone_rotation(
         role.value.credential.revert_to(password, host.now());
         if !is_rotating {
             role.save(host, Transaction::default()).await?;
+            tracing::warn!(role = role.name, "the database has an earlier password; repeating the rotation");
         }
         return Ok(true);
     }

@@ -16,7 +16,7 @@ use hyperion_vault_target::accounts::{Accounts, Connection, DatabaseServers, Sta
 use hyperion_vault_target::{DatabaseError, Verification};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::sync::Notify;
+use tokio::sync::{Barrier, Notify};
 
 /// 2096-10-02T07:06:40Z. The database checks expirations against the real time, so they must be in the future.
 const START: Timestamp = Timestamp::from_unix_ms(4_000_000_000_000);
@@ -42,7 +42,12 @@ impl Fixture {
     pub(crate) fn new() -> Fixture {
         let entropy = Arc::new(TestEntropy);
         let real = DatabaseServers::new(entropy.clone());
-        let servers = Arc::new(FaultyServers { real, fault: Mutex::new(None), crashed: Notify::new() });
+        let servers = Arc::new(FaultyServers {
+            real,
+            fault: Mutex::new(None),
+            crashed: Notify::new(),
+            login_gates: Mutex::default(),
+        });
         Fixture { host: MemoryHost::new(entropy, START), engine: Database::new(servers.clone()), servers }
     }
 
@@ -106,6 +111,23 @@ impl Fixture {
         assert_eq!(*self.servers.fault.lock(), None, "{path} changed nothing");
     }
 
+    /// Reads `path`, and runs `interference` once the read has made `logins` test logins and is about to make another.
+    pub(crate) async fn read_during(
+        &self,
+        path: &str,
+        logins: usize,
+        interference: impl Future<Output = ()>,
+    ) -> Value {
+        let gate = Arc::new(Barrier::new(2));
+        *self.servers.login_gates.lock() = [vec![Some(Arc::clone(&gate))], vec![None; logins]].concat();
+        let interfere = async {
+            gate.wait().await;
+            interference.await;
+            gate.wait().await;
+        };
+        tokio::join!(self.read(path), interfere).0
+    }
+
     pub(crate) async fn advance(&self, seconds: u64) {
         self.host.advance(&self.engine, Seconds::new(seconds)).await.unwrap();
     }
@@ -145,6 +167,8 @@ struct FaultyServers {
     real: DatabaseServers,
     fault: Mutex<Option<Fault>>,
     crashed: Notify,
+    /// Each test login pops one entry, and waits twice at its barrier.
+    login_gates: Mutex<Vec<Option<Arc<Barrier>>>>,
 }
 
 type Changed = Result<(), DatabaseError>;
@@ -209,6 +233,11 @@ impl Accounts for FaultyServers {
         name: &DatabaseIdentifier,
         password: &Plaintext,
     ) -> Result<Verification, DatabaseError> {
+        let gate = self.login_gates.lock().pop().flatten();
+        if let Some(gate) = gate {
+            gate.wait().await;
+            gate.wait().await;
+        }
         self.real.verify_password(server, name, password).await
     }
 

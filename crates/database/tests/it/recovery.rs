@@ -88,6 +88,16 @@ async fn static_role_repeats_rotation_that_a_delayed_statement_undid() {
     assert!(after["password"] == newest && after["warnings"].is_null());
     assert!(!server.can_log_in("app", &earlier));
 
+    // Another reader's repair can finish before any of a read's logins.
+    for logins in 0..3 {
+        server.sql(&delayed);
+        let repair = async {
+            fixture.read(CREDS).await;
+            fixture.advance(0).await;
+        };
+        assert_eq!(fixture.read_during(CREDS, logins, repair).await["password"], newest, "{logins}");
+    }
+
     // A newer rotation is not replaced by the undone one.
     server.sql(&delayed);
     fixture.interrupt(Fault::CrashBefore, Write, "rotate-role/app", Value::Null).await;
