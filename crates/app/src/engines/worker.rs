@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
+use futures::future::select_all;
 use hyperion_vault_audit::{Action, AuditContext, Completion, Outcome};
 use hyperion_vault_core::state::table::engine_due::{self, DueRow};
 use hyperion_vault_engine::Host;
@@ -77,10 +77,10 @@ impl Job for EngineWorker {
     async fn round(&self) -> Duration {
         let replica = &self.engines.replica;
         let (mut schedule, mut scan, mut scan_at) = (Schedule::default(), Scan::default(), Instant::now());
-        let mut running = FuturesUnordered::new();
+        let mut running = Vec::new();
         while replica.is_leader() && replica.check_prepared().is_ok() {
             while let Some(task) = schedule.start(Instant::now()) {
-                running.push(self.run(task));
+                running.push(Box::pin(self.run(task)));
             }
             tokio::select! {
                 biased;
@@ -92,7 +92,7 @@ impl Job for EngineWorker {
                     });
                     scan_at = Instant::now() + pause;
                 }
-                Some((task, progress)) = running.next() => {
+                Some((task, progress)) = next_finished(&mut running) => {
                     let (now, settled_at) = (Instant::now(), task.added_at + SETUP_WAIT);
                     match progress {
                         Progress::Done => schedule.finish(task, true, now),
@@ -102,7 +102,8 @@ impl Job for EngineWorker {
                 }
             }
         }
-        if timeout(DRAIN_TIMEOUT, running.count()).await.is_err() {
+        let drain = async { while next_finished(&mut running).await.is_some() {} };
+        if timeout(DRAIN_TIMEOUT, drain).await.is_err() {
             tracing::warn!("interrupted revocations or rotations, which the next leader repeats");
         }
         SCAN_PAUSE
@@ -189,6 +190,17 @@ impl EngineWorker {
             _ => Ok(Progress::Unsettled),
         }
     }
+}
+
+/// Removes the next future that finishes, and returns its output. `FuturesUnordered` would poll in the order of waking,
+/// which tokio's `watch` randomizes, so a simulated run could not be reproduced.
+async fn next_finished<F: Future + Unpin>(running: &mut Vec<F>) -> Option<F::Output> {
+    if running.is_empty() {
+        return None;
+    }
+    let (output, index, _) = select_all(running.iter_mut()).await;
+    drop(running.remove(index));
+    Some(output)
 }
 
 async fn handle_deadline(host: &MountHost<'_>, item: &Item) -> Result<(), AppError> {
