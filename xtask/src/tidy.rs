@@ -16,6 +16,7 @@ mod manifest;
 mod names;
 mod purity;
 mod secrecy;
+mod secret_json;
 mod skips;
 mod tree;
 
@@ -38,6 +39,7 @@ const RULES: &[Rule] = &[
     layers::check,
     dependencies::check,
     secrecy::check,
+    secret_json::check,
     forbidden::check,
     links::check,
     skips::check,

@@ -12,7 +12,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
 use crate::constraints::{TRANSPORT_PARAMETERS, supply_parameters};
-use crate::envelope::to_json;
+use crate::envelope::to_secret_json;
 use crate::error::invalid;
 use crate::reply::{Content, HandlerResult, Reply};
 use crate::route::{Access, Row, Verb, engine_row};
@@ -90,7 +90,7 @@ async fn admit(
 fn query_fields(call: &Call) -> Zeroizing<Vec<u8>> {
     let fields =
         query::parameters(call.raw_query()).filter(|(name, _)| !TRANSPORT_PARAMETERS.contains(&&**name));
-    Zeroizing::new(to_json(&fields.collect::<BTreeMap<_, _>>()))
+    to_secret_json(&fields.collect::<BTreeMap<_, _>>())
 }
 
 /// Gives a rejected request the name that the host would have audited. The caller may be anonymous, so the name must be

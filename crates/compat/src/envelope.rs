@@ -3,6 +3,7 @@
 //! The envelope is written into one buffer that is zeroized on drop. Secret data is copied as raw JSON, which preserves
 //! the precision and formatting of numbers.
 
+use hyperion_vault_engine::secret_json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use zeroize::Zeroizing;
@@ -120,13 +121,18 @@ pub fn errors(errors: &[&str]) -> Zeroizing<Vec<u8>> {
     struct Errors<'a> {
         errors: &'a [&'a str],
     }
-    Zeroizing::new(to_json(&Errors { errors }))
+    to_secret_json(&Errors { errors })
 }
 
 /// Serializes a response type. These contain only strings, numbers and collections, so serialization cannot fail.
 #[must_use]
 pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     serde_json::to_vec(value).unwrap_or_else(|_| b"null".to_vec())
+}
+
+/// Like [`to_json`], but leaves no copy of the value in freed memory.
+pub(crate) fn to_secret_json<T: Serialize + ?Sized>(value: &T) -> Zeroizing<Vec<u8>> {
+    secret_json::to_vec(value).unwrap_or_else(|_| Zeroizing::new(b"null".to_vec()))
 }
 
 #[cfg(test)]

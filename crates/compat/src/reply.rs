@@ -10,7 +10,7 @@ use hyperion_vault_pipeline::{RequestError, respond};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use crate::envelope::{Envelope, errors, to_json};
+use crate::envelope::{Envelope, errors, to_secret_json};
 use crate::fields::ignored_warning;
 
 pub(crate) type HandlerResult = Result<Reply, RequestError>;
@@ -70,12 +70,12 @@ impl Reply {
     }
 
     pub(crate) fn json<T: Serialize + ?Sized>(data: &T) -> Reply {
-        Reply::data(Zeroizing::new(to_json(data)))
+        Reply::data(to_secret_json(data))
     }
 
     /// A response that repeats the fields of `data` at the top level.
     pub(crate) fn flattened<T: Serialize + ?Sized>(data: &T) -> Reply {
-        let json = Zeroizing::new(to_json(data));
+        let json = to_secret_json(data);
         Reply::new(200, Content::Data { json, is_flattened: true, accessor: None })
     }
 
@@ -84,7 +84,7 @@ impl Reply {
     }
 
     pub(crate) fn bare<T: Serialize + ?Sized>(status: u16, body: &T) -> Reply {
-        let content = Content::Bare(Zeroizing::new(to_json(body)));
+        let content = Content::Bare(to_secret_json(body));
         Reply::new(status, content)
     }
 

@@ -13,16 +13,14 @@ use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::Token;
 use serde::Serialize;
-use zeroize::Zeroizing;
 
 use crate::VaultApi;
+use crate::envelope::to_secret_json;
 use crate::reply::Json;
 
 const SERVICE: &str = "service";
 /// Marks a native role in a list of policies.
 const ROLE_PREFIX: &str = "role/";
-/// Buffer space for a serialized token.
-const BUFFER_BYTES: usize = 64 * 1024;
 
 pub(crate) struct TokenView {
     pub accessor: String,
@@ -252,14 +250,6 @@ struct AuthResponse<'a> {
     renewable: bool,
     token_policies: &'a [String],
     token_type: &'a str,
-}
-
-/// Preallocates the buffer, because a reallocation would leave a copy of the token in memory.
-fn to_secret_json<T: Serialize>(value: &T) -> Json {
-    let mut json = Zeroizing::new(Vec::with_capacity(BUFFER_BYTES));
-    // Serializing strings and numbers into a `Vec` cannot fail.
-    let _ = serde_json::to_writer(&mut *json, value);
-    json
 }
 
 fn unix_secs(at: Timestamp) -> u64 {

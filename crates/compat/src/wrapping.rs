@@ -12,7 +12,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use crate::envelope::{Envelope, to_json};
+use crate::envelope::{Envelope, to_secret_json};
 use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{Content, HandlerResult, Json, Reply};
@@ -78,14 +78,14 @@ fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {
         #[serde(skip_serializing_if = "Option::is_none")]
         wrapped_accessor: Option<String>,
     }
-    let json: Json = Zeroizing::new(to_json(&Info {
+    let json: Json = to_secret_json(&Info {
         accessor: wrapped.accessor.to_string(),
         creation_path: &wrapped.path,
         creation_time: rfc3339(wrapped.created_at),
         token: code,
         ttl: wrapped.ttl.get(),
         wrapped_accessor: wrapped.wrapped_accessor.map(|accessor| accessor.to_string()),
-    }));
+    });
     let envelope = Envelope { wrap_info: Some(&json), ..Envelope::default() };
     Reply::new(200, Content::Bare(envelope.to_json()))
 }

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
 use crate::error::EngineError;
-use crate::storage::to_json;
+use crate::secret_json;
 
 /// The time that an engine has to create a credential. After it, no statement of the engine may still take effect,
 /// because the host revokes a lease that is still pending.
@@ -30,7 +30,7 @@ impl NewLease {
         max_ttl: Seconds,
         data: &T,
     ) -> Result<NewLease, EngineError> {
-        Ok(NewLease { resource: resource.to_owned(), ttl, max_ttl, data: to_json(data)? })
+        Ok(NewLease { resource: resource.to_owned(), ttl, max_ttl, data: secret_json::to_vec(data)? })
     }
 }
 

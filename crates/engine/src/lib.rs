@@ -14,6 +14,7 @@ mod lease;
 pub mod memory;
 mod request;
 mod route;
+pub mod secret_json;
 mod storage;
 
 use async_trait::async_trait;

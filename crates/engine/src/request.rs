@@ -6,7 +6,7 @@ use zeroize::Zeroizing;
 use crate::error::EngineError;
 use crate::fields::Fields;
 use crate::route::Route;
-use crate::storage::to_json;
+use crate::secret_json;
 
 pub struct Request<'a> {
     pub route: &'static Route,
@@ -70,7 +70,7 @@ impl Response {
     }
 
     pub fn json<T: Serialize + ?Sized>(data: &T) -> Result<Response, EngineError> {
-        Ok(Response { data: Some(to_json(data)?), ..Response::default() })
+        Ok(Response { data: Some(secret_json::to_vec(data)?), ..Response::default() })
     }
 
     #[must_use]

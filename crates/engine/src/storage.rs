@@ -1,13 +1,12 @@
 //! Tables, rows and compare-and-swap transactions. Keys and deadlines are authenticated, and values are also encrypted.
 
-use std::io;
-
 use hyperion_vault_core::time::Timestamp;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
 use crate::error::EngineError;
+use crate::secret_json;
 
 pub const KEY_BYTES_MAX: usize = 512;
 pub const VALUE_BYTES_MAX: usize = 64 * 1024;
@@ -15,7 +14,6 @@ pub const TRANSACTION_STEPS_MAX: usize = 256;
 /// Limits the sum of the keys and values in a transaction.
 pub const TRANSACTION_BYTES_MAX: usize = 512 * 1024;
 pub const PAGE_ROWS_MAX: usize = 1_000;
-const BUFFER_SPARE_BYTES: usize = 128;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Table {
@@ -94,7 +92,7 @@ impl Transaction {
         value: &T,
         deadline: Option<Timestamp>,
     ) -> Result<Transaction, EngineError> {
-        Ok(self.step(table, key, expected, Change::Put { value: to_json(value)?, deadline }))
+        Ok(self.step(table, key, expected, Change::Put { value: secret_json::to_vec(value)?, deadline }))
     }
 
     #[must_use]
@@ -133,34 +131,5 @@ impl Transaction {
     fn step(mut self, table: &'static Table, key: &str, expected: Option<Revision>, change: Change) -> Self {
         self.steps.push(Step { table, key: key.to_owned(), expected, change });
         self
-    }
-}
-
-/// Serializes a value without leaving copies of it in freed memory.
-pub(crate) fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Zeroizing<Vec<u8>>, EngineError> {
-    let mut buffer = SecretBuffer(Zeroizing::new(Vec::with_capacity(BUFFER_SPARE_BYTES)));
-    serde_json::to_writer(&mut buffer, value).map_err(|error| EngineError::Internal(error.to_string()))?;
-    Ok(buffer.0)
-}
-
-/// A buffer that zeroizes its old allocation when it grows.
-struct SecretBuffer(Zeroizing<Vec<u8>>);
-
-impl io::Write for SecretBuffer {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let needed = self.0.len() + bytes.len();
-        if needed > self.0.capacity() {
-            // One long string is followed by little else, and unused capacity must be zeroized too.
-            let capacity = (needed + BUFFER_SPARE_BYTES).max(self.0.capacity() * 3 / 2);
-            let mut larger = Zeroizing::new(Vec::with_capacity(capacity));
-            larger.extend_from_slice(&self.0);
-            self.0 = larger;
-        }
-        self.0.extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

@@ -64,7 +64,8 @@ pub(crate) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a [u8]>
 /// Builds the session cookie. It has no expiry, so the browser discards it on exit.
 pub(crate) fn session_cookie(token: &str, is_secure: bool) -> Zeroizing<String> {
     let secure = if is_secure { "; Secure" } else { "" };
-    Zeroizing::new(format!("{SESSION}={token}; HttpOnly; SameSite=Strict; Path=/ui{secure}"))
+    // Unlike `format!`, this allocates once, and so leaves no copy of the token in freed memory.
+    Zeroizing::new([SESSION, "=", token, "; HttpOnly; SameSite=Strict; Path=/ui", secure].concat())
 }
 
 /// Builds a `Set-Cookie` value that deletes the session cookie.

@@ -5,6 +5,7 @@ use hyperion_vault_core::auth::{AuthName, InertChange, KubernetesConfig, Kuberne
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_engine::glob;
+use hyperion_vault_engine::secret_json;
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -294,7 +295,7 @@ impl Logins {
             kind: "TokenReview",
             spec: Spec { token: jwt, audiences: audience.map(|audience| [audience]) },
         };
-        let request = Zeroizing::new(serde_json::to_vec(&request).map_err(AppError::internal)?);
+        let request = secret_json::to_vec(&request).map_err(AppError::internal)?;
         let _permit = self.reviews.acquire().await.map_err(AppError::internal)?;
         let response = match self.provider.review_token(api, request).await {
             Ok(response) => response,

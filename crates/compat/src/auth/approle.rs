@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use super::token_fields::{self, TokenFields, count, secs};
 use super::{ManagementRequest, keys_reply, required, unsupported};
 use crate::VaultApi;
-use crate::envelope::to_json;
+use crate::envelope::to_secret_json;
 use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{HandlerResult, Reply};
@@ -214,12 +214,12 @@ fn secret_id_reply(issued: &IssuedSecretId) -> Reply {
         secret_id_ttl: u64,
     }
     let SecretIdGrant { accessor, created_at, expires_at, uses_max, .. } = &issued.grant;
-    let json = Zeroizing::new(to_json(&SecretIdResponse {
+    let json = to_secret_json(&SecretIdResponse {
         secret_id: &issued.secret_id,
         secret_id_accessor: accessor.to_string(),
         secret_id_num_uses: uses_max.unwrap_or_default(),
         secret_id_ttl: expires_at.map_or(0, |end| end.since(*created_at).get()),
-    }));
+    });
     Reply::secret_id(json, *accessor)
 }
 

@@ -40,9 +40,9 @@ impl SignOnCookie {
     fn cookie(&self, max_age_seconds: u32, is_secure: bool) -> Zeroizing<String> {
         let (nonce, next) = (&self.client_nonce, utf8_percent_encode(&self.next, NON_ALPHANUMERIC));
         let secure = if is_secure { "; Secure" } else { "" };
-        Zeroizing::new(format!(
-            "{COOKIE}={nonce}.{next}; HttpOnly; SameSite=Lax; Path={CALLBACK}; Max-Age={max_age_seconds}{secure}"
-        ))
+        let rest =
+            format!(".{next}; HttpOnly; SameSite=Lax; Path={CALLBACK}; Max-Age={max_age_seconds}{secure}");
+        Zeroizing::new([COOKIE, "=", nonce.as_str(), &rest].concat())
     }
 
     fn parse(cookie: &[u8]) -> Option<SignOnCookie> {

@@ -7,6 +7,7 @@ use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{OneTimeCode, Plaintext};
+use hyperion_vault_engine::secret_json;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -59,7 +60,7 @@ impl Logins {
         client_nonce: &str,
         pending: &PendingSignOn,
     ) -> Result<String, AppError> {
-        let plain = Plaintext::from(serde_json::to_vec(pending).map_err(AppError::internal)?.as_slice());
+        let plain = Plaintext::from(secret_json::to_vec(pending).map_err(AppError::internal)?.as_slice());
         let sealed = self.state_code(mount, client_nonce)?.seal(self.random(), &plain);
         Ok(URL_SAFE_NO_PAD.encode(sealed.map_err(AppError::internal)?))
     }
