@@ -242,6 +242,15 @@ def used_up_token(case: Case) -> bool:
 
 
 @_rule("Responses")
+def used_up_wrapping_token(case: Case) -> bool:
+    # OpenBao removes the token in the background. Until then it finds the accessor, but not its token.
+    token = subject(case.step)
+    is_used_up = token.startswith("$wrapping:") and token in case.world.stale
+    is_pending = case.statuses(400, 204) and case.openbao_says("^token not found$")
+    return case.at("auth/token/revoke-accessor") and is_used_up and is_pending
+
+
+@_rule("Responses")
 def shown_values(case: Case) -> bool:
     data = case.exchange.openbao.section("data")
     of_role = case.name in ("data.period", "data.explicit_max_ttl") and "role" in data

@@ -83,6 +83,14 @@ def test_accepting_a_refused_request_is_a_difference(status: int) -> None:
         assert _unexplained(route.split()[1], Response(status, {}), Response(200, {})), route
 
 
+@pytest.mark.parametrize("stale", [[], ["$wrapping:1"]])
+def test_only_a_used_up_wrapping_token_may_be_missing_from_openbao(stale: list[str]) -> None:
+    step = Step("POST", "auth/token/revoke-accessor", {"accessor": "$wrapping_accessor:1"})
+    exchange = Exchange(step, Response(400, {"errors": ["token not found"]}), Response(204, {}))
+    case = Case(exchange, World(stale=stale), "status", 400, 204)
+    assert any(rule.applies(case) for rule in RULES) == bool(stale)
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)
