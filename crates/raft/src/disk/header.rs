@@ -4,7 +4,7 @@
 //! The magic and version fields must stay the same in future formats.
 
 use minicbor::{Decode, Encode};
-use redb::{Database, ReadableDatabase, TableDefinition, WriteTransaction};
+use redb::{Database, ReadableDatabase, TableDefinition, TableError, WriteTransaction};
 
 use super::{DataDirError, DatabaseFile};
 use crate::encoding::{RecordError, Stored};
@@ -87,7 +87,10 @@ pub(crate) fn read(database: &Database, file: DatabaseFile) -> Result<Option<Dis
     if transaction.list_tables().map_err(|error| unreadable(error.into()))?.next().is_none() {
         return Ok(None);
     }
-    let table = transaction.open_table(NODE_TABLE).map_err(|_| DataDirError::Foreign { file })?;
+    let table = transaction.open_table(NODE_TABLE).map_err(|error| match error {
+        TableError::Storage(error) => unreadable(error.into()),
+        _ => DataDirError::Foreign { file },
+    })?;
     match table.get(HEADER_KEY).map_err(|error| unreadable(error.into()))? {
         Some(bytes) => decode(file, bytes.value()).map(Some),
         None => Err(DataDirError::Foreign { file }),

@@ -1,11 +1,12 @@
 //! Verifies the state file as it is on disk, bypassing the node's page cache. Blocks, and never writes to the file.
 
 use std::io;
+use std::io::ErrorKind::{InvalidData, UnexpectedEof};
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use redb::{Database, ReadableDatabase, ReadableTableMetadata, StorageBackend};
+use redb::{Database, DatabaseError, ReadableDatabase, ReadableTableMetadata, StorageBackend, StorageError};
 
 use super::file::read_progress;
 use super::health::StateHealth;
@@ -107,17 +108,31 @@ impl StateVerifier {
     ) -> Result<T, DataDirError> {
         let is_closed = self.health.lock_file();
         if *is_closed {
-            return Err(DataDirError::Unreadable { file: DatabaseFile::State, reason: "closed".to_owned() });
+            return Err(unreadable("closed"));
         }
         let open_and_read = || {
-            let overlay = OverlayBackend::new(Arc::clone(&self.file)).map_err(damaged)?;
+            let overlay = OverlayBackend::new(Arc::clone(&self.file)).map_err(unreadable)?;
             let mut builder = redb::Builder::new();
             builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(check_pages);
-            read(&builder.create_with_backend(overlay).map_err(damaged)?)
+            read(&builder.create_with_backend(overlay).map_err(open_error)?)
         };
         // redb may panic on a page that it has not verified.
         catch_unwind(AssertUnwindSafe(open_and_read)).unwrap_or_else(|_| Err(damaged("a page is malformed")))
     }
+}
+
+/// Tells a failed read from damaged content. redb reports a bad signature and a short file as I/O errors too.
+fn open_error(error: DatabaseError) -> DataDirError {
+    match &error {
+        DatabaseError::Storage(StorageError::Io(io)) if !matches!(io.kind(), InvalidData | UnexpectedEof) => {
+            unreadable(error)
+        }
+        _ => damaged(error),
+    }
+}
+
+fn unreadable(reason: impl ToString) -> DataDirError {
+    DataDirError::Unreadable { file: DatabaseFile::State, reason: reason.to_string() }
 }
 
 fn damaged(reason: impl ToString) -> DataDirError {

@@ -69,6 +69,14 @@ pub(super) fn diagnose(
     let mut state = StateFindings::read(&verifier, is_small || gap.is_some() || disk.is_suspect())?;
     let directory = SnapshotDir::at(disk.file_system(), disk.snapshots());
     let newest = directory.newest()?.and_then(|(meta, _)| meta.last_log_id);
+    // A failed read does not show that the node had data. Without a log or a snapshot, the node is probably new.
+    let is_unreadable = |error: &mut DataDirError| matches!(error, DataDirError::Unreadable { .. });
+    if identity.is_none()
+        && newest.is_none()
+        && let Some(error) = state.error.take_if(is_unreadable)
+    {
+        return Err(error);
+    }
     check_pair(identity, &state, newest)?;
 
     let needs_snapshot = !state.is_intact() || state.summary.applied < newest.max(purged);

@@ -9,6 +9,7 @@ use hyperion_vault_raft::{DataDir, DataDirError, DatabaseFile, Disk, NodeConfig,
 
 use crate::files::{LOG, STATE, check_files};
 use crate::fixture::*;
+use crate::recording_disk::{Image, RecordingDisk};
 
 fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
@@ -90,6 +91,51 @@ async fn rejects_loss_of_both_log_and_state() {
         assert!(!check_files(directory.path()).unwrap().is_complete);
         assert!(matches!(refusal(directory.path()).await, DataDirError::LogMissing));
     }
+}
+
+/// Regression: a new node reported a lost log, and waited a minute to rebuild from its peers.
+#[tokio::test]
+async fn failed_read_is_reported_as_the_cause() {
+    for image in [new_files(), used_files().await] {
+        let mut refusals = 0;
+        for successes in 0.. {
+            let disk = RecordingDisk::with_contents(image.clone());
+            disk.fail_read_after(successes);
+            let result = try_start(config(), Arc::new(disk.clone())).await;
+            let is_last = disk.is_read_failure_pending();
+            match result {
+                // The shutdown may meet the failure.
+                Ok(node) => _ = node.shutdown().await,
+                Err(error) => {
+                    assert!(
+                        !matches!(
+                            error,
+                            StartError::DataDir(DataDirError::LogMissing | DataDirError::Foreign { .. })
+                        ),
+                        "read {successes}: {error}"
+                    );
+                    refusals += u32::from(error.to_string().contains("injected read failure"));
+                }
+            }
+            if is_last {
+                break;
+            }
+        }
+        assert!(refusals > 0);
+    }
+}
+
+/// An empty log and an empty database, which [`DataDir`] creates before the first start.
+fn new_files() -> Image {
+    let disk = RecordingDisk::new();
+    drop(redb::Builder::new().create_with_backend(disk.file(DatabaseFile::State)).unwrap());
+    disk.contents()
+}
+
+async fn used_files() -> Image {
+    let disk = RecordingDisk::new();
+    disk.start(config()).await.shutdown().await.unwrap();
+    disk.contents()
 }
 
 #[tokio::test]

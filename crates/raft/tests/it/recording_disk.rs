@@ -45,6 +45,8 @@ struct Recording {
     now: Image,
     base: Image,
     events: Option<Vec<Event>>,
+    /// The number of reads that succeed before one fails.
+    reads_before_failure: Option<u64>,
 }
 
 /// Clones share the same contents.
@@ -88,6 +90,23 @@ impl RecordingDisk {
         self.failing.store(true, Ordering::SeqCst);
     }
 
+    /// Fails one read, after `successes` others.
+    pub(crate) fn fail_read_after(&self, successes: u64) {
+        self.recording.lock().unwrap().reads_before_failure = Some(successes);
+    }
+
+    pub(crate) fn is_read_failure_pending(&self) -> bool {
+        self.recording.lock().unwrap().reads_before_failure.is_some()
+    }
+
+    pub(crate) fn file(&self, file: DatabaseFile) -> impl StorageBackend + use<> {
+        RecordedFile { disk: self.clone(), file }
+    }
+
+    pub(crate) fn contents(&self) -> Image {
+        self.recording.lock().unwrap().now.clone()
+    }
+
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
         self.free_bytes.store(bytes, Ordering::SeqCst);
     }
@@ -120,7 +139,7 @@ impl Recording {
 
 impl Disk for RecordingDisk {
     fn open(&self, file: DatabaseFile) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(RecordedFile { disk: self.clone(), file }))
+        Ok(Box::new(self.file(file)))
     }
 
     fn directory(&self) -> &Path {
@@ -157,6 +176,12 @@ impl StorageBackend for RecordedFile {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let mut recording = self.disk.recording.lock().unwrap();
+        if let Some(successes) = recording.reads_before_failure {
+            recording.reads_before_failure = successes.checked_sub(1);
+            if successes == 0 {
+                return Err(io::Error::other("injected read failure"));
+            }
+        }
         let bytes = recording.now.file(self.file);
         let start = usize::try_from(offset).unwrap();
         let range = bytes.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
