@@ -1,5 +1,7 @@
 """The deliberate differences that docs/transit.md, docs/database.md and docs/leases.md list."""
 
+import re
+
 from .rule import Case, end_sequence, rule_list
 from .step import Object
 from .world import TOKEN_CAP
@@ -70,6 +72,17 @@ def associated_data_for_rsa(case: Case) -> bool:
 def malformed_signature(case: Case) -> bool:
     is_invalid = case.exchange.vault.section("data").get("valid") is False
     return case.openbao_says("supplied signature is invalid") and is_invalid
+
+
+@_rule("Invalid input")
+def malformed_signature_in_batch(case: Case) -> bool:
+    failed = re.fullmatch(r"data\.batch_results\.(\d+)\.failed", case.name)
+    if not (failed and case.openbao):
+        return False
+    index = int(failed[1])
+    error = case.exchange.openbao.section("data")["batch_results"][index]["error"]
+    is_invalid = index < len(_results(case)) and _results(case)[index].get("valid") is False
+    return "supplied signature is invalid" in error and is_invalid
 
 
 def _results(case: Case) -> list[Object]:

@@ -91,6 +91,13 @@ def test_only_a_used_up_wrapping_token_may_be_missing_from_openbao(stale: list[s
     assert any(rule.applies(case) for rule in RULES) == bool(stale)
 
 
+@pytest.mark.parametrize("valid", [False, True])
+def test_a_malformed_signature_in_a_batch_must_not_be_valid(valid: bool) -> None:
+    items = ({"valid": False, "error": "supplied signature is invalid"}, {"valid": valid})
+    openbao, vault = (Response(200, {"data": {"batch_results": [item]}}) for item in items)
+    assert _unexplained("transit/verify/key", openbao, vault) == valid
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)
