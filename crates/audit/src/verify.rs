@@ -53,7 +53,7 @@ pub struct VerifyError {
 pub enum Damage {
     #[error("{0}")]
     Line(LineError),
-    #[error("records up to {last} are missing")]
+    #[error("records are missing from here through {last}")]
     Removed { last: u64 },
     #[error("found record {found} instead; lines were reordered or duplicated")]
     Reordered { found: u64 },
@@ -63,7 +63,7 @@ pub enum Damage {
     Truncated,
     #[error("the segment is empty: its records were removed")]
     Emptied,
-    #[error("records up to {last} are missing between two files: a segment was deleted or truncated")]
+    #[error("records are missing from here through {last}: a segment was deleted or truncated")]
     MissingSegment { last: u64 },
     #[error("the segment was replaced: it does not continue the previous segment")]
     ReplacedSegment,

@@ -175,7 +175,7 @@ async fn detects_tampering_offline() {
         ),
         (
             |copy| edit(&segments(copy)[0], |lines| drop(lines.remove(9))),
-            ":10: record 10: records up to 10 are missing",
+            ":10: record 10: records are missing from here through 10",
         ),
         (
             |copy| edit(&segments(copy)[0], |lines| lines.swap(9, 12)),
