@@ -102,7 +102,7 @@ async fn detects_log_truncated_while_stopped() {
             (&alarms[0]["actor"], &alarms[0]["outcome"]),
             (&Value::from("system:audit"), &Value::from("error"))
         );
-        assert!(vault.log().contains("anchored records are missing or were modified"));
+        vault.wait_for_log("anchored records are missing or were modified").await;
         let metrics = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
         assert!(metrics.contains("hyperion_vault_audit_breaks_total 1"), "{metrics}");
         // The mismatch is reported only once.

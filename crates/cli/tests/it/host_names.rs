@@ -56,8 +56,8 @@ async fn non_loopback_listener_accepts_any_host_by_default() {
     let everywhere = ("VAULT_API_LISTEN", "0.0.0.0:0");
     let mut vault = vault(&[everywhere]).await;
     assert_statuses(&vault, FOREIGN, 200).await;
-    assert_eq!(vault.log().matches("list this server's names in VAULT_ALLOWED_HOSTS").count(), 1);
     vault.terminate();
+    assert_eq!(vault.log().matches("list this server's names in VAULT_ALLOWED_HOSTS").count(), 1);
     vault.set("VAULT_ALLOWED_HOSTS", "vault.example.com, *.svc");
     vault.resume();
     for (host, status) in

@@ -32,7 +32,7 @@ async fn wrong_master_key_rejects_tokens_and_reports_cause() {
         let error = "KMS unavailable: roles and tokens cannot be verified yet";
         assert_eq!(refused, json!({"error": error}));
     }
-    assert!(vault.log().contains("failed to unwrap the cluster's integrity key"));
+    vault.wait_for_log("failed to unwrap the cluster's integrity key").await;
     vault.kill();
     vault.set("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);
     vault.resume();

@@ -135,11 +135,11 @@ async fn reads_secrets_from_files() {
     vault.resume();
     let body = json!({"name": "a", "kind": "manual", "value": "x"});
     vault.expect(Method::POST, "/v1/secrets", body, 201).await;
+    assert_eq!(vault.terminate().code(), Some(0));
     let own_warning = |line: &&str| line.contains("WARN") && line.contains("\"target\":\"hyperion_vault");
     assert_eq!(vault.log().lines().find(own_warning), None);
 
     // The same key, passed directly, decrypts the secret.
-    assert_eq!(vault.terminate().code(), Some(0));
     vault.unset("VAULT_LOCAL_MASTER_KEY_FILE");
     vault.set("VAULT_LOCAL_MASTER_KEY", MASTER_KEY);
     vault.resume();

@@ -173,7 +173,7 @@ async fn bootstraps_only_without_valid_admin_token() {
     restart_with(&mut vault, second);
     list_with(&vault, second, 401).await;
     list_with(&vault, ADMIN, 200).await;
-    assert!(vault.log().contains("VAULT_BOOTSTRAP_TOKEN was ignored"), "{}", vault.log());
+    vault.wait_for_log("VAULT_BOOTSTRAP_TOKEN was ignored").await;
 
     // A valid non-admin token does not prevent bootstrapping.
     let reader = token_with_permissions(&vault, "reader", &[("read", "*")]).await;
@@ -189,5 +189,5 @@ async fn bootstraps_only_without_valid_admin_token() {
         restart_with(&mut vault, token);
         list_with(&vault, token, 401).await;
     }
-    assert!(vault.log().contains("no admin token remains"), "{}", vault.log());
+    vault.wait_for_log("no admin token remains").await;
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use hyperion_vault_fixtures::wait::until;
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -170,8 +171,15 @@ impl Vault {
         self.dir.path().join("stderr.log")
     }
 
+    /// Returns the log so far. A background thread writes it, so it may lack the lines of a finished request.
     pub(crate) fn log(&self) -> String {
         std::fs::read_to_string(self.log_path()).unwrap_or_default()
+    }
+
+    /// Waits until the log contains `text`, and returns the log.
+    pub(crate) async fn wait_for_log(&self, text: &str) -> String {
+        let condition = format!("the log contains {text:?}");
+        until(&condition, async || Some(self.log()).filter(|log| log.contains(text))).await
     }
 
     pub(crate) fn audit_path(&self) -> PathBuf {

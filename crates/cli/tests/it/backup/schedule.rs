@@ -88,8 +88,7 @@ async fn schedule_survives_restart() {
 #[tokio::test]
 async fn unwritable_directory_is_reported_and_not_fatal() {
     let vault = Vault::start(&[("VAULT_BACKUP_DIR", "/proc/nowhere")]);
-    until("the failure is logged", async || vault.log().contains("scheduled backup failed").then_some(()))
-        .await;
+    vault.wait_for_log("scheduled backup failed").await;
     put(&vault, "a", "one").await;
     let metrics = vault.admin(reqwest::Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     assert!(metrics.contains(r#"hyperion_vault_scheduled_backups_total{result="failed"} 1"#), "{metrics}");

@@ -15,13 +15,8 @@ async fn kill_at(vault: &mut Vault, step: &str, file: String) {
     vault.resume();
     {
         let restoring = restore(vault, "", file);
-        let paused = async {
-            while !vault.log().contains("restore paused") {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-        };
         tokio::select! {
-            () = paused => {}
+            _ = vault.wait_for_log("restore paused") => {}
             response = restoring => panic!("restore did not pause at {step}: {response:?}"),
             () = tokio::time::sleep(TIMEOUT) => panic!("never reached {step}"),
         }

@@ -128,7 +128,7 @@ async fn kill_at(
     let node = &cluster.nodes[&id];
     tokio::select! {
         response = restoring => panic!("restore did not pause at {step}: {response:?}"),
-        () = until(step, async || node.log().contains("restore paused").then_some(())) => {}
+        _ = node.wait_for_log("restore paused") => {}
     }
     cluster.kill(id);
 }
@@ -232,11 +232,7 @@ async fn restore_with_peer_crash(kill_leader: bool) {
     let victim = if kill_leader { leader } else { other };
     let (backed_up, file) = (cluster.all_secrets(follower).await, cluster.backup(follower).await);
     let restoring = tokio::spawn(cluster.restore(follower, file));
-    until("the restore has started", async || {
-        let log = cluster.nodes[&follower].log();
-        log.contains("restore started").then_some(())
-    })
-    .await;
+    cluster.nodes[&follower].wait_for_log("restore started").await;
     cluster.kill(victim);
     assert_eq!(restoring.await.unwrap().unwrap().status(), 204);
     cluster.start_node(victim).await;

@@ -27,8 +27,8 @@ async fn quorum_loss_bounds_latency_and_logging() {
     let started = Instant::now();
     join_all((0..4).map(|_| expect(write(&cluster), 503))).await;
     assert!(started.elapsed() < RESPONSE_TIME_MAX, "responded after {:?}", started.elapsed());
-    let log = cluster.nodes[&leader].log();
-    assert!(log.contains("Unreachable") && log.len() - logged < 8_000, "{}", &log[logged..]);
+    let log = cluster.nodes[&leader].wait_for_log("Unreachable").await;
+    assert!(log.len() - logged < 8_000, "{}", &log[logged..]);
 }
 
 /// Idle clients took every descriptor, and the node stopped when storage next opened a file.

@@ -231,7 +231,7 @@ async fn revocation_survives_an_outage_and_pauses_in_a_restored_copy() {
 async fn kill_before_confirmation(server: &Server) -> Vault {
     let mut vault = start(server, &[("HYPERION_VAULT_PAUSE_LEASE_AT", "created")]).await;
     let request = tokio::spawn(vault.admin(Method::GET, "/v1/db/creds/app").send());
-    wait_until("the account is created", async || vault.log().contains("lease paused: created")).await;
+    vault.wait_for_log("lease paused: created").await;
     vault.kill();
     assert!(request.await.unwrap().is_err());
     vault

@@ -32,12 +32,8 @@ async fn reports_disabled_key() {
         assert_eq!(response.headers()["retry-after"], "60", "an immediate retry cannot succeed");
         assert_eq!(response.json::<Value>().await.unwrap(), json!({ "error": UNAVAILABLE }));
     }
-    let log_count = aws.vault.log().matches("DisabledException").count();
-    assert!(
-        (1..=3).contains(&log_count),
-        "expected 1 to 3 log entries, found {log_count}\n{}",
-        aws.vault.log()
-    );
+    let log = aws.vault.wait_for_log("DisabledException").await;
+    assert!(log.matches("DisabledException").count() <= 3, "expected at most 3 log entries\n{log}");
     let reason = until("/readyz reports the failure", async || {
         let (status, reason) = aws.readiness().await;
         (status == 503).then_some(reason)
@@ -59,8 +55,8 @@ async fn logs_missing_permission() {
     let body = json!({"name": "a", "kind": "manual", "value": "v"});
     let response = aws.vault.admin(Method::POST, "/v1/secrets").json(&body).send().await.unwrap();
     assert_eq!(response.status(), 503);
-    let log = aws.vault.log();
-    assert!(log.contains("AccessDeniedException") && log.contains("kms:GenerateDataKey"), "{log}");
+    let log = aws.vault.wait_for_log("kms:GenerateDataKey").await;
+    assert!(log.contains("AccessDeniedException"), "{log}");
 }
 
 /// A tampered data key must cause an error, never return another secret's value.
@@ -73,7 +69,7 @@ async fn tampered_data_key_is_internal_error() {
         let response = aws.read("a").await;
         assert_eq!(response.status(), 500);
         assert_eq!(response.json::<Value>().await.unwrap(), json!({ "error": "internal error" }));
-        assert!(aws.vault.log().contains(code), "{code}");
+        aws.vault.wait_for_log(code).await;
         aws.emulator.heal();
     }
     let tampered = "hyperion_vault_kms_calls_total{operation=\"unwrap\",result=\"tampered\"}";

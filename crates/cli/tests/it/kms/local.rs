@@ -45,7 +45,7 @@ async fn wrong_key_rejects_tokens_and_preserves_data() {
 
     let (status, reason) = readiness(&vault).await;
     assert!(status == 503 && reason.contains("key"), "{status} {reason}");
-    assert!(vault.log().contains("VAULT_LOCAL_MASTER_KEY"), "{}", vault.log());
+    vault.wait_for_log("VAULT_LOCAL_MASTER_KEY").await;
     let listed = vault.request(Method::GET, "/v1/tokens").bearer_auth(ADMIN).send().await.unwrap();
     assert_eq!(listed.status(), 503);
     assert_eq!(vault.request(Method::GET, "/v1/secrets/a").send().await.unwrap().status(), 503);

@@ -6,7 +6,6 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{NEVER_DUE_SECS, RotationFixture};
-use crate::cluster::until;
 use crate::rotation::PAUSE;
 use crate::test_env;
 
@@ -62,9 +61,8 @@ async fn killed_at(step: &str) {
 impl RotationFixture {
     /// Triggers a rotation, waits for it to pause at `step`, and checks whether the current password works.
     async fn stop_at(&self, step: &str) {
-        let stopped = format!("rotation paused: {step}");
         self.change(KILLED, json!({"rotation_interval_secs": 1})).await;
-        until(&stopped, async || self.cluster.nodes[&KILLED].log().contains(&stopped).then_some(())).await;
+        self.cluster.nodes[&KILLED].wait_for_log(&format!("rotation paused: {step}")).await;
         self.change(KILLED, json!({"rotation_interval_secs": NEVER_DUE_SECS})).await;
         let is_applied_alone = matches!(step, "applied" | "proved");
         assert_eq!(self.can_log_in(&self.password(KILLED).await), !is_applied_alone, "at {step}");
