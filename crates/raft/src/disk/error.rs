@@ -23,8 +23,8 @@ pub enum DataDirError {
         /// The data directory.
         path: PathBuf,
     },
-    /// A database file can't be opened, or isn't a database.
-    #[error("{file} can't be opened: {reason}")]
+    /// A database file can't be read, or isn't a database.
+    #[error("{file} can't be read: {reason}")]
     Unreadable {
         /// The affected file.
         file: DatabaseFile,

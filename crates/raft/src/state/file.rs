@@ -178,7 +178,7 @@ impl UnrecoveredState {
 
     /// Loads the applied index and the membership.
     pub(crate) fn recover(self) -> Result<StateFile, Fault> {
-        let (applied, membership) = read_progress(&self.database)?;
+        let (applied, membership) = read_progress(&self.database).map_err(Fault::state)?;
         let health = Arc::default();
         let durable = DurableState { table: open_rows(&self.database, &health)?, applied, membership };
         Ok(StateFile { database: self.database, throttle: self.throttle, stats: self.stats, durable, health })
@@ -229,14 +229,13 @@ fn write_progress(
     Ok(())
 }
 
-pub(super) fn read_progress(database: &Database) -> Result<(Option<LogId>, StoredMembership), Fault> {
-    let transaction = database.begin_read().map_err(Fault::state)?;
-    let node = transaction.open_table(NODE_TABLE).map_err(Fault::state)?;
-    let applied = node.get(APPLIED_KEY).map_err(Fault::state)?;
-    let applied = applied.map(|bytes| LogId::load(bytes.value(), 0)).transpose();
-    let membership = node.get(MEMBERSHIP_KEY).map_err(Fault::state)?;
-    let membership = membership.map(|bytes| StoredMembership::load(bytes.value(), 0)).transpose();
-    Ok((applied.map_err(record_fault)?, membership.map_err(record_fault)?.unwrap_or_default()))
+pub(super) fn read_progress(database: &Database) -> Result<(Option<LogId>, StoredMembership), redb::Error> {
+    let corrupted = |error: RecordError| redb::Error::Corrupted(error.to_string());
+    let node = database.begin_read()?.open_table(NODE_TABLE)?;
+    let applied = node.get(APPLIED_KEY)?.map(|bytes| LogId::load(bytes.value(), 0)).transpose();
+    let membership =
+        node.get(MEMBERSHIP_KEY)?.map(|bytes| StoredMembership::load(bytes.value(), 0)).transpose();
+    Ok((applied.map_err(corrupted)?, membership.map_err(corrupted)?.unwrap_or_default()))
 }
 
 fn record_fault(error: RecordError) -> Fault {

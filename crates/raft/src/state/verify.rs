@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use redb::{Database, DatabaseError, ReadableDatabase, ReadableTableMetadata, StorageBackend, StorageError};
+use redb::{Database, ReadableDatabase, ReadableTableMetadata, StorageBackend};
 
 use super::file::read_progress;
 use super::health::StateHealth;
@@ -65,7 +65,7 @@ impl StateVerifier {
     pub(crate) fn summary(&self, check_pages: bool) -> Result<StateSummary, DataDirError> {
         self.with_database(check_pages, |database| {
             let identity = header::read(database, DatabaseFile::State)?;
-            let progress = identity.map(|_| read_progress(database)).transpose().map_err(damaged)?;
+            let progress = identity.map(|_| read_progress(database)).transpose().map_err(read_error)?;
             Ok(StateSummary { identity, applied: progress.and_then(|(applied, _)| applied) })
         })
     }
@@ -73,11 +73,12 @@ impl StateVerifier {
     /// Verifies the checksums and the order of about `bytes` of rows after the key `after`.
     pub(crate) fn scan(&self, after: Option<&[u8]>, mut bytes: usize) -> Result<RowScan, DataDirError> {
         self.with_database(false, |database| {
-            let table = database.begin_read().map_err(damaged)?.open_table(ROWS_TABLE).map_err(damaged)?;
+            let table =
+                database.begin_read().map_err(read_error)?.open_table(ROWS_TABLE).map_err(read_error)?;
             let (mut scan, mut previous) = (RowScan::default(), after.map(<[u8]>::to_vec));
             let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-            for row in table.range::<&[u8]>(range).map_err(damaged)? {
-                let (key, value) = row.map_err(damaged)?;
+            for row in table.range::<&[u8]>(range).map_err(read_error)? {
+                let (key, value) = row.map_err(read_error)?;
                 let (key, value) = (key.value(), value.value());
                 match verify_row(key, value) {
                     Err(row) => scan.damaged.push(row),
@@ -94,7 +95,7 @@ impl StateVerifier {
                     return Ok(RowScan { resume_after: Some(key.to_vec()), ..scan });
                 }
             }
-            if after.is_none() && scan.rows != table.len().map_err(damaged)? {
+            if after.is_none() && scan.rows != table.len().map_err(read_error)? {
                 return Err(damaged("rows are missing"));
             }
             Ok(scan)
@@ -114,7 +115,7 @@ impl StateVerifier {
             let overlay = OverlayBackend::new(Arc::clone(&self.file)).map_err(unreadable)?;
             let mut builder = redb::Builder::new();
             builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(check_pages);
-            read(&builder.create_with_backend(overlay).map_err(open_error)?)
+            read(&builder.create_with_backend(overlay).map_err(read_error)?)
         };
         // redb may panic on a page that it has not verified.
         catch_unwind(AssertUnwindSafe(open_and_read)).unwrap_or_else(|_| Err(damaged("a page is malformed")))
@@ -122,11 +123,11 @@ impl StateVerifier {
 }
 
 /// Tells a failed read from damaged content. redb reports a bad signature and a short file as I/O errors too.
-fn open_error(error: DatabaseError) -> DataDirError {
+fn read_error(error: impl Into<redb::Error>) -> DataDirError {
+    let error = error.into();
     match &error {
-        DatabaseError::Storage(StorageError::Io(io)) if !matches!(io.kind(), InvalidData | UnexpectedEof) => {
-            unreadable(error)
-        }
+        redb::Error::Io(io) if !matches!(io.kind(), InvalidData | UnexpectedEof) => unreadable(error),
+        redb::Error::PreviousIo => unreadable(error),
         _ => damaged(error),
     }
 }
@@ -137,4 +138,71 @@ fn unreadable(reason: impl ToString) -> DataDirError {
 
 fn damaged(reason: impl ToString) -> DataDirError {
     DataDirError::Damaged { file: DatabaseFile::State, reason: reason.to_string() }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::sync::atomic::{AtomicI64, Ordering};
+
+    use super::*;
+    use crate::config::NodeConfig;
+    use crate::disk::DataDir;
+    use crate::state::changes::{Changes, Revision};
+    use crate::storage::Storage;
+    use crate::types::StoredMembership;
+
+    /// A read-only file whose reads fail after a number of successes.
+    #[derive(Debug)]
+    struct FailingFile {
+        file: Arc<dyn StorageBackend>,
+        successes: AtomicI64,
+    }
+
+    impl StorageBackend for FailingFile {
+        fn len(&self) -> io::Result<u64> {
+            self.file.len()
+        }
+
+        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+            match self.successes.fetch_sub(1, Ordering::Relaxed) {
+                1.. => self.file.read(offset, out),
+                _ => Err(io::Error::other("injected read failure")),
+            }
+        }
+
+        fn set_len(&self, _: u64) -> io::Result<()> {
+            Err(io::ErrorKind::ReadOnlyFilesystem.into())
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            Ok(())
+        }
+
+        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+            Err(io::ErrorKind::ReadOnlyFilesystem.into())
+        }
+    }
+
+    #[test]
+    fn failed_read_is_not_damage() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = DataDir::open(directory.path()).unwrap();
+        let mut storage = Storage::open(&disk, &NodeConfig::new(1, [7; 40]), &Arc::default()).unwrap();
+        let changes = Changes::default();
+        // The rows exceed the cache, so the scan has to read them from the file.
+        let rows = (0..16_u8).map(|number| (vec![number], Some(vec![1; CACHE_BYTES / 10])));
+        changes.add(Revision::after(None), rows);
+        storage.state.flush(&changes, None, StoredMembership::default()).unwrap();
+        for successes in 0.. {
+            let file = FailingFile { file: Arc::clone(&storage.verifier.file), successes: successes.into() };
+            let verifier = StateVerifier { file: Arc::new(file), health: Arc::default() };
+            match verifier.summary(false).and_then(|_| verifier.scan(None, usize::MAX)) {
+                Ok(scan) => return assert_eq!(scan.rows, 16),
+                Err(error) => {
+                    assert!(matches!(error, DataDirError::Unreadable { .. }), "read {successes}: {error}")
+                }
+            }
+        }
+    }
 }

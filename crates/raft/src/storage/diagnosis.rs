@@ -69,15 +69,7 @@ pub(super) fn diagnose(
     let mut state = StateFindings::read(&verifier, is_small || gap.is_some() || disk.is_suspect())?;
     let directory = SnapshotDir::at(disk.file_system(), disk.snapshots());
     let newest = directory.newest()?.and_then(|(meta, _)| meta.last_log_id);
-    // A failed read does not show that the node had data. Without a log or a snapshot, the node is probably new.
-    let is_unreadable = |error: &mut DataDirError| matches!(error, DataDirError::Unreadable { .. });
-    if identity.is_none()
-        && newest.is_none()
-        && let Some(error) = state.error.take_if(is_unreadable)
-    {
-        return Err(error);
-    }
-    check_pair(identity, &state, newest)?;
+    check_pair(identity, &mut state, newest)?;
 
     let needs_snapshot = !state.is_intact() || state.summary.applied < newest.max(purged);
     let snapshots = match is_full || needs_snapshot || disk.is_suspect() {
@@ -115,14 +107,17 @@ pub(super) fn diagnose(
 /// The log is created first, so any other data without it means that it was lost.
 fn check_pair(
     log: Option<DiskIdentity>,
-    state: &StateFindings,
+    state: &mut StateFindings,
     snapshot: Option<LogId>,
 ) -> Result<(), DataDirError> {
     match (log, state.summary.identity) {
         (Some(log), Some(state)) if log != state => Err(DataDirError::OtherDisk),
-        (None, identity) if identity.is_some() || snapshot.is_some() || !state.is_intact() => {
-            Err(DataDirError::LogMissing)
-        }
+        (None, identity) if identity.is_some() || snapshot.is_some() => Err(DataDirError::LogMissing),
+        (None, _) if !state.is_intact() => match state.error.take() {
+            // A failed read does not show that the node had data.
+            Some(error @ DataDirError::Unreadable { .. }) => Err(error),
+            _ => Err(DataDirError::LogMissing),
+        },
         _ => Ok(()),
     }
 }
