@@ -70,19 +70,13 @@ def associated_data_for_rsa(case: Case) -> bool:
 
 @_rule("Invalid input")
 def malformed_signature(case: Case) -> bool:
-    is_invalid = case.exchange.vault.section("data").get("valid") is False
-    return case.openbao_says("supplied signature is invalid") and is_invalid
-
-
-@_rule("Invalid input")
-def malformed_signature_in_batch(case: Case) -> bool:
+    error = "supplied signature is invalid"
     failed = re.fullmatch(r"data\.batch_results\.(\d+)\.failed", case.name)
     if not (failed and case.openbao):
-        return False
+        return case.openbao_says(error) and case.exchange.vault.section("data").get("valid") is False
     index = int(failed[1])
-    error = case.exchange.openbao.section("data")["batch_results"][index]["error"]
     is_invalid = index < len(_results(case)) and _results(case)[index].get("valid") is False
-    return "supplied signature is invalid" in error and is_invalid
+    return error in case.exchange.openbao.section("data")["batch_results"][index]["error"] and is_invalid
 
 
 def _results(case: Case) -> list[Object]:
