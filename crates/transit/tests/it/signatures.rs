@@ -51,6 +51,8 @@ async fn refuses_unsupported_options() {
         ("sign/hmac", json!({"input": HELLO}), "does not support signing"),
         ("sign/absent", json!({"input": HELLO}), "signing key not found"),
         ("encrypt/hmac", json!({"plaintext": HELLO}), "does not support encryption"),
+        ("verify/ecdsa-p256", json!({"signature": "vault:v1:AAAA"}), "missing input"),
+        ("verify/hmac", json!({"hmac": "vault:v1:AAAA"}), "missing input"),
         ("verify/hmac", json!({"input": HELLO}), "neither"),
         ("verify/hmac", json!({"input": HELLO, "hmac": "a", "signature": "b"}), "provide one"),
         ("random/131073", json!({}), "between 1 and 131072"),
