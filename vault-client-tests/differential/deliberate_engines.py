@@ -2,6 +2,7 @@
 
 import re
 
+from .fixed_keys import RSA_HASHES
 from .rule import Case, end_sequence, rule_list
 from .step import Object
 from .world import TOKEN_CAP
@@ -53,6 +54,15 @@ def conflicting_key(case: Case) -> bool:
 def digest_length(case: Case) -> bool:
     is_digest = len(case.step.field("input") or "") == SHA256_BASE64_CHARS and not case.at(".*/sha2-512")
     return case.at("transit/verify/.+") and bool(case.step.field("prehashed")) and not is_digest and _refuses(case)
+
+
+@_rule("RSA")
+def hash_for_rsa(case: Case) -> bool:
+    # Another key's signature comes with that key's hash. OpenBao reports that it is not valid.
+    errors = [item.get("error", "") for item in _results(case)] or [case.exchange.vault.error]
+    is_refused = all("unsupported hash algorithm for RSA" in error for error in errors)
+    is_unsupported = case.step.field("hash_algorithm") not in (None, *RSA_HASHES)
+    return case.at("transit/verify/fixed-rsa") and is_unsupported and is_refused
 
 
 @_rule("Invalid input")

@@ -33,6 +33,8 @@ COPY = "fixed-copy"
 # The first primes above 25, 26, … times 2^1019.
 PRIMES = tuple(factor * 2**1019 + offset for factor, offset in enumerate((197, 1125, 287, 309, 55, 1627), 25))
 RSA_EXPONENT = 65537
+# The vault refuses other hashes for RSA signatures.
+RSA_HASHES = ("sha2-256", "sha2-384", "sha2-512")
 
 
 def is_used_by(step: Step) -> bool:

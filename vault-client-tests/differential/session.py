@@ -38,7 +38,8 @@ class Difference:
     @property
     def signature(self) -> str:
         """Identifies the kind of difference, which shrinking preserves."""
-        return f"{self.step.route}: {self.mismatches.get('status') or ', '.join(self.mismatches)}"
+        kind = self.mismatches.get("status") or ", ".join(self.mismatches)
+        return f"{self.step.route}: {kind} {self.exchange.vault.error}"
 
     def __str__(self) -> str:
         exchange = self.exchange

@@ -10,6 +10,7 @@ from differential.compare import mismatches
 from differential.deliberate import RULES
 from differential.rule import Case
 from differential.sequence import generate
+from differential.session import Difference
 from differential.shrink import shrink
 from differential.step import Exchange, Object, Response, Step, load, save
 from differential.world import World
@@ -62,8 +63,15 @@ def test_shrinking_keeps_only_the_steps_and_fields_that_matter() -> None:
     assert shrink(steps, fails) == [Step("POST", "a", {"ttl": 1}, number=17), Step("POST", "a", {}, number=49)]
 
 
-def _unexplained(path: str, openbao: Response, vault: Response) -> bool:
-    exchange = Exchange(Step("POST", path), openbao, vault)
+def test_a_refusal_for_another_reason_is_another_difference() -> None:
+    step = Step("POST", "transit/verify/key")
+    exchanges = (Exchange(step, Response(200, {}), Response(400, {"errors": [error]})) for error in ("a", "a", "b"))
+    first, same, other = (Difference(step, exchange, mismatches(exchange)).signature for exchange in exchanges)
+    assert first == same != other
+
+
+def _unexplained(path: str, openbao: Response, vault: Response, body: Object | None = None) -> bool:
+    exchange = Exchange(Step("POST", path, body), openbao, vault)
     cases = (Case(exchange, World(), name, *values) for name, values in mismatches(exchange).items())
     return any(not any(rule.applies(case) for rule in RULES) for case in cases)
 
@@ -96,6 +104,21 @@ def test_a_malformed_signature_in_a_batch_must_not_be_valid(valid: bool) -> None
     items = ({"valid": False, "error": "supplied signature is invalid"}, {"valid": valid})
     openbao, vault = (Response(200, {"data": {"batch_results": [item]}}) for item in items)
     assert _unexplained("transit/verify/key", openbao, vault) == valid
+
+
+@pytest.mark.parametrize(
+    ("key", "algorithm", "error", "is_deliberate"),
+    [
+        ("fixed-rsa", "sha2-224", "unsupported hash algorithm for RSA", True),
+        ("fixed-rsa", "sha2-384", "unsupported hash algorithm for RSA", False),
+        ("fixed-rsa", None, "unsupported hash algorithm for RSA", False),
+        ("fixed-p256", "sha2-224", "unsupported hash algorithm for RSA", False),
+        ("fixed-rsa", "sha2-224", "missing input", False),
+    ],
+)
+def test_only_rsa_may_refuse_a_hash(key: str, algorithm: str | None, error: str, is_deliberate: bool) -> None:
+    openbao, vault = Response(200, {"data": {"valid": False}}), Response(400, {"errors": [error]})
+    assert _unexplained(f"transit/verify/{key}", openbao, vault, {"hash_algorithm": algorithm}) != is_deliberate
 
 
 def test_elapsed_time_is_no_difference() -> None:

@@ -17,7 +17,6 @@ KEYS = (*fixed_keys.KEYS, *CREATED, UNKNOWN)
 # Generating an RSA key would take most of a sequence's time.
 TYPES = ("aes256-gcm96", "aes128-gcm96", "chacha20-poly1305", "xchacha20-poly1305", "ed25519", "ecdsa-p521")
 HASHES = ("sha2-224", "sha2-256", "sha2-384", "sha2-512", "sha3-256", "sha3-512")
-RSA_HASHES = HASHES[1:4]
 EXPORTS = ("encryption-key", "signing-key", "hmac-key", "public-key")
 MESSAGES = (b"a", b"the quick brown fox", bytes(range(100)))
 
@@ -104,7 +103,7 @@ def _batch_options(draw: Draw) -> Object:
 
 
 def _hashes(key: str) -> Sequence[str]:
-    return RSA_HASHES if key == "fixed-rsa" else HASHES
+    return fixed_keys.RSA_HASHES if key == "fixed-rsa" else HASHES
 
 
 def _signing_options(draw: Draw, key: str) -> Object:
