@@ -4,7 +4,7 @@ import re
 
 from .fixed_keys import RSA_HASHES
 from .rule import Case, end_sequence, rule_list
-from .step import Object
+from .step import Object, Step
 from .world import TOKEN_CAP
 
 SHA256_BASE64_CHARS = 44
@@ -50,6 +50,17 @@ def conflicting_key(case: Case) -> bool:
     )
 
 
+def _delete_key(case: Case) -> list[Step]:
+    return [Step("POST", f"{case.step.path}/config", {"deletion_allowed": True}), Step("DELETE", case.step.path)]
+
+
+@_rule("Key creation by `encrypt`", _delete_key)
+def key_from_malformed_request(case: Case) -> bool:
+    last = case.world.last_step
+    is_after_encrypt = last is not None and last.path == case.step.path.replace("/keys/", "/encrypt/")
+    return is_after_encrypt and case.is_probe_after("base64") and case.statuses(200, 404)
+
+
 @_rule("Prehashed input")
 def digest_length(case: Case) -> bool:
     is_digest = len(case.step.field("input") or "") == SHA256_BASE64_CHARS and not case.at(".*/sha2-512")
@@ -62,7 +73,8 @@ def hash_for_rsa(case: Case) -> bool:
     errors = [item.get("error", "") for item in _results(case)] or [case.exchange.vault.error]
     is_refused = all("unsupported hash algorithm for RSA" in error for error in errors)
     is_unsupported = case.step.field("hash_algorithm") not in (None, *RSA_HASHES)
-    return case.at("transit/verify/fixed-rsa") and is_unsupported and is_refused
+    is_outcome = case.statuses(200, 400) or case.name.endswith(".failed")
+    return case.at("transit/verify/fixed-rsa") and is_unsupported and is_refused and is_outcome
 
 
 @_rule("Invalid input")

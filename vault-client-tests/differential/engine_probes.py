@@ -22,6 +22,9 @@ def engine_probes(exchange: Exchange, world: World) -> Iterator[Step]:
     elif fixed_keys.is_used_by(step) and exchange.openbao.ok and exchange.vault.ok:
         for response in (exchange.openbao, exchange.vault):
             yield from _cross_checks(step, response)
+    elif step.path.startswith("transit/encrypt/") and not fixed_keys.is_used_by(step):
+        # The request can create its key, even if it fails.
+        yield Step("GET", step.path.replace("/encrypt/", "/keys/"), number=step.number)
     if (lease := exchange.openbao.body.get("lease_id")) and lease not in ended_leases(exchange, world):
         yield lookup(lease, step)
 

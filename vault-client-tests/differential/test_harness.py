@@ -121,6 +121,22 @@ def test_only_rsa_may_refuse_a_hash(key: str, algorithm: str | None, error: str,
     assert _unexplained(f"transit/verify/{key}", openbao, vault, {"hash_algorithm": algorithm}) != is_deliberate
 
 
+def test_a_refused_hash_hides_no_other_difference() -> None:
+    path, body, error = "transit/verify/fixed-rsa", {"hash_algorithm": "sha2-224"}, "unsupported hash algorithm for RSA"
+    for openbao, vault in ((403, 400), (200, 500)):
+        assert _unexplained(path, Response(openbao, {}), Response(vault, {"errors": [error]}), body)
+    items = ({"valid": False}, {"valid": True, "error": error})
+    invalid, valid = (Response(200, {"data": {"batch_results": [item]}}) for item in items)
+    assert _unexplained(path, invalid, valid, body)
+
+
+@pytest.mark.parametrize(("error", "is_deliberate"), [("plaintext is not base64", True), ("", False)])
+def test_only_a_malformed_request_may_create_no_key(error: str, is_deliberate: bool) -> None:
+    world = World(last_step=Step("POST", "transit/encrypt/app"), last_error=error)
+    exchange = Exchange(Step("GET", "transit/keys/app"), Response(200, {}), Response(404, {}))
+    assert any(rule.applies(Case(exchange, world, "status", 200, 404)) for rule in RULES) == is_deliberate
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)
