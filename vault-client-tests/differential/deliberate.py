@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from . import deliberate_engines
 from .rule import Case, discard, end_sequence, rule_list
 from .step import Step, is_positive
-from .world import World, covers, subject
+from .world import World, alias_of, covers, subject
 
 RENEWAL = "auth/token/renew.*"
 # OpenBao serves these only at their exact path.
@@ -203,6 +203,22 @@ def default_history(case: Case) -> bool:
     data = case.exchange.openbao.section("data")
     concerns_history = case.name.startswith(("data.versions.", "data.oldest_version"))
     return concerns_history and data["current_version"] > 10 and case.world.version_limit_changed
+
+
+@_rule("KV", end_sequence)
+def eleventh_version(case: Case) -> bool:
+    # A stored limit reveals the version that the default history keeps but does not show.
+    if not (case.at("secret/(data|subkeys)/.+") and case.step.method == "GET" and case.statuses(404, 200)):
+        return False
+    current = case.world.current_versions.get(case.step.path.split("/", 2)[2], 0)
+    return case.world.version_limit_changed and current > 10 and case.step.query == f"version={current - 10}"
+
+
+@_rule("Identity", end_sequence)
+def moved_group_alias(case: Case) -> bool:
+    is_taken = case.openbao_says("group alias name is already in use") and case.statuses(400, 200)
+    is_own_name = case.world.alias_groups.get(alias_of(case.step), "") == case.step.field("canonical_id")
+    return case.at("identity/group-alias/id/.+") and is_taken and is_own_name
 
 
 @_rule("Identity")

@@ -39,7 +39,7 @@ class Difference:
     def signature(self) -> str:
         """Identifies the kind of difference, which shrinking preserves."""
         kind = self.mismatches.get("status") or ", ".join(self.mismatches)
-        return f"{self.step.route}: {kind} {self.exchange.vault.error}"
+        return f"{self.step.route}: {kind} {self.exchange.openbao.error} {self.exchange.vault.error}"
 
     def __str__(self) -> str:
         exchange = self.exchange

@@ -137,6 +137,22 @@ def test_only_a_malformed_request_may_create_no_key(error: str, is_deliberate: b
     assert any(rule.applies(Case(exchange, world, "status", 200, 404)) for rule in RULES) == is_deliberate
 
 
+@pytest.mark.parametrize(("version", "is_deliberate"), [(1, False), (2, True), (3, False)])
+def test_only_the_eleventh_version_may_outlast_openbaos(version: int, is_deliberate: bool) -> None:
+    world = World(current_versions={"app": 12}, version_limit_changed=True)
+    step = Step("GET", "secret/data/app", query=f"version={version}")
+    exchange = Exchange(step, Response(404, {}), Response(200, {}))
+    assert any(rule.applies(Case(exchange, world, "status", 404, 200)) for rule in RULES) == is_deliberate
+
+
+@pytest.mark.parametrize("holder", ["ops", "dev"])
+def test_a_moved_alias_must_not_take_the_name_of_another_group(holder: str) -> None:
+    step = Step("POST", "identity/group-alias/id/1", {"name": "Job", "mount_accessor": "m", "canonical_id": "ops"})
+    exchange = Exchange(step, Response(400, {"errors": ["group alias name is already in use"]}), Response(200, {}))
+    case = Case(exchange, World(alias_groups={"m/job": holder}), "status", 400, 200)
+    assert any(rule.applies(case) for rule in RULES) == (holder == "ops")
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)

@@ -51,16 +51,19 @@ class World:
     leases: dict[str, str] = field(default_factory=dict)
     # Leases that the vault shortened to the lifetime of their token.
     capped_leases: set[str] = field(default_factory=set)
+    # The newest version of each KV secret.
+    current_versions: dict[str, int] = field(default_factory=dict)
     version_limit_changed: bool = False
     group_deleted: bool = False
+    # The group that last received each alias.
+    alias_groups: dict[str, str] = field(default_factory=dict)
     alias_write_refused: bool = False
 
     def observe(self, exchange: Exchange) -> None:
         step, response = exchange.step, exchange.openbao
         if response.ok:
             self._add(step, response)
-            self.version_limit_changed |= step.field("max_versions") is not None
-            self.group_deleted |= step.method == "DELETE" and step.path.startswith("identity/group/")
+            self._note_for_rules(step, response.section("data"))
         self.alias_write_refused |= response.status == 400 and step.path.startswith("identity/entity-alias")
         if exchange.vault.warns(TOKEN_CAP):
             self.capped_leases.add(exchange.vault.body.get("lease_id", ""))
@@ -101,6 +104,14 @@ class World:
             if origin.caller in family or (family and origin.path == "sys/wrapping/unwrap"):
                 family.add(token)
         return [token for token in self.tokens if token in family]
+
+    def _note_for_rules(self, step: Step, data: Object) -> None:
+        self.version_limit_changed |= step.field("max_versions") is not None
+        self.group_deleted |= step.method == "DELETE" and step.path.startswith("identity/group/")
+        if step.path.startswith("identity/group-alias") and step.field("canonical_id"):
+            self.alias_groups[alias_of(step)] = step.field("canonical_id")
+        if step.path.startswith("secret/data/") and "version" in data:
+            self.current_versions[step.path.removeprefix("secret/data/")] = data["version"]
 
     def _add(self, step: Step, response: Response) -> None:
         auth, data = response.section("auth"), response.section("data")
@@ -147,6 +158,11 @@ def results(step: Step, data: Object) -> Iterator[tuple[str, Object]]:
         given = body | request | ({"hash_algorithm": algorithm[0]} if algorithm else {})
         parameters = {name: given[name] for name in PARAMETERS if name in given}
         yield from ((key, parameters | {kind: result[kind]}) for kind in RESULTS if result.get(kind))
+
+
+def alias_of(step: Step) -> str:
+    """Returns the mount and name of the alias that a step writes. Names ignore case."""
+    return f"{step.field('mount_accessor')}/{step.field('name')}".lower()
 
 
 def covers(cidrs: list[str] | None, address: str) -> bool:
