@@ -202,7 +202,7 @@ def patch_without_value(case: Case) -> bool:
 def default_history(case: Case) -> bool:
     data = case.exchange.openbao.section("data")
     concerns_history = case.name.startswith(("data.versions.", "data.oldest_version"))
-    return concerns_history and data["current_version"] > 10 and case.world.version_limit_changed
+    return concerns_history and data["current_version"] > 10 and bool(case.world.version_limits)
 
 
 @_rule("KV", end_sequence)
@@ -211,7 +211,8 @@ def eleventh_version(case: Case) -> bool:
     if not (case.at("secret/(data|subkeys)/.+") and case.step.method == "GET" and case.statuses(404, 200)):
         return False
     current = case.world.current_versions.get(case.step.path.split("/", 2)[2], 0)
-    return case.world.version_limit_changed and current > 10 and case.step.query == f"version={current - 10}"
+    is_pruned = not case.exchange.openbao.section("data")
+    return bool(case.world.version_limits) and is_pruned and case.step.query == f"version={current - 10}"
 
 
 @_rule("Identity", end_sequence)

@@ -137,11 +137,15 @@ def test_only_a_malformed_request_may_create_no_key(error: str, is_deliberate: b
     assert any(rule.applies(Case(exchange, world, "status", 200, 404)) for rule in RULES) == is_deliberate
 
 
-@pytest.mark.parametrize(("version", "is_deliberate"), [(1, False), (2, True), (3, False)])
-def test_only_the_eleventh_version_may_outlast_openbaos(version: int, is_deliberate: bool) -> None:
-    world = World(current_versions={"app": 12}, version_limit_changed=True)
+@pytest.mark.parametrize(
+    ("version", "limit", "data", "is_deliberate"),
+    [(2, 0, {}, True), (1, 0, {}, False), (3, 0, {}, False), (2, 2, {}, False), (2, 0, {"metadata": {}}, False)],
+)
+def test_only_the_eleventh_version_may_be_kept(version: int, limit: int, data: Object, is_deliberate: bool) -> None:
+    world, written = World(version_limits={"secret/config": limit}), Response(200, {"data": {"version": 12}})
+    world.observe(Exchange(Step("POST", "secret/data/app"), written, written))
     step = Step("GET", "secret/data/app", query=f"version={version}")
-    exchange = Exchange(step, Response(404, {}), Response(200, {}))
+    exchange = Exchange(step, Response(404, {"data": data}), Response(200, {}))
     assert any(rule.applies(Case(exchange, world, "status", 404, 200)) for rule in RULES) == is_deliberate
 
 

@@ -51,9 +51,10 @@ class World:
     leases: dict[str, str] = field(default_factory=dict)
     # Leases that the vault shortened to the lifetime of their token.
     capped_leases: set[str] = field(default_factory=set)
-    # The newest version of each KV secret.
+    # `max_versions` by the path that it was written to.
+    version_limits: dict[str, int] = field(default_factory=dict)
+    # The newest version of each KV secret, or 0 if a limit applied when it was written.
     current_versions: dict[str, int] = field(default_factory=dict)
-    version_limit_changed: bool = False
     group_deleted: bool = False
     # The group that last received each alias.
     alias_groups: dict[str, str] = field(default_factory=dict)
@@ -106,12 +107,15 @@ class World:
         return [token for token in self.tokens if token in family]
 
     def _note_for_rules(self, step: Step, data: Object) -> None:
-        self.version_limit_changed |= step.field("max_versions") is not None
+        if step.field("max_versions") is not None:
+            self.version_limits[step.path] = step.field("max_versions")
         self.group_deleted |= step.method == "DELETE" and step.path.startswith("identity/group/")
         if step.path.startswith("identity/group-alias") and step.field("canonical_id"):
             self.alias_groups[alias_of(step)] = step.field("canonical_id")
         if step.path.startswith("secret/data/") and "version" in data:
-            self.current_versions[step.path.removeprefix("secret/data/")] = data["version"]
+            name = step.path.removeprefix("secret/data/")
+            has_limit = any(self.version_limits.get(path) for path in ("secret/config", f"secret/metadata/{name}"))
+            self.current_versions[name] = 0 if has_limit else data["version"]
 
     def _add(self, step: Step, response: Response) -> None:
         auth, data = response.section("auth"), response.section("data")
