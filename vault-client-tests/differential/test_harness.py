@@ -70,10 +70,14 @@ def test_a_refusal_for_another_reason_is_another_difference() -> None:
     assert first == same != other
 
 
+def _is_explained(case: Case) -> bool:
+    return any(rule.applies(case) for rule in RULES)
+
+
 def _unexplained(path: str, openbao: Response, vault: Response, body: Object | None = None) -> bool:
     exchange = Exchange(Step("POST", path, body), openbao, vault)
     cases = (Case(exchange, World(), name, *values) for name, values in mismatches(exchange).items())
-    return any(not any(rule.applies(case) for rule in RULES) for case in cases)
+    return any(not _is_explained(case) for case in cases)
 
 
 @pytest.mark.parametrize("path", ["auth/token/create/ci", "auth/approle/login", "auth/token/renew"])
@@ -96,7 +100,7 @@ def test_only_a_used_up_wrapping_token_may_be_missing_from_openbao(stale: list[s
     step = Step("POST", "auth/token/revoke-accessor", {"accessor": "$wrapping_accessor:1"})
     exchange = Exchange(step, Response(400, {"errors": ["token not found"]}), Response(204, {}))
     case = Case(exchange, World(stale=stale), "status", 400, 204)
-    assert any(rule.applies(case) for rule in RULES) == bool(stale)
+    assert _is_explained(case) == bool(stale)
 
 
 @pytest.mark.parametrize("valid", [False, True])
@@ -134,7 +138,7 @@ def test_a_refused_hash_hides_no_other_difference() -> None:
 def test_only_a_malformed_request_may_create_no_key(error: str, is_deliberate: bool) -> None:
     world = World(last_step=Step("POST", "transit/encrypt/app"), last_error=error)
     exchange = Exchange(Step("GET", "transit/keys/app"), Response(200, {}), Response(404, {}))
-    assert any(rule.applies(Case(exchange, world, "status", 200, 404)) for rule in RULES) == is_deliberate
+    assert _is_explained(Case(exchange, world, "status", 200, 404)) == is_deliberate
 
 
 @pytest.mark.parametrize(
@@ -146,7 +150,7 @@ def test_only_the_eleventh_version_may_be_kept(version: int, limit: int, data: O
     world.observe(Exchange(Step("POST", "secret/data/app"), written, written))
     step = Step("GET", "secret/data/app", query=f"version={version}")
     exchange = Exchange(step, Response(404, {"data": data}), Response(200, {}))
-    assert any(rule.applies(Case(exchange, world, "status", 404, 200)) for rule in RULES) == is_deliberate
+    assert _is_explained(Case(exchange, world, "status", 404, 200)) == is_deliberate
 
 
 @pytest.mark.parametrize("holder", ["ops", "dev"])
@@ -154,7 +158,7 @@ def test_a_moved_alias_must_not_take_the_name_of_another_group(holder: str) -> N
     step = Step("POST", "identity/group-alias/id/1", {"name": "Job", "mount_accessor": "m", "canonical_id": "ops"})
     exchange = Exchange(step, Response(400, {"errors": ["group alias name is already in use"]}), Response(200, {}))
     case = Case(exchange, World(alias_groups={"m/job": holder}), "status", 400, 200)
-    assert any(rule.applies(case) for rule in RULES) == (holder == "ops")
+    assert _is_explained(case) == (holder == "ops")
 
 
 def test_elapsed_time_is_no_difference() -> None:
