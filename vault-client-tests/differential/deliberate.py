@@ -212,7 +212,8 @@ def eleventh_version(case: Case) -> bool:
         return False
     current = case.world.current_versions.get(case.step.path.split("/", 2)[2], 0)
     is_pruned = not case.exchange.openbao.section("data")
-    return bool(case.world.version_limits) and is_pruned and case.step.query == f"version={current - 10}"
+    is_eleventh = current > 10 and case.step.query == f"version={current - 10}"
+    return bool(case.world.version_limits) and is_pruned and is_eleventh
 
 
 @_rule("Identity", end_sequence)

@@ -153,6 +153,12 @@ def test_only_the_eleventh_version_may_be_kept(version: int, limit: int, data: O
     assert _is_explained(Case(exchange, world, "status", 404, 200)) == is_deliberate
 
 
+def test_version_zero_is_not_the_eleventh() -> None:
+    world = World(version_limits={"secret/config": 2}, current_versions={"app": 10})
+    exchange = Exchange(Step("GET", "secret/data/app", query="version=0"), Response(404, {}), Response(200, {}))
+    assert not _is_explained(Case(exchange, world, "status", 404, 200))
+
+
 @pytest.mark.parametrize("holder", ["ops", "dev"])
 def test_a_moved_alias_must_not_take_the_name_of_another_group(holder: str) -> None:
     step = Step("POST", "identity/group-alias/id/1", {"name": "Job", "mount_accessor": "m", "canonical_id": "ops"})
