@@ -61,8 +61,6 @@ pub struct Node {
 /// Resources released at shutdown.
 struct Running {
     tasks: TaskSet,
-    /// The task that raises a fault if Raft stops.
-    guard: TaskSet,
     snapshots: Arc<SnapshotDir>,
     log: LogWriter,
     state: StateWriter,
@@ -351,12 +349,11 @@ impl Node {
     async fn stop(&self) -> Result<(), Fault> {
         let running = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(mut running) = running else { return Ok(()) };
-        // Stop the guard first, or it would report the clean shutdown as a fault.
-        running.guard.shutdown().await;
+        // The tasks stop first, or they would call a stopped Raft and report the clean shutdown as a fault.
+        running.tasks.shutdown().await;
         if self.consensus.raft.shutdown().await.is_err() {
             tracing::warn!("the Raft task panicked");
         }
-        running.tasks.shutdown().await;
         running.snapshots.stop().await;
         let state = running.state.stop().await;
         let log = running.log.stop().await;

@@ -70,10 +70,9 @@ pub(super) async fn start(
     }
     spawn_maintenance(&core, &services, &config, &disk, &mut tasks);
     let catch_up = watch_catch_up(&core, wait_reason, &mut tasks);
-    let mut guard = TaskSet::default();
-    guard.spawn(guard_consensus(core.consensus.raft.clone(), latch));
+    tasks.spawn(guard_consensus(core.consensus.raft.clone(), latch));
     let (log, state) = (core.log_writer, core.state_writer);
-    let running = Running { tasks, guard, snapshots: core.snapshots, log, state, _disk: disk };
+    let running = Running { tasks, snapshots: core.snapshots, log, state, _disk: disk };
     Ok(Node {
         consensus: core.consensus,
         state: core.state,

@@ -5,6 +5,7 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 use super::*;
+use crate::consensus::wait_for_stop;
 use crate::disk::DataDir;
 use crate::identity::{Boot, LineageId};
 use crate::message::Caller;
@@ -56,6 +57,19 @@ async fn clean_shutdown_reports_no_fault() {
     node.shutdown().await.unwrap();
     assert!(!node.is_ready() && !node.is_leader());
     assert!(faults.try_recv().is_err());
+}
+
+/// openraft logs an error for any call that arrives after it has stopped.
+#[tokio::test]
+async fn background_tasks_stop_before_raft() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, _faults) = start(&directory).await;
+    let (raft, (sender, mut observed_stop)) = (node.consensus.raft.clone(), mpsc::unbounded_channel());
+    node.running.lock().unwrap().as_mut().unwrap().tasks.spawn(async move {
+        sender.send(wait_for_stop(&raft).await).unwrap();
+    });
+    node.shutdown().await.unwrap();
+    assert_eq!(observed_stop.recv().await, None);
 }
 
 /// Regression: the node mistook its stored vote for legacy data and created its own lineage.
