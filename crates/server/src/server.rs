@@ -52,6 +52,7 @@ use crate::adapters::consensus::RaftConsensus;
 use crate::adapters::kms_metrics::KmsMetrics;
 use crate::adapters::peers::{PeerHandler, RaftPeers};
 use crate::config::Settings;
+use crate::log_filter::expect_consensus_stop;
 
 pub use keys::{check_keys, current_provider, recover_admin};
 
@@ -226,6 +227,7 @@ impl Server {
             tls_watcher.abort();
         }
         anchor_audit(&self.audit_anchor).await;
+        expect_consensus_stop();
         let storage = self.node.shutdown().await;
         let audit = self.audit_log.close().await;
         storage.map_err(|fault| StopError::Storage(fault.to_string()))?;
@@ -380,6 +382,7 @@ impl Components {
     }
 
     async fn close(&self) {
+        expect_consensus_stop();
         if let Err(fault) = self.node.shutdown().await {
             tracing::error!(%fault, "failed to close storage after a startup error");
         }

@@ -26,6 +26,9 @@ async fn rolling_restart_fails_no_requests() {
     sleep(LOAD).await;
     for id in 1..=3 {
         assert_eq!(cluster.terminate(id).await.code(), Some(0));
+        let log = cluster.node(id).log();
+        let (_, shutdown) = log.rsplit_once("SIGTERM: stopping").unwrap();
+        assert!(!shutdown.contains(r#""target":"openraft"#), "a clean shutdown logged an error: {shutdown}");
         cluster.start_node(id).await;
         cluster.wait_voter(id).await;
     }
