@@ -20,8 +20,8 @@ static IS_CONSENSUS_STOPPING: AtomicBool = AtomicBool::new(false);
 
 /// Drops openraft's warnings and errors for the rest of the process's life. Call this just before stopping the node.
 ///
-/// openraft does not wait for its own tasks, and each logs an error if it finds Raft stopped. A storage failure during
-/// shutdown is still reported, because the node returns it.
+/// openraft does not wait for its own tasks, and each logs an error if it finds Raft stopped. The node itself reports
+/// a failure to write its log or state. A snapshot transfer that fails from here on is abandoned without a message.
 pub(crate) fn expect_consensus_stop() {
     IS_CONSENSUS_STOPPING.store(true, Ordering::Relaxed);
 }
