@@ -37,7 +37,7 @@ use hyperion_vault_http::serve::{ConnectionLimits, Drained, serve};
 use hyperion_vault_http::tls::{ReloadableTls, TlsError, report};
 use hyperion_vault_native::endpoints::ROUTES;
 use hyperion_vault_raft::{
-    DataDir, Node, NodeConfig, OnFault, StartError as NodeStartError, tls as node_tls,
+    DataDir, Fault, Node, NodeConfig, OnFault, StartError as NodeStartError, tls as node_tls,
 };
 use hyperion_vault_target::postgres::CaFileError;
 use hyperion_vault_target::{CredentialTarget, DatabaseTargets};
@@ -227,8 +227,7 @@ impl Server {
             tls_watcher.abort();
         }
         anchor_audit(&self.audit_anchor).await;
-        expect_consensus_stop();
-        let storage = self.node.shutdown().await;
+        let storage = stop_node(&self.node).await;
         let audit = self.audit_log.close().await;
         storage.map_err(|fault| StopError::Storage(fault.to_string()))?;
         audit.map_err(|error| StopError::Audit(error.to_string()))
@@ -382,14 +381,19 @@ impl Components {
     }
 
     async fn close(&self) {
-        expect_consensus_stop();
-        if let Err(fault) = self.node.shutdown().await {
+        if let Err(fault) = stop_node(&self.node).await {
             tracing::error!(%fault, "failed to close storage after a startup error");
         }
         if let Err(error) = self.audit_log.close().await {
             tracing::error!(%error, "failed to close the audit log after a startup error");
         }
     }
+}
+
+/// Stops Raft and closes storage, without the errors that openraft logs about its own shutdown.
+async fn stop_node(node: &Node) -> Result<(), Fault> {
+    expect_consensus_stop();
+    node.shutdown().await
 }
 
 /// Anchors the last audit record, so that truncation is detectable. If this fails, the next start anchors it.
