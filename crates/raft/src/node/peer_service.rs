@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
-    SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 
@@ -102,6 +103,18 @@ impl LocalPeerService {
         Ok(())
     }
 
+    /// Tells Raft that a snapshot's entries are committed, so that it skips the snapshot if the log already has them,
+    /// or receives them before the installation.
+    ///
+    /// Installing a snapshot that ends inside the log moves openraft's record of written entries backwards, and it then
+    /// applies none of the later entries until a new one arrives. openraft 0.10.2 fixes this.
+    async fn commit_through(&self, vote: Vote, last: Option<LogId>) -> Result<(), Rejection> {
+        let request =
+            AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: last };
+        // The response can only reject the vote, which the installation then reports too.
+        self.consensus.raft.append_entries(request).await.map(drop).map_err(|_| Rejection::Halted)
+    }
+
     fn not_leader(&self) -> LeaderResponse<u64> {
         LeaderResponse::NotLeader { leader: self.consensus.known_leadership().leader }
     }
@@ -162,6 +175,7 @@ impl PeerService for LocalPeerService {
         self.admit(&caller, Call::Snapshot).await?;
         let snapshot = open_received(received).await?;
         self.validate_snapshot(&vote, snapshot.meta.last_log_id)?;
+        self.commit_through(vote, snapshot.meta.last_log_id).await?;
         self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(|_| Rejection::Halted)
     }
 

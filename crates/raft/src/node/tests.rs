@@ -1,16 +1,20 @@
-//! Tests for halting and restarting a node.
+//! Tests for halting and restarting a node, and for its handling of peer requests.
 
+use futures::{StreamExt, stream};
 use hyperion_vault_fixtures::clock::MockClock;
+use openraft::raft::AppendEntriesRequest;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 use super::*;
 use crate::consensus::wait_for_stop;
 use crate::disk::DataDir;
+use crate::disk::os_file_system;
 use crate::identity::{Boot, LineageId};
 use crate::message::Caller;
+use crate::message::fixture::log_id;
 use crate::transport::peer_service::PeerService;
-use crate::types::{CommittedLeaderId, LogId, Vote};
+use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, SnapshotMeta, StoredMembership, Vote};
 
 /// Returns a ready node and a receiver for its faults.
 async fn start(directory: &TempDir) -> (Node, mpsc::UnboundedReceiver<String>) {
@@ -21,6 +25,33 @@ async fn start(directory: &TempDir) -> (Node, mpsc::UnboundedReceiver<String>) {
     let node = Node::start(config, disk, MockClock::at(1), on_fault).await.unwrap();
     node.wait_ready(Duration::from_secs(5)).await.unwrap();
     (node, faults)
+}
+
+/// Returns node 2 of a cluster that has not formed, and the identity with which node 1 calls it.
+async fn start_follower(directory: &TempDir, draw: u8) -> (Node, Caller) {
+    let mut config = NodeConfig::new(2, [draw; 40]);
+    config.peers = [1, 2, 3].map(|id| (id, format!("127.0.0.1:{}", 40_000 + id))).into();
+    let disk = Arc::new(DataDir::open(directory.path()).unwrap());
+    let node = Node::start(config, disk, MockClock::at(1), Arc::new(|_| {})).await.unwrap();
+    let caller = Caller {
+        lineage_id: Some(LineageId([9; 16])),
+        from: 1,
+        boot: Boot { disk_id: [1; 16], count: 1, nonce: 1 },
+        to: 2,
+        to_boot: Some(node.peer_service.peers.local.boot),
+    };
+    (node, caller)
+}
+
+/// Sends `node` a snapshot without rows that ends at `last`.
+async fn send_snapshot(node: &Node, caller: Caller, vote: Vote, last: LogId) {
+    let directory = tempfile::tempdir().unwrap();
+    let meta = SnapshotMeta { last_log_id: Some(last), last_membership: StoredMembership::default() };
+    let snapshots = SnapshotDir::open(os_file_system(), directory.path()).unwrap();
+    let file = snapshots.write(&meta, |_| Ok(())).unwrap();
+    let mut incoming = node.peer_service.begin_snapshot(&caller).await.unwrap();
+    incoming.write(file.read_at(0, 4_096).unwrap()).await.unwrap();
+    node.peer_service.install_snapshot(caller, vote, incoming).await.unwrap();
 }
 
 async fn assert_halted(node: &Node, faults: &mut mpsc::UnboundedReceiver<String>) {
@@ -76,27 +107,36 @@ async fn background_tasks_stop_before_raft() {
 #[tokio::test]
 async fn vote_alone_creates_no_lineage_on_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let start = async |draw: u8| {
-        let mut config = NodeConfig::new(2, [draw; 40]);
-        config.peers = [1, 2, 3].map(|id| (id, format!("127.0.0.1:{}", 40_000 + id))).into();
-        let disk = Arc::new(DataDir::open(directory.path()).unwrap());
-        Node::start(config, disk, MockClock::at(1), Arc::new(|_| {})).await.unwrap()
-    };
-    let node = start(7).await;
-    let caller = Caller {
-        lineage_id: Some(LineageId([9; 16])),
-        from: 1,
-        boot: Boot { disk_id: [1; 16], count: 1, nonce: 1 },
-        to: 2,
-        to_boot: Some(node.peer_service.peers.local.boot),
-    };
+    let (node, caller) = start_follower(&directory, 7).await;
     let first = LogId { leader_id: CommittedLeaderId { term: 0, node_id: 0 }, index: 0 };
     let request = openraft::raft::VoteRequest::new(Vote::new(1, 1), Some(first));
     let response = PeerService::vote(&*node.peer_service, caller, request).await.unwrap();
     assert!(response.vote_granted);
     node.shutdown().await.unwrap();
     drop(node);
-    let node = start(8).await;
+    let (node, _) = start_follower(&directory, 8).await;
     assert_eq!(node.peer_service.lineage.current(), None);
+    node.shutdown().await.unwrap();
+}
+
+/// Regression: the follower did not apply the entries after the snapshot until another entry arrived.
+#[tokio::test]
+async fn applies_entries_after_snapshot_that_ends_inside_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, caller) = start_follower(&directory, 7).await;
+    let vote = Vote::new_committed(1, 1);
+    let append = async |prev_log_id, entries, leader_commit| {
+        let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit };
+        let responses = node.peer_service.append(caller.clone(), stream::iter([request]).boxed()).await;
+        responses.unwrap().next().await.unwrap().unwrap().unwrap();
+    };
+    let entries = (0..=3).map(|index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank });
+    append(None, entries.collect(), None).await;
+    send_snapshot(&node, caller.clone(), vote, log_id(1, 2)).await;
+    node.wait_applied(2, Duration::from_secs(5)).await.unwrap();
+    assert_eq!(node.applied_index(), 2, "entry 3 is not committed yet");
+
+    append(Some(log_id(1, 3)), Vec::new(), Some(log_id(1, 3))).await;
+    node.wait_applied(3, Duration::from_secs(5)).await.expect("entry 3 should be applied");
     node.shutdown().await.unwrap();
 }
