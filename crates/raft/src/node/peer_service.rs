@@ -103,11 +103,11 @@ impl LocalPeerService {
         Ok(())
     }
 
-    /// Tells Raft that a snapshot's entries are committed, so that it skips the snapshot if the log already has them,
-    /// or receives them before the installation.
+    /// Tells Raft that a snapshot's entries are committed, so that it skips the snapshot if this leader's appends have
+    /// delivered them, or do so before the installation.
     ///
-    /// Installing a snapshot that ends inside the log moves openraft's record of written entries backwards, and it then
-    /// applies none of the later entries until a new one arrives. openraft 0.10.2 fixes this.
+    /// Installing such a snapshot moves openraft's record of written entries backwards, and it then applies none of the
+    /// later entries until a new one arrives. openraft 0.10.2 fixes this.
     async fn commit_through(&self, vote: Vote, last: Option<LogId>) -> Result<(), Rejection> {
         let request =
             AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: last };
