@@ -8,11 +8,9 @@ use tokio::sync::mpsc;
 
 use super::*;
 use crate::consensus::wait_for_stop;
-use crate::disk::DataDir;
-use crate::disk::os_file_system;
-use crate::identity::{Boot, LineageId};
+use crate::disk::{DataDir, os_file_system};
 use crate::message::Caller;
-use crate::message::fixture::log_id;
+use crate::message::fixture::{caller, log_id};
 use crate::transport::peer_service::PeerService;
 use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, SnapshotMeta, StoredMembership, Vote};
 
@@ -33,13 +31,7 @@ async fn start_follower(directory: &TempDir, draw: u8) -> (Node, Caller) {
     config.peers = [1, 2, 3].map(|id| (id, format!("127.0.0.1:{}", 40_000 + id))).into();
     let disk = Arc::new(DataDir::open(directory.path()).unwrap());
     let node = Node::start(config, disk, MockClock::at(1), Arc::new(|_| {})).await.unwrap();
-    let caller = Caller {
-        lineage_id: Some(LineageId([9; 16])),
-        from: 1,
-        boot: Boot { disk_id: [1; 16], count: 1, nonce: 1 },
-        to: 2,
-        to_boot: Some(node.peer_service.peers.local.boot),
-    };
+    let caller = Caller { to_boot: Some(node.peer_service.peers.local.boot), ..caller(1, 2) };
     (node, caller)
 }
 
