@@ -18,8 +18,8 @@ IGNORED = frozenset(
         *("modify_index", "backup_info", "restore_info"),
     }
 )
-# These count down while the test runs.
-REMAINING_SECS = frozenset({"ttl", "lease_duration"})
+# These depend on the clock. OpenBao's `creation_ttl` can be a second short if it is capped at a maximum.
+REMAINING_SECS = frozenset({"ttl", "lease_duration", "creation_ttl"})
 # Lists whose order has no meaning.
 UNORDERED = re.compile(r".*(policies|policies_glob|cidrs|cidr_list|_ids)")
 LEASE_FIELDS = ("lease_id", "lease_duration", "renewable")

@@ -167,9 +167,11 @@ def test_a_moved_alias_must_not_take_the_name_of_another_group(holder: str) -> N
     assert _is_explained(case) == (holder == "ops")
 
 
-def test_elapsed_time_is_no_difference() -> None:
-    early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
-    assert not _unexplained("auth/token/lookup", early, late)
+@pytest.mark.parametrize("name", ["ttl", "lease_duration", "creation_ttl"])
+@pytest.mark.parametrize(("secs", "is_different"), [(7199, False), (6600, False), (3600, True)])
+def test_elapsed_time_is_no_difference(name: str, secs: int, is_different: bool) -> None:
+    openbao, vault = (Response(200, {"data": {name: value}}) for value in (secs, 7200))
+    assert _unexplained("auth/token/lookup", openbao, vault) == is_different
 
 
 def test_every_rule_belongs_to_a_documented_difference() -> None:
