@@ -42,11 +42,12 @@ def probes(exchange: Exchange, world: World) -> Iterator[Step]:
 
 def _affected_tokens(exchange: Exchange, world: World) -> Iterator[str]:
     step, response = exchange.step, exchange.openbao
+    # These come first: the `deleted_source` rule matches only a parent, and then revokes its children on OpenBao.
+    if response.ok and step.method == "DELETE":
+        yield from world.with_descendants({token for token in world.tokens if world.source(token) == step.path})
     if step.caller in world.tokens and world.issued[step.caller]["num_uses"]:
         yield step.caller
     if (token := response.section("auth").get("client_token")) and token != ROOT:
         yield token
     if response.ok and step.path.startswith("auth/token/revoke"):
         yield from world.with_descendants({subject(step)})
-    if response.ok and step.method == "DELETE":
-        yield from world.with_descendants({token for token in world.tokens if world.source(token) == step.path})

@@ -8,6 +8,7 @@ import pytest
 from differential import routes
 from differential.compare import mismatches
 from differential.deliberate import RULES
+from differential.probes import probes
 from differential.rule import Case
 from differential.sequence import generate
 from differential.session import Difference
@@ -165,6 +166,17 @@ def test_a_moved_alias_must_not_take_the_name_of_another_group(holder: str) -> N
     exchange = Exchange(step, Response(400, {"errors": ["group alias name is already in use"]}), Response(200, {}))
     case = Case(exchange, World(alias_groups={"m/job": holder}), "status", 400, 200)
     assert _is_explained(case) == (holder == "ops")
+
+
+def test_a_deleted_users_token_is_probed_before_the_child_that_deleted_the_user() -> None:
+    world, deleted = World(), Response(204, {})
+    creations = (Step("POST", "auth/userpass/login/app"), Step("POST", "auth/token/create", caller="parent"))
+    for step, token in zip(creations, ("parent", "child"), strict=True):
+        issued = Response(200, {"auth": {"client_token": token, "num_uses": 8}})
+        world.observe(Exchange(step, issued, issued))
+    deletion = Exchange(Step("DELETE", "auth/userpass/users/app", caller="child"), deleted, deleted)
+    lookups = [probe.field("token") for probe in probes(deletion, world) if probe.path == "auth/token/lookup"]
+    assert lookups == ["parent", "child"]
 
 
 @pytest.mark.parametrize("name", ["ttl", "lease_duration", "creation_ttl"])
