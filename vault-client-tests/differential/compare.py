@@ -18,8 +18,8 @@ IGNORED = frozenset(
         *("modify_index", "backup_info", "restore_info"),
     }
 )
-# These depend on the clock. OpenBao's `creation_ttl` can be a second short if it is capped at a maximum.
-REMAINING_SECS = frozenset({"ttl", "lease_duration", "creation_ttl"})
+# These count down while the test runs.
+REMAINING_SECS = frozenset({"ttl", "lease_duration"})
 # Lists whose order has no meaning.
 UNORDERED = re.compile(r".*(policies|policies_glob|cidrs|cidr_list|_ids)")
 LEASE_FIELDS = ("lease_id", "lease_duration", "renewable")
@@ -81,11 +81,18 @@ def _normalize(name: str, value: Any) -> Any:
     if name == "backup" or (name.isdigit() and isinstance(value, int)):
         # A backup includes its time, and a number is the creation time of a key version.
         return True
-    if name in REMAINING_SECS and isinstance(value, int):
-        return round(value / HOUR_SECS) * HOUR_SECS
+    if isinstance(value, int):
+        return _without_elapsed_time(name, value)
     if name == "token_policies":
         # OpenBao normalizes a role's policy names at login, the vault when it stores them.
         return sorted({item.lower() for item in value})
     if isinstance(value, list) and UNORDERED.fullmatch(name):
         return sorted({item.removesuffix("/32") for item in value})
     return value
+
+
+def _without_elapsed_time(name: str, value: int) -> int:
+    if name in REMAINING_SECS:
+        return round(value / HOUR_SECS) * HOUR_SECS
+    # OpenBao's `creation_ttl` can be a second short if it is capped at a maximum.
+    return value + 1 if name == "creation_ttl" and (value + 1) % HOUR_SECS == 0 else value

@@ -179,10 +179,14 @@ def test_a_deleted_users_token_is_probed_before_the_child_that_deleted_the_user(
     assert lookups == ["parent", "child"]
 
 
-@pytest.mark.parametrize("name", ["ttl", "lease_duration", "creation_ttl"])
-@pytest.mark.parametrize(("secs", "is_different"), [(7199, False), (6600, False), (3600, True)])
-def test_elapsed_time_is_no_difference(name: str, secs: int, is_different: bool) -> None:
-    openbao, vault = (Response(200, {"data": {name: value}}) for value in (secs, 7200))
+def test_elapsed_time_is_no_difference() -> None:
+    early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
+    assert not _unexplained("auth/token/lookup", early, late)
+
+
+@pytest.mark.parametrize(("secs", "is_different"), [(2_764_799, False), (2_764_798, True), (2_764_801, True)])
+def test_a_creation_ttl_may_be_only_one_second_short(secs: int, is_different: bool) -> None:
+    openbao, vault = (Response(200, {"data": {"creation_ttl": value}}) for value in (secs, 2_764_800))
     assert _unexplained("auth/token/lookup", openbao, vault) == is_different
 
 
