@@ -32,7 +32,7 @@ mod backup {
 
     pub(crate) mod format;
 }
-#[path = "../../crates/target/src/postgres/certificate.rs"]
+#[path = "../../crates/sql/src/postgres/certificate.rs"]
 #[allow(dead_code)]
 mod certificate;
 

@@ -11,9 +11,9 @@ use x509_parser::parse_x509_certificate;
 use crate::certificate::{is_trusted, matches_host};
 
 static CA: LazyLock<Vec<u8>> =
-    LazyLock::new(|| der(include_bytes!("../../crates/target/tests/vectors/x509_v1/authority.pem")));
+    LazyLock::new(|| der(include_bytes!("../../crates/sql/tests/vectors/x509_v1/authority.pem")));
 static SERVER: LazyLock<Vec<u8>> =
-    LazyLock::new(|| der(include_bytes!("../../crates/target/tests/vectors/x509_v1/server.pem")));
+    LazyLock::new(|| der(include_bytes!("../../crates/sql/tests/vectors/x509_v1/server.pem")));
 
 /// Uses `input` both as the server's certificate and as the CA's. The fuzzer can't sign, so it must not be able to
 /// change the signed part of the former or the key of the latter.

@@ -13,7 +13,7 @@ from shapes import AUTH, ROLE_TOKEN, TOKEN, holding, policies
 from target import by_target
 
 ByTls = Callable[[str | None], Caller]
-VERSION_1 = Path(__file__).resolve().parents[2] / "crates/target/tests/vectors/x509_v1"
+VERSION_1 = Path(__file__).resolve().parents[2] / "crates/sql/tests/vectors/x509_v1"
 
 
 @pytest.fixture

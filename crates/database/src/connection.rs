@@ -5,7 +5,7 @@ pub(crate) mod root;
 pub(crate) mod write;
 
 use hyperion_vault_engine::{EngineError, Host, PAGE_ROWS_MAX, Response, Table, glob};
-use hyperion_vault_target::accounts::{Connection, ConnectionText, redact_url};
+use hyperion_vault_sql::accounts::{Connection, ConnectionText, redact_url};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

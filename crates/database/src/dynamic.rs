@@ -4,7 +4,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::{
     EngineError, Host, LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease, Response, Transaction,
 };
-use hyperion_vault_target::accounts::CALL_SECONDS_MAX;
+use hyperion_vault_sql::accounts::CALL_SECONDS_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::input::{parse_statements, parse_username};

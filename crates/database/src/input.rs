@@ -3,7 +3,7 @@
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_engine::EngineError;
 use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_target::accounts::{Dialect, Statements};
+use hyperion_vault_sql::accounts::{Dialect, Statements};
 
 const NAME_BYTES_MAX: usize = 128;
 /// Limits one field of statements. Each lease stores two such fields.

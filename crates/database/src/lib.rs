@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_engine::{Engine, EngineError, Host, Lease, LeaseLimits, Request, Response, Route, Table};
-use hyperion_vault_target::accounts::Accounts;
+use hyperion_vault_sql::accounts::Accounts;
 
 pub struct Database {
     accounts: Arc<dyn Accounts>,

@@ -3,8 +3,8 @@
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{EngineError, Host};
-use hyperion_vault_target::DatabaseError;
-use hyperion_vault_target::accounts::{CALL_SECONDS_MAX, Connection, Dialect};
+use hyperion_vault_sql::DatabaseError;
+use hyperion_vault_sql::accounts::{CALL_SECONDS_MAX, Connection, Dialect};
 
 /// How long after its intent was recorded a change may still be sent. Recovery relies on this limit, so a node that
 /// stalled for longer must not continue.

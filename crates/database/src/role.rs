@@ -3,7 +3,7 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Response, Table, Transaction};
-use hyperion_vault_target::accounts::{Dialect, Statements};
+use hyperion_vault_sql::accounts::{Dialect, Statements};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

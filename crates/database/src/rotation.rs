@@ -8,9 +8,9 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{EngineError, Host, Transaction};
-use hyperion_vault_target::accounts::{CALL_SECONDS_MAX, Statements};
-use hyperion_vault_target::rotation::rotate_account;
-use hyperion_vault_target::{DatabaseError, Verification};
+use hyperion_vault_sql::accounts::{CALL_SECONDS_MAX, Statements};
+use hyperion_vault_sql::rotation::rotate_account;
+use hyperion_vault_sql::{DatabaseError, Verification};
 use serde::{Deserialize, Serialize};
 
 use crate::Context;

@@ -39,8 +39,8 @@ use hyperion_vault_native::endpoints::ROUTES;
 use hyperion_vault_raft::{
     DataDir, Fault, Node, NodeConfig, OnFault, StartError as NodeStartError, tls as node_tls,
 };
-use hyperion_vault_target::postgres::CaFileError;
-use hyperion_vault_target::{CredentialTarget, DatabaseTargets};
+use hyperion_vault_sql::postgres::CaFileError;
+use hyperion_vault_sql::{CredentialTarget, DatabaseTargets};
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
 use keys::KeyManagement;

@@ -60,7 +60,7 @@ const BOUNDARIES: &[Boundary] = &[
             "crates/server/src/adapters/",
             "crates/raft/",
             "crates/kms/",
-            "crates/target/",
+            "crates/sql/",
         ],
         advice: "only the wiring code in `server` may use a concrete adapter: depend on the port",
     },

@@ -19,7 +19,7 @@ use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::KmsError;
-use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Verification};
+use hyperion_vault_sql::{CredentialTarget, DatabaseError, Login, Verification};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::Notify;
 use tokio::task::yield_now;

@@ -1,7 +1,7 @@
 //! Vault's plugin names, which select the SQL dialect and the form of usernames.
 
 use hyperion_vault_engine::EngineError;
-use hyperion_vault_target::accounts::Dialect;
+use hyperion_vault_sql::accounts::Dialect;
 
 pub(crate) struct Plugin {
     name: &'static str,

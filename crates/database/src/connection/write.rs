@@ -3,7 +3,7 @@
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Response, Transaction};
-use hyperion_vault_target::accounts::Connection;
+use hyperion_vault_sql::accounts::Connection;
 
 use super::{CONNECTIONS_MAX, Config, Details, neighbors};
 use crate::input::{self, PASSWORD_ADVICE, update};

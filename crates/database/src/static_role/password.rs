@@ -1,7 +1,7 @@
 //! Reading and rotating the password of a static role.
 
 use hyperion_vault_engine::{EngineError, Host, Response, Transaction};
-use hyperion_vault_target::Verification;
+use hyperion_vault_sql::Verification;
 use serde::Serialize;
 
 use super::{StaticRole, Summary, claims};

@@ -13,7 +13,7 @@ use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_database::Database;
 use hyperion_vault_engine::Engine;
-use hyperion_vault_target::accounts::DatabaseServers;
+use hyperion_vault_sql::accounts::DatabaseServers;
 use hyperion_vault_telemetry::request_id::RequestIds;
 use hyperion_vault_transit::Transit;
 

@@ -10,8 +10,8 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_target::accounts::{Accounts, CALL_SECONDS_MAX, Connection, Statements};
-use hyperion_vault_target::{DatabaseError, Verification};
+use hyperion_vault_sql::accounts::{Accounts, CALL_SECONDS_MAX, Connection, Statements};
+use hyperion_vault_sql::{DatabaseError, Verification};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 

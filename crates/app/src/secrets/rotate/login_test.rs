@@ -10,7 +10,7 @@ use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::target::Target;
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_target::{CredentialTarget, Login, Verification};
+use hyperion_vault_sql::{CredentialTarget, Login, Verification};
 
 use super::attempt::{AttemptError, database_role};
 use crate::error::AppError;

@@ -8,7 +8,7 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::ConfirmVersion;
 use hyperion_vault_core::target::{DatabaseIdentifier, Target};
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_target::{DatabaseError, Login, Verification};
+use hyperion_vault_sql::{DatabaseError, Login, Verification};
 use tokio::time::timeout;
 
 use super::attempt::{ATTEMPT_TIMEOUT, AttemptError, RotationDependencies, database_role, retract_on_error};

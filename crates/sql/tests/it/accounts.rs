@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::entropy::TestEntropy;
-use hyperion_vault_target::DatabaseError;
-use hyperion_vault_target::accounts::{
+use hyperion_vault_sql::DatabaseError;
+use hyperion_vault_sql::accounts::{
     Accounts, Connection, ConnectionText, DatabaseServers, Dialect, Statements,
 };
-use hyperion_vault_target::rotation::rotate_account;
+use hyperion_vault_sql::rotation::rotate_account;
 
 use crate::fixture::{identifier, plaintext};
 

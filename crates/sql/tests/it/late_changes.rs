@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_target::accounts::CALL_SECONDS_MAX;
+use hyperion_vault_sql::accounts::CALL_SECONDS_MAX;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;

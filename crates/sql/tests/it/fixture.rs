@@ -7,8 +7,8 @@ use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server::{Server, quoted};
-use hyperion_vault_target::postgres::PostgresTarget;
-use hyperion_vault_target::{CredentialTarget, DatabaseError, Login, Verification};
+use hyperion_vault_sql::postgres::PostgresTarget;
+use hyperion_vault_sql::{CredentialTarget, DatabaseError, Login, Verification};
 
 /// The role whose password rotates.
 pub(crate) const APP: &str = "app";

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Server;
-use hyperion_vault_target::Verification;
+use hyperion_vault_sql::Verification;
 
 use crate::fixture::{APP, FIRST_PASSWORD, ROTATOR, TestTarget, server};
 

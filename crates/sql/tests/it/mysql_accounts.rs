@@ -6,8 +6,8 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{Target, TargetText};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::mariadb_server::Server;
-use hyperion_vault_target::accounts::Dialect;
-use hyperion_vault_target::{CredentialTarget, DatabaseTargets, Login, Verification};
+use hyperion_vault_sql::accounts::Dialect;
+use hyperion_vault_sql::{CredentialTarget, DatabaseTargets, Login, Verification};
 
 use crate::accounts::{ADMIN_PASSWORD, AWKWARD_NAME, Admin, PASSWORD};
 use crate::fixture::{identifier, plaintext};

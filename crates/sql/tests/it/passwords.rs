@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server, quoted};
-use hyperion_vault_target::postgres::TARGET_SECONDS_MAX;
-use hyperion_vault_target::{DatabaseError, Verification};
+use hyperion_vault_sql::postgres::TARGET_SECONDS_MAX;
+use hyperion_vault_sql::{DatabaseError, Verification};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
 

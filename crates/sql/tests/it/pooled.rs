@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Identity;
-use hyperion_vault_target::Verification;
+use hyperion_vault_sql::Verification;
 use rcgen::{CertificateParams, KeyPair};
 use tokio::net::TcpStream;
 use tokio_postgres::{Config, NoTls};

@@ -5,7 +5,7 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::postgres_server::{Server, quoted};
 use hyperion_vault_fixtures::wait::until;
-use hyperion_vault_target::accounts::{Accounts, Dialect};
+use hyperion_vault_sql::accounts::{Accounts, Dialect};
 
 use crate::accounts::{ADMIN_PASSWORD, AWKWARD_NAME, Admin, EXPIRY, PASSWORD};
 use crate::fixture::identifier;

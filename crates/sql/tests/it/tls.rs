@@ -7,9 +7,9 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::mariadb_server;
 use hyperion_vault_fixtures::postgres_server::{Identity, Server};
-use hyperion_vault_target::Verification;
-use hyperion_vault_target::accounts::{ConnectionText, Dialect};
-use hyperion_vault_target::postgres::{CaFileError, PostgresTarget};
+use hyperion_vault_sql::Verification;
+use hyperion_vault_sql::accounts::{ConnectionText, Dialect};
+use hyperion_vault_sql::postgres::{CaFileError, PostgresTarget};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
     PKCS_ED25519, SignatureAlgorithm,

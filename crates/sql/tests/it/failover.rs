@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Server;
-use hyperion_vault_target::Verification;
+use hyperion_vault_sql::Verification;
 
 use crate::fixture::{APP, FIRST_PASSWORD, TestTarget, create_roles, server};
 
