@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-pub use hyperion_vault_core::ports::{Clock, Entropy};
-use hyperion_vault_core::state::{Command, Outcome, Rows};
-pub use hyperion_vault_raft::{
+pub use hyperion_vault_cluster::{
     ClusterStatus, MemberChange, MemberStatus, MembershipError, ProposeError, Role,
 };
+pub use hyperion_vault_core::ports::{Clock, Entropy};
+use hyperion_vault_core::state::{Command, Outcome, Rows};
 
 /// An immutable snapshot of the replicated state. Holding it does not block writes.
 pub type View = Arc<dyn Rows + Send + Sync>;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
-use hyperion_vault_app::recovery::{Recovery, recover_node};
 use hyperion_vault_server::adapters::entropy::OsEntropy;
 use hyperion_vault_server::config::{settings_table, state_file};
+use hyperion_vault_server::recovery::{Recovery, recover_node};
 
 use crate::confirm::confirm;
 use crate::output::ignore_broken_pipe;

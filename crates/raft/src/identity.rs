@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+pub use hyperion_vault_cluster::LineageId;
 use minicbor::{Decode, Encode};
 
 /// Identifies one run of a node on one disk. The cluster records each member's last admitted boot, to distinguish a
@@ -31,24 +32,6 @@ impl Boot {
 impl fmt::Debug for Boot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "disk {:032x} start {}", u128::from_be_bytes(self.disk_id), self.count)
-    }
-}
-
-/// Identifies a cluster's history. A new ID is generated when a cluster is formed or recovered from quorum loss.
-/// Nodes reject other lineages, so former members can't reintroduce discarded entries.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
-#[cbor(transparent)]
-pub struct LineageId(#[cbor(n(0), with = "minicbor::bytes")] pub [u8; 16]);
-
-impl fmt::Debug for LineageId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
-impl fmt::Display for LineageId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}", u128::from_be_bytes(self.0))
     }
 }
 

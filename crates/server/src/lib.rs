@@ -7,6 +7,7 @@ pub mod config;
 pub mod dev;
 pub mod hardening;
 pub mod log_filter;
+pub mod recovery;
 pub mod server;
 
 pub use server::engines::registered as engines;

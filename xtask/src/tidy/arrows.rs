@@ -9,20 +9,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("cli", &["server", "formats", "migrate", "admin"]),
     ("admin", &["api"]),
     ("migrate", &["api"]),
-    ("server", &["native", "compat", "web", "transit", "database"]),
+    ("server", &["native", "compat", "web", "transit", "database", "raft"]),
     ("transit", &["engine", "crypto"]),
     ("database", &["engine", "sql"]),
     ("native", &["pipeline"]),
     ("compat", &["pipeline"]),
     ("web", &["pipeline", "formats"]),
     ("pipeline", &["app", "http"]),
-    ("app", &["raft", "kms", "audit", "sql", "engine"]),
+    ("app", &["cluster", "kms", "audit", "sql", "engine"]),
     ("engine", &["core"]),
     ("audit", &["api", "telemetry"]),
     ("sql", &["crypto"]),
     ("http", &["telemetry"]),
     ("telemetry", &["core"]),
-    ("raft", &["core"]),
+    ("raft", &["cluster", "core"]),
+    ("cluster", &[]),
     ("kms", &["crypto", "backoff"]),
     ("api", &["core", "backoff"]),
     ("crypto", &["core"]),
@@ -110,9 +111,14 @@ mod tests {
 
     #[test]
     fn rejects_disallowed_dependencies() {
-        for (from, to) in
-            [("core", "crypto"), ("raft", "kms"), ("app", "http"), ("http", "app"), ("pipeline", "native")]
-        {
+        for (from, to) in [
+            ("core", "crypto"),
+            ("raft", "kms"),
+            ("app", "http"),
+            ("app", "raft"),
+            ("http", "app"),
+            ("pipeline", "native"),
+        ] {
             let findings = findings(
                 from,
                 &format!("[package]\nname = \"x\"\n[dependencies]\nhyperion-vault-{to}.workspace = true\n"),

@@ -6,10 +6,10 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use hyperion_vault_cluster::PROPOSE_TIMEOUT;
 use hyperion_vault_core::state::command::Conditional;
 use hyperion_vault_core::state::table::receipts::IdempotencyKey;
 use hyperion_vault_core::state::{Command, Outcome, Refusal};
-use hyperion_vault_raft::PROPOSE_TIMEOUT;
 use tokio::time::Instant;
 
 use crate::error::AppError;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::Args;
-use hyperion_vault_app::recovery::{CheckReport, check_node};
+use hyperion_vault_server::recovery::{CheckReport, check_node};
 
 use super::state_file_in;
 use crate::output::ignore_broken_pipe;

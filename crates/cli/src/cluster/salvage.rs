@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
-use hyperion_vault_app::recovery::salvage_node;
+use hyperion_vault_server::recovery::salvage_node;
 
 use super::state_file_in;
 use crate::confirm::confirm;

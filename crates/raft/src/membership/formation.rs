@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::consensus::Consensus;
 use crate::identity::{Boot, LineageId};
 use crate::log_store::LineageStore;
-use crate::message::{HeartbeatResponse, node_list};
+use crate::message::HeartbeatResponse;
 use crate::peers::PeerTable;
 use crate::quorum::majority;
 use crate::types::MemberNode;
@@ -35,7 +35,7 @@ enum Decision {
 /// The reason for waiting, as shown to operators.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum WaitReason {
-    #[error("waiting for {} to form the cluster", node_list(.0))]
+    #[error("waiting for {} to form the cluster", hyperion_vault_cluster::node_list(.0))]
     ForNodes(BTreeSet<u64>),
     #[error("waiting for node {0} to form the cluster")]
     ForFounder(u64),
@@ -106,7 +106,7 @@ async fn initialize(
         return;
     }
     match consensus.raft.initialize(voters).await {
-        Ok(()) => tracing::info!(members = node_list(&ids), "formed the cluster"),
+        Ok(()) => tracing::info!(members = hyperion_vault_cluster::node_list(&ids), "formed the cluster"),
         Err(error) => tracing::warn!(%error, "the cluster could not be formed"),
     }
     // Give the peer table time to receive the new membership.

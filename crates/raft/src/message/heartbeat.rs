@@ -3,6 +3,7 @@
 //! All nodes exchange these, including non-members. They are separate from Raft's heartbeats, which are empty
 //! appends.
 
+use hyperion_vault_cluster::Role;
 use hyperion_vault_core::time::Timestamp;
 use minicbor::{Decode, Encode};
 use openraft::ServerState;
@@ -12,30 +13,13 @@ use crate::encoding::{LogIdRecord, Stored, VoteRecord};
 use crate::identity::{Boot, LineageId};
 use crate::types::{LogId, Vote};
 
-/// A node's Raft role.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
-    /// Replicates the log but does not vote.
-    Learner,
-    /// Follows a leader, or waits for one.
-    Follower,
-    /// Requests votes in an election.
-    Candidate,
-    /// Accepts proposals and replicates them.
-    Leader,
-    /// Has shut down.
-    Stopped,
-}
-
-impl From<ServerState> for Role {
-    fn from(state: ServerState) -> Role {
-        match state {
-            ServerState::Learner => Role::Learner,
-            ServerState::Follower => Role::Follower,
-            ServerState::Candidate => Role::Candidate,
-            ServerState::Leader => Role::Leader,
-            ServerState::Shutdown => Role::Stopped,
-        }
+pub(crate) fn role_of(state: ServerState) -> Role {
+    match state {
+        ServerState::Learner => Role::Learner,
+        ServerState::Follower => Role::Follower,
+        ServerState::Candidate => Role::Candidate,
+        ServerState::Leader => Role::Leader,
+        ServerState::Shutdown => Role::Stopped,
     }
 }
 

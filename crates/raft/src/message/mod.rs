@@ -31,11 +31,10 @@ mod golden_tests;
 
 pub(crate) use application::{AppRequest, AppResponse};
 pub(crate) use call::{Call, Caller};
-pub(crate) use heartbeat::HeartbeatResponse;
-pub use heartbeat::Role;
+pub(crate) use heartbeat::{HeartbeatResponse, role_of};
+pub use hyperion_vault_cluster::{MemberChange, MembershipError, Role};
 pub(crate) use leader::{ForwardedCommand, LeaderResponse};
-pub use membership::{MemberChange, MembershipError};
-pub(crate) use membership::{MemberChangeResponse, node_list};
+pub(crate) use membership::MemberChangeResponse;
 pub(crate) use rejection::Rejection;
 pub(crate) use snapshot::SnapshotHeader;
 

@@ -18,7 +18,7 @@ use crate::log_store::LineageStore;
 use crate::membership::MembershipChanger;
 use crate::message::{
     AppRequest, AppResponse, Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
-    MemberChangeResponse, Rejection,
+    MemberChangeResponse, Rejection, role_of,
 };
 use crate::peers::{ClusterClock, PeerTable};
 use crate::proposal::{ProposeError, Proposer, ReadIndex, WriteResult};
@@ -61,7 +61,7 @@ impl LocalPeerService {
             boot: local.boot,
             lineage_id: self.lineage.current(),
             clock: self.clock.local_time(),
-            role: metrics.state.into(),
+            role: role_of(metrics.state),
             leader: metrics.current_leader,
             vote: metrics.vote,
             last_log_id,

@@ -4,7 +4,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::consensus::Consensus;
 use crate::fault::Fault;
-use crate::message::Role;
+use crate::message::{Role, role_of};
 use crate::state::StateHandle;
 
 /// A node's Raft status. An index is `None` if no such entry exists yet.
@@ -41,7 +41,7 @@ impl NodeStatus {
         NodeStatus {
             node_id: metrics.id,
             term: metrics.current_term,
-            role: metrics.state.into(),
+            role: role_of(metrics.state),
             leader: metrics.current_leader,
             last_log_index: metrics.last_log_index,
             committed_index: metrics.local_committed.map(|id| id.index),

@@ -16,11 +16,11 @@ mod status;
 mod table;
 
 pub(crate) use clock::ClusterClock;
+pub use hyperion_vault_cluster::{ClusterStatus, MemberStatus};
 #[cfg(test)]
 pub(crate) use identity::DiskLoss;
 pub(crate) use identity::PeerIdentity;
 pub(crate) use liveness::SILENCE_MIN;
 pub(crate) use local_node::LocalNode;
 pub(crate) use peer::{Observation, REACHABLE_WITHIN};
-pub use status::{ClusterStatus, MemberStatus};
 pub(crate) use table::PeerTable;

@@ -3,62 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hyperion_vault_cluster::{ClusterStatus, MemberStatus};
+
 use super::peer::REACHABLE_WITHIN;
 use super::table::PeerTable;
 use crate::consensus::Leadership;
-use crate::identity::LineageId;
-use crate::message::{HeartbeatResponse, Role};
+use crate::message::HeartbeatResponse;
 use crate::quorum::{has_quorum, is_voter};
 use crate::types::{MemberNode, Membership};
 
 /// A voter counts towards the quorum if it responded within two heartbeat timeouts.
 const QUORUM_WITHIN: Duration = Duration::from_secs(2);
-
-/// The status of the cluster and its members.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterStatus {
-    /// The cluster lineage, or `None` if this node has not joined a cluster.
-    pub lineage_id: Option<LineageId>,
-    /// The leader, if it is known.
-    pub leader: Option<u64>,
-    /// The latest term this node has seen.
-    pub term: u64,
-    /// Whether a leader is known and a majority of the voters responded within the last two seconds.
-    pub quorum: bool,
-    /// Sorted by node ID.
-    pub members: Vec<MemberStatus>,
-}
-
-/// A member's status. Optional fields come from its last heartbeat, and are `None` before the first.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MemberStatus {
-    /// The member's ID.
-    pub node_id: u64,
-    /// The Raft `host:port`, or empty if the member has no listener.
-    pub address: String,
-    /// Whether the member is a voter.
-    pub voter: bool,
-    /// Whether the member responded within the last second.
-    pub reachable: bool,
-    /// The member's Raft role.
-    pub role: Option<Role>,
-    /// The latest term it has seen.
-    pub term: Option<u64>,
-    /// The last entry in its log.
-    pub last_log_index: Option<u64>,
-    /// The last applied entry.
-    pub applied_index: Option<u64>,
-    /// The number of entries by which the member trails the leader.
-    pub lag: Option<u64>,
-    /// Time since the last heartbeat response.
-    pub last_contact: Option<Duration>,
-    /// How far its clock is ahead of the cluster's, in milliseconds.
-    pub clock_skew_ms: Option<i64>,
-    /// The highest supported feature level.
-    pub feature_level: Option<u32>,
-    /// The release version.
-    pub version: Option<String>,
-}
 
 impl PeerTable {
     /// Builds the cluster status. `own` is the local node's current heartbeat response.

@@ -1,13 +1,12 @@
 //! Operations that go through the leader: proposals and read indexes.
 
-mod error;
 mod probe;
 mod proposer;
 mod read_index;
 
 use std::time::Duration;
 
-pub use error::ProposeError;
+pub use hyperion_vault_cluster::ProposeError;
 pub(crate) use proposer::{Proposer, WriteResult};
 pub(crate) use read_index::ReadIndex;
 

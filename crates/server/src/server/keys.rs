@@ -10,7 +10,6 @@ use hyperion_vault_app::grants::GrantVerifier;
 use hyperion_vault_app::key_move::KeyMove;
 use hyperion_vault_app::logging_keys::LoggingKeyProvider;
 use hyperion_vault_app::ports::Peers;
-use hyperion_vault_app::recovery::{RecoveryError, request_admin_recovery};
 use hyperion_vault_app::recovery_key::RecoveryKeys;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_core::ports::Entropy;
@@ -24,6 +23,7 @@ use zeroize::Zeroizing;
 use crate::adapters::entropy::OsEntropy;
 use crate::adapters::kms_metrics::KmsMetrics;
 use crate::config::{self, Provider, Settings};
+use crate::recovery::{RecoveryError, request_admin_recovery};
 
 /// Cache capacity. Each entry uses 32 bytes plus about 200 bytes of overhead.
 const CACHED_DATA_KEYS_MAX: u64 = 100_000;

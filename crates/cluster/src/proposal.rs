@@ -1,15 +1,20 @@
-//! Proposal errors.
+//! A proposal's time limit and errors.
+
+use std::time::Duration;
+
+/// How long a proposal waits for a leader and its quorum.
+pub const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A command was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// No leader within [`PROPOSE_TIMEOUT`](crate::PROPOSE_TIMEOUT). Nothing was changed.
+    /// No leader within [`PROPOSE_TIMEOUT`]. Nothing was changed.
     #[error("no leader")]
     NoLeader,
     /// The command was not confirmed in time, or leadership changed. It may still be applied.
     #[error("not acknowledged by a quorum in time")]
     NoQuorum,
-    /// The encoded command is longer than [`PROPOSAL_BYTES_MAX`](crate::PROPOSAL_BYTES_MAX). Nothing was changed.
+    /// The encoded command does not fit in a log entry. Nothing was changed.
     #[error("a command of {bytes} bytes is too large")]
     TooLarge {
         /// Length of the encoded command.
@@ -29,7 +34,7 @@ pub enum ProposeError {
     /// The remaining disk space is reserved for in-flight writes and restarts. Nothing was changed.
     #[error("the disk is nearly full")]
     DiskFull,
-    /// This node has raised a [`Fault`](crate::Fault) or is shutting down.
+    /// This node has halted on a fault or is shutting down.
     #[error("this node has halted")]
     Halted,
 }

@@ -1,0 +1,13 @@
+//! The types of the consensus and membership ports, which `app` declares and `raft` provides.
+//!
+//! They have their own crate so that neither of those depends on the other.
+
+mod lineage;
+mod membership;
+mod proposal;
+mod status;
+
+pub use lineage::LineageId;
+pub use membership::{MemberChange, MembershipError, node_list};
+pub use proposal::{PROPOSE_TIMEOUT, ProposeError};
+pub use status::{ClusterStatus, MemberStatus, Role};

@@ -1,0 +1,66 @@
+//! One node's view of the cluster, for operators.
+
+use std::time::Duration;
+
+use crate::LineageId;
+
+/// The status of the cluster and its members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterStatus {
+    /// The cluster lineage, or `None` if this node has not joined a cluster.
+    pub lineage_id: Option<LineageId>,
+    /// The leader, if it is known.
+    pub leader: Option<u64>,
+    /// The latest term this node has seen.
+    pub term: u64,
+    /// Whether a leader is known and a majority of the voters responded within the last two seconds.
+    pub quorum: bool,
+    /// Sorted by node ID.
+    pub members: Vec<MemberStatus>,
+}
+
+/// A member's status. Optional fields come from its last heartbeat, and are `None` before the first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberStatus {
+    /// The member's ID.
+    pub node_id: u64,
+    /// The Raft `host:port`, or empty if the member has no listener.
+    pub address: String,
+    /// Whether the member is a voter.
+    pub voter: bool,
+    /// Whether the member responded within the last second.
+    pub reachable: bool,
+    /// The member's Raft role.
+    pub role: Option<Role>,
+    /// The latest term it has seen.
+    pub term: Option<u64>,
+    /// The last entry in its log.
+    pub last_log_index: Option<u64>,
+    /// The last applied entry.
+    pub applied_index: Option<u64>,
+    /// The number of entries by which the member trails the leader.
+    pub lag: Option<u64>,
+    /// Time since the last heartbeat response.
+    pub last_contact: Option<Duration>,
+    /// How far its clock is ahead of the cluster's, in milliseconds.
+    pub clock_skew_ms: Option<i64>,
+    /// The highest supported feature level.
+    pub feature_level: Option<u32>,
+    /// The release version.
+    pub version: Option<String>,
+}
+
+/// A node's Raft role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// Replicates the log but does not vote.
+    Learner,
+    /// Follows a leader, or waits for one.
+    Follower,
+    /// Requests votes in an election.
+    Candidate,
+    /// Accepts proposals and replicates them.
+    Leader,
+    /// Has shut down.
+    Stopped,
+}
