@@ -583,6 +583,15 @@ fn rotates_at_version_limit_without_grace() {
 #[test]
 fn keeps_failures_at_older_levels() {
     let mut vault = Vault::at_level(SETTLED_ROTATION_SINCE - 1);
+    vault.create(None, 0).unwrap();
+    vault.now_ms += INTERVAL * 1_000;
+    vault.fail(None, 60_000).unwrap();
+    assert_eq!(vault.update(Some(sealed(5)), None, None).unwrap().rotation.unwrap().failures, 1);
+}
+
+#[test]
+fn timed_out_attempt_blocks_no_update_at_older_levels() {
+    let mut vault = Vault::at_level(SETTLED_ROTATION_SINCE - 1);
     vault.create(Some(target("db1")), 0).unwrap();
     vault.prepare(2).unwrap();
     let attempt = vault.begin().unwrap();
