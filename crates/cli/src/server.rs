@@ -36,6 +36,11 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Keeps the development server quiet so that its connection details stay visible.
 const DEV_LOG: &str = "error";
 
+/// Only the `dev` profile has debug assertions.
+const IS_UNOPTIMIZED: bool = cfg!(debug_assertions);
+const UNOPTIMIZED: &str =
+    "this build is unoptimized; for production or benchmarks, run `cargo install --locked --path crates/cli`";
+
 /// Lifetime of the one-time sign-in link.
 const DEV_LINK_SECS: u64 = 3_600;
 
@@ -70,6 +75,12 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
     let traces = start_log(&settings.log)?;
     for warning in warnings {
         tracing::warn!("{warning}");
+    }
+    if IS_UNOPTIMIZED && args.dev {
+        // The development server logs no warnings.
+        report_error(UNOPTIMIZED);
+    } else if IS_UNOPTIMIZED {
+        tracing::warn!("{UNOPTIMIZED}");
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let served = runtime.block_on(serve(settings, dev.as_ref().map(|dev| &dev.token)));

@@ -125,7 +125,9 @@ fn dev_server_prints_only_working_commands() {
 
     assert_eq!(vault.interrupt().code(), Some(0));
     assert_eq!(vault.output().lines().count(), 6, "{}", vault.output());
-    assert_eq!(vault.errors(), "");
+    let notice = "hyperion-vault: this build is unoptimized; for production or benchmarks, run \
+                  `cargo install --locked --path crates/cli`\n";
+    assert_eq!(vault.errors(), if cfg!(debug_assertions) { notice } else { "" });
 }
 
 #[test]

@@ -138,7 +138,11 @@ async fn reads_secrets_from_files() {
     assert_eq!(vault.terminate().code(), Some(0));
     let own_warning = |line: &&str| line.contains("WARN") && line.contains("\"target\":\"hyperion_vault");
     // The warning about the open-file limit depends on the host.
-    assert_eq!(vault.log().lines().filter(own_warning).find(|line| !line.contains("open-file limit")), None);
+    let log = vault.log();
+    let warnings = log.lines().filter(own_warning).filter(|line| !line.contains("open-file limit"));
+    let (about_build, others): (Vec<_>, Vec<_>) =
+        warnings.partition(|line| line.contains("this build is unoptimized"));
+    assert_eq!((about_build.len(), others), (usize::from(cfg!(debug_assertions)), vec![]));
 
     // The same key, passed directly, decrypts the secret.
     vault.unset("VAULT_LOCAL_MASTER_KEY_FILE");
