@@ -45,7 +45,7 @@ def _server(
     if arguments.target == OPENBAO:
         return servers.openbao(home, certificates)
     if not arguments.program.exists():
-        sys.exit(f"{arguments.program} isn't there: run `cargo build --package hyperion-vault`")
+        sys.exit(f"{arguments.program} isn't there: run `cargo build`")
     return servers.vault(arguments.program.resolve(), home, certificates, with_tls="cert" in groups)
 
 

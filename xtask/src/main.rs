@@ -16,8 +16,8 @@ use terminal::print_line;
 const USAGE: &str = "\
 cargo xtask <task>
 
-  test     run the CI checks: format, tidy, clippy, tests, rustdoc, lint
-  lint     run ruff, mypy and cargo-deny
+  test     run all tests, or with FILTER those whose names contain it
+  lint     run rustfmt, tidy, clippy, rustdoc, ruff, mypy and cargo-deny
   fix      format, apply clippy's suggestions, regenerate docs/settings.md and docs/openapi.json
   setup    install the test prerequisites and report any that remain missing
   soak     run the long and randomized tests (see --help)
@@ -32,8 +32,9 @@ fn main() -> ExitCode {
     let words: Vec<&str> = task.iter().map(String::as_str).collect();
     let root = workspace_root();
     let outcome = match words.as_slice() {
-        // `verify` is an alias kept for existing scripts.
-        ["test" | "verify"] => task::check(root),
+        ["test", filters @ ..] => task::test(root, filters),
+        // Kept for existing scripts.
+        ["verify"] => task::test(root, &[]).and_then(|passed| Ok(task::lint(root)? && passed)),
         ["lint"] => task::lint(root),
         ["fix"] => task::fix(root),
         ["setup"] => task::setup(root),

@@ -32,8 +32,11 @@ impl Step {
 
     fn command(self, root: &Path) -> Command {
         let mut command = Command::new(self.program);
-        // A snapshot mismatch must fail the test without writing a new snapshot.
-        command.args(self.args).current_dir(root).env("INSTA_UPDATE", "no").envs(self.env.iter().copied());
+        command.args(self.args).current_dir(root).envs(self.env.iter().copied());
+        // Build scripts watch some of these, so a build by a task would invalidate one from the shell.
+        for name in own_package_variables() {
+            command.env_remove(name);
+        }
         command
     }
 
@@ -62,7 +65,12 @@ impl Step {
 
     /// Runs the command and returns its standard output.
     pub(crate) fn output(self, root: &Path) -> anyhow::Result<Vec<u8>> {
-        let output = self.command(root).stderr(Stdio::inherit()).output();
+        self.output_with(&[], root)
+    }
+
+    /// Like [`Step::output`], with additional arguments.
+    pub(crate) fn output_with(self, args: &[&str], root: &Path) -> anyhow::Result<Vec<u8>> {
+        let output = self.command(root).args(args).stderr(Stdio::inherit()).output();
         let output = output.with_context(|| format!("can't run {}", self.command_line()))?;
         anyhow::ensure!(output.status.success(), "{} failed", self.command_line());
         Ok(output.stdout)
@@ -73,6 +81,13 @@ impl Step {
         let status = self.command(root).stdout(Stdio::null()).stderr(Stdio::null()).status();
         status.is_ok_and(|status| status.success())
     }
+}
+
+/// Returns the names of the variables with which `cargo run` describes this program's package.
+#[expect(clippy::disallowed_methods, reason = "only the names are read")]
+fn own_package_variables() -> impl Iterator<Item = String> {
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    names.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_"))
 }
 
 /// Formats variables as a shell command prefix.

@@ -1,11 +1,17 @@
 //! The tasks that run other tools.
 
-mod check;
+mod lint;
 pub(crate) mod needs;
+mod one_build;
 mod python;
+mod release_build;
+mod selection;
 mod skipped;
 mod slowest;
 mod soak;
+mod summary;
+mod test;
+mod workspace;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,10 +20,11 @@ use anyhow::Context;
 
 use crate::step::{Step, run_all};
 
-pub(crate) use check::check;
+pub(crate) use lint::lint;
 pub(crate) use soak::soak;
+pub(crate) use test::test;
 
-const BUILD_RELEASE: Step = Step::cargo(&["build", "--locked", "--release"]);
+const BUILD_RELEASE: Step = Step::cargo(&["build", "--locked", "--release", "--package", "hyperion-vault"]);
 const BUILD_DIST: Step =
     Step::cargo(&["build", "--locked", "--profile", "dist", "--package", "hyperion-vault"]);
 /// Uses the `dist` profile to reuse the vault's compiled dependencies.
@@ -61,19 +68,13 @@ pub(crate) fn fix(root: &Path) -> anyhow::Result<bool> {
     Ok(succeeded)
 }
 
-/// Checks the Python files and the dependencies.
-pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
-    needs::ensure_installed(needs::LINT_NEEDS, root)?;
-    Ok(python::lint(root)? & check::DENY.run(root)?)
-}
-
 /// Installs the test prerequisites.
 pub(crate) fn setup(root: &Path) -> anyhow::Result<bool> {
     needs::ensure_installed(needs::NEEDS, root)?;
     Ok(true)
 }
 
-/// Builds the vault and runs the benchmark with `arguments`. The headline measures the README's `--release` build, and
+/// Builds the vault and runs the benchmark with `arguments`. The headline measures the README's optimized build, and
 /// the other parts measure `dist`.
 pub(crate) fn bench(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     needs::ensure_installed(needs::BENCH_NEEDS, root)?;

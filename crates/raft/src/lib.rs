@@ -74,7 +74,7 @@ pub use storage::{
 };
 
 /// Entry points for the fuzz targets. Each panics if its input violates an invariant.
-#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
 pub mod fuzzing {
     pub use crate::log_store::fuzzing as log_segments;
     pub use crate::message::fuzzing as peer_frames;

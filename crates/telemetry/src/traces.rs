@@ -17,6 +17,9 @@ pub use export::set_parent_from_headers;
 #[cfg(not(feature = "otlp"))]
 pub use none::set_parent_from_headers;
 
+/// Whether this build can export traces.
+pub const CAN_EXPORT: bool = cfg!(feature = "otlp");
+
 /// An error starting the trace exporter.
 #[derive(Debug, thiserror::Error)]
 #[error("VAULT_OTLP_ENDPOINT: {0}")]

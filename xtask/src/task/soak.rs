@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 
 use super::needs::{self, NEEDS, Need};
+use super::release_build::{self, LATEST_RELEASE};
 use super::skipped::SkipLog;
 use crate::step::{Step, timed};
 use crate::terminal::print_line;
@@ -28,7 +29,8 @@ struct Soak {
 
 const TESTS: Step = Step::cargo(&["nextest", "run", "--profile", "soak"]);
 const LONG_TESTS: Step = TESTS.with_env(&[("VAULT_TEST_LONG", "1")]);
-const CLIPPY: Step = Step::cargo(&["clippy", "--workspace", "--locked"]);
+const CLIPPY: Step =
+    Step::cargo(&["clippy", "--workspace", "--exclude", "hyperion-vault-dev-features", "--locked"]);
 const SEMVER_CHECKS: Step =
     Step::new("target/tools/cargo-semver-checks/bin/cargo-semver-checks", &["semver-checks"])
         .with_env(&[("CARGO_PROFILE_DEV_DEBUG", "false")]);
@@ -39,8 +41,8 @@ const MUTANTS: Step = Step::new("target/tools/cargo-mutants/bin/cargo-mutants", 
     ("PROPTEST_MAX_SHRINK_ITERS", "0"),
 ]);
 
-/// The commit of the newest recording in `crates/cli/tests/released`.
-const LATEST_RELEASE: &str = "53bdfd7";
+/// The test that needs the executable of the latest release.
+const UPGRADE: &str = "upgrade";
 
 const SOAKS: &[Soak] = &[
     Soak {
@@ -83,6 +85,13 @@ const SOAKS: &[Soak] = &[
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "--no-capture", "cluster::"],
+    },
+    Soak {
+        name: UPGRADE,
+        description: "a cluster of the latest release, built from git, is upgraded node by node under write load",
+        needs: &[],
+        step: TESTS,
+        args: &["--package", "hyperion-vault", "--run-ignored", "only", "cluster::rolling_upgrade"],
     },
     Soak {
         name: "crawl",
@@ -291,13 +300,20 @@ pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     let mut results = Vec::new();
     for soak in chosen {
         print_line(&format!("\n{}: {}", soak.name, soak.description));
-        let (succeeded, elapsed) = timed(|| soak.step.run_with(soak.args, &env, root));
+        let (succeeded, elapsed) = timed(|| run(soak, &env, root));
         results.push((soak, succeeded?, elapsed));
     }
     let table = format!("{}\n{}\n", table(&results, &seed), skipped.summary()?);
     print_line(&format!("\n{table}"));
     std::fs::write(root.join(RESULT), table).context(RESULT)?;
     Ok(results.iter().all(|(_, succeeded, _)| *succeeded))
+}
+
+fn run(soak: &Soak, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
+    let released = (soak.name == UPGRADE).then(|| release_build::executable(root)).transpose()?;
+    let mut env = env.to_vec();
+    env.extend(released.as_deref().map(|path| ("VAULT_RELEASED_BINARY", path)));
+    soak.step.run_with(soak.args, &env, root)
 }
 
 /// Returns the optional seed and the test names, or `None` if an argument is invalid.

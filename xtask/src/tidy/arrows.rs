@@ -1,7 +1,7 @@
 //! Restricts the dependencies between crates. Cargo itself rejects only cycles.
 
 use super::finding::Finding;
-use super::manifest::{Section, dependencies};
+use super::manifest::{DEV_FEATURES, Section, dependencies};
 use super::tree::{TextFile, Tree};
 
 /// Allowed dependencies. A crate may also depend on any crate that it reaches transitively.
@@ -35,7 +35,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 ];
 
 /// Crates that may appear only in `[dev-dependencies]`.
-const FOR_TESTS: &[&str] = &["sim", "fixtures"];
+const FOR_TESTS: &[&str] = &["sim", "fixtures", DEV_FEATURES];
 
 /// Third-party crates and the workspace crates that may depend on them.
 const RESTRICTED: &[(&str, &[&str])] = &[
@@ -53,7 +53,8 @@ const RESTRICTED: &[(&str, &[&str])] = &[
 const PREFIX: &str = "hyperion-vault-";
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    tree.texts.iter().filter_map(|file| Some((file, crate_name(&file.path)?))).flat_map(violations).collect()
+    let manifests = tree.texts.iter().filter_map(|file| Some((file, crate_name(&file.path)?)));
+    manifests.filter(|(_, name)| *name != DEV_FEATURES).flat_map(violations).collect()
 }
 
 /// Extracts the name from `crates/<name>/Cargo.toml`.

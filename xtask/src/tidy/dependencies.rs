@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use proc_macro2::{TokenStream, TokenTree};
 
 use super::finding::Finding;
-use super::manifest::{Section, dependencies};
+use super::manifest::{DEV_FEATURES, Section, dependencies};
 use super::tree::{TextFile, Tree};
 
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {
@@ -25,6 +25,7 @@ fn unused(tree: &Tree, manifest: &TextFile, folder: &str) -> Vec<Finding> {
     let unused = dependencies(&manifest.text).filter(|dependency| {
         let in_code = dependency.name.replace('-', "_");
         !match dependency.section {
+            _ if folder.contains(DEV_FEATURES) || dependency.name.ends_with(DEV_FEATURES) => true,
             Section::Product => product.contains(&in_code),
             Section::Tests => product.contains(&in_code) || tests.contains(&in_code),
             Section::Workspace => member_dependencies.contains(dependency.name),
@@ -39,7 +40,8 @@ fn unused(tree: &Tree, manifest: &TextFile, folder: &str) -> Vec<Finding> {
 /// Returns the dependencies declared by any workspace member.
 fn member_dependencies(tree: &Tree) -> HashSet<&str> {
     let manifests = tree.texts.iter().filter(|file| manifest_dir(&file.path).is_some());
-    let all = manifests.flat_map(|file| dependencies(&file.text));
+    let all =
+        manifests.filter(|file| !file.path.contains(DEV_FEATURES)).flat_map(|file| dependencies(&file.text));
     all.filter(|entry| entry.section != Section::Workspace).map(|entry| entry.name).collect()
 }
 

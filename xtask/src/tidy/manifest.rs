@@ -1,5 +1,8 @@
 //! Reads the dependencies of a `Cargo.toml`.
 
+/// The crate that has no code, and whose dependencies only enable features.
+pub(super) const DEV_FEATURES: &str = "dev-features";
+
 /// The manifest section that declares a dependency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Section {

@@ -6,7 +6,6 @@
 
 mod boot_count;
 mod entry;
-#[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod lineage_id;
 mod log_id;

@@ -5,7 +5,6 @@
 
 mod file;
 mod file_header;
-#[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod group;
 mod index;
@@ -20,7 +19,6 @@ mod stream;
 mod tail;
 mod writer;
 
-#[cfg(any(test, feature = "fuzzing"))]
 #[cfg_attr(not(test), allow(dead_code))]
 #[allow(clippy::unwrap_used, clippy::indexing_slicing)]
 mod crashing_disk;

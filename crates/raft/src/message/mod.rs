@@ -17,7 +17,6 @@ mod application;
 mod call;
 mod election;
 pub(crate) mod frame;
-#[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod heartbeat;
 mod leader;

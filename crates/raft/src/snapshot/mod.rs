@@ -5,7 +5,6 @@
 mod directory;
 mod file;
 mod format;
-#[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
 mod incoming;
 

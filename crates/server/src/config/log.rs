@@ -1,5 +1,7 @@
 //! Logging and tracing settings.
 
+use hyperion_vault_telemetry::traces::CAN_EXPORT;
+
 use super::environment::Environment;
 use super::error::quote;
 use super::settings_table::{LOG, LOG_FORMAT, OTLP_ENDPOINT};
@@ -32,14 +34,14 @@ impl Log {
             "json" => Some(LogFormat::Json),
             _ => None,
         });
-        let otlp_endpoint = env.parse(&OTLP_ENDPOINT, parse_endpoint);
+        let otlp_endpoint = env.parse(&OTLP_ENDPOINT, |text| parse_endpoint(text, CAN_EXPORT));
         Log { filter: filter.unwrap_or_default(), format, otlp_endpoint }
     }
 }
 
 /// Rejects credentials, because the exporter logs the full URL on failure.
-fn parse_endpoint(text: &str) -> Result<String, String> {
-    if !cfg!(feature = "otlp") {
+fn parse_endpoint(text: &str, can_export: bool) -> Result<String, String> {
+    if !can_export {
         return Err("cannot export traces: this binary was built without the feature `otlp`".to_owned());
     }
     let url: http::Uri = text.parse().map_err(|_| "must be a URL".to_owned())?;
@@ -49,5 +51,14 @@ fn parse_endpoint(text: &str) -> Result<String, String> {
         }
         (Some("http" | "https"), Some(_)) if url.query().is_none() => Ok(text.to_owned()),
         _ => Err("must be an http:// or https:// URL with a host and no query string".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn rejects_otlp_endpoint_without_feature() {
+        let rejected = super::parse_endpoint("http://collector:4318", false).unwrap_err();
+        assert!(rejected.contains("without the feature"), "{rejected}");
     }
 }

@@ -425,7 +425,6 @@ fn table_entries_are_unique_and_well_formed() {
     }
 }
 
-#[cfg(feature = "otlp")]
 #[test]
 fn validates_otlp_endpoint() {
     let address = "https://collector.example:4318/otlp";
@@ -438,11 +437,4 @@ fn validates_otlp_endpoint() {
         rejected[0].contains("OTEL_EXPORTER_OTLP_HEADERS") && !rejected[0].contains("hidden"),
         "{rejected:?}"
     );
-}
-
-#[cfg(not(feature = "otlp"))]
-#[test]
-fn rejects_otlp_endpoint_without_feature() {
-    let rejected = error_messages(&[("VAULT_OTLP_ENDPOINT", "http://collector:4318")]);
-    assert!(rejected[0].contains("without the feature"), "{rejected:?}");
 }

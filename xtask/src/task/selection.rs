@@ -1,0 +1,92 @@
+//! Finds the packages that can contain a test, so that a filtered run builds no others.
+
+use std::fs;
+use std::path::Path;
+
+use super::workspace::members;
+
+/// The tests to run.
+pub(super) struct Selection<'a> {
+    filters: &'a [&'a str],
+    packages: Vec<String>,
+}
+
+impl<'a> Selection<'a> {
+    /// # Errors
+    /// If no package can contain a matching test.
+    pub(super) fn new(root: &Path, filters: &'a [&'a str]) -> anyhow::Result<Selection<'a>> {
+        let mut selection = Selection { filters, packages: Vec::new() };
+        if selection.is_everything() {
+            return Ok(selection);
+        }
+        for member in members(root)?.into_iter().filter(|member| member.has_tests()) {
+            let sources = rust_sources(member.directory())?;
+            if filters.iter().any(|filter| may_match(&sources, filter)) {
+                selection.packages.push(member.name);
+            }
+        }
+        anyhow::ensure!(!selection.packages.is_empty(), selection.no_match());
+        Ok(selection)
+    }
+
+    pub(super) fn is_everything(&self) -> bool {
+        self.filters.is_empty()
+    }
+
+    /// Returns Cargo's arguments for the packages.
+    pub(super) fn packages(&self) -> Vec<&str> {
+        if self.is_everything() {
+            return vec!["--workspace"];
+        }
+        self.packages.iter().flat_map(|name| ["-p", name]).collect()
+    }
+
+    /// Returns the arguments of either test runner.
+    pub(super) fn arguments(&self) -> Vec<&str> {
+        [&self.packages()[..], &["--"], self.filters].concat()
+    }
+
+    pub(super) fn no_match(&self) -> String {
+        format!("no test has a name that contains `{}`", self.filters.join("` or `"))
+    }
+}
+
+/// A test's name consists of module and function names, each of which appears in its package's source.
+fn may_match(sources: &str, filter: &str) -> bool {
+    filter.split(':').all(|part| sources.contains(part))
+}
+
+/// Concatenates the Rust files below `directory`.
+fn rust_sources(directory: &Path) -> anyhow::Result<String> {
+    let mut sources = String::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let (path, kind) = (entry.path(), entry.file_type()?);
+        if kind.is_dir() {
+            sources += &rust_sources(&path)?;
+        } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "rs") {
+            sources += &fs::read_to_string(path)?;
+        }
+    }
+    Ok(sources)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selects_only_the_package_of_a_test() {
+        let filter = "selection::tests::selects_only_the_pack";
+        let filters = [filter];
+        let selection = Selection::new(crate::workspace_root(), &filters).unwrap();
+        assert_eq!(selection.arguments(), ["-p", "xtask", "--", filter]);
+    }
+
+    #[test]
+    fn refuses_filter_that_matches_nothing() {
+        let filter = "no_such_test".to_uppercase();
+        let error = Selection::new(crate::workspace_root(), &[&filter]).err().unwrap();
+        assert_eq!(error.to_string(), format!("no test has a name that contains `{filter}`"));
+    }
+}
