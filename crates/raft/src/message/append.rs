@@ -2,12 +2,15 @@
 
 use minicbor::decode::{Decode, Decoder, Error as DecodeError};
 use minicbor::encode::{Encode, Encoder, Error as EncodeError, Write};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, ConflictHint};
 
 use super::frame::WireMessage;
 use crate::encoding::{LogIdRecord, Stored, VoteRecord};
 use crate::limits::MESSAGE_ENTRIES_MAX;
 use crate::types::{Entry, LogId, TypeConfig, Vote, is_within};
+
+/// openraft sends at most eight.
+const HINT_LOG_IDS_MAX: usize = 64;
 
 #[derive(minicbor::Encode, minicbor::Decode)]
 pub(crate) struct AppendRecord {
@@ -81,30 +84,44 @@ pub(crate) enum AppendResultRecord {
     /// The last entry of the append, or the one before it if it had none.
     #[n(0)]
     Matching(#[n(0)] Option<LogIdRecord>),
+    /// The missing entry, and samples of the follower's log that spare the leader a search. Older releases omit and
+    /// ignore the samples.
     #[n(1)]
-    Conflict(#[n(0)] LogIdRecord),
+    Conflict(#[n(0)] LogIdRecord, #[n(1)] Option<Vec<LogIdRecord>>),
     #[n(2)]
     HigherVote(#[n(0)] VoteRecord),
 }
 
-impl WireMessage for StreamAppendResult<TypeConfig> {
+impl WireMessage for AppendResult<TypeConfig> {
     type Record = AppendResultRecord;
 
     fn into_record(self) -> AppendResultRecord {
         match self {
             Ok(matching) => AppendResultRecord::Matching(matching.as_ref().map(LogIdRecord::from)),
-            Err(StreamAppendError::Conflict(at)) => AppendResultRecord::Conflict((&at).into()),
-            Err(StreamAppendError::HigherVote(vote)) => AppendResultRecord::HigherVote(vote.to_record()),
+            Err(AppendError::Conflict { log_id, hint }) => {
+                let samples = hint.map(|hint| hint.log_ids.iter().map(LogIdRecord::from).collect());
+                AppendResultRecord::Conflict((&log_id).into(), samples)
+            }
+            Err(AppendError::HigherVote(vote)) => AppendResultRecord::HigherVote(vote.to_record()),
         }
     }
 
     fn from_record(record: AppendResultRecord) -> Result<Self, &'static str> {
         Ok(match record {
             AppendResultRecord::Matching(matching) => Ok(matching.map(Into::into)),
-            AppendResultRecord::Conflict(at) => Err(StreamAppendError::Conflict(at.into())),
-            AppendResultRecord::HigherVote(vote) => {
-                Err(StreamAppendError::HigherVote(Vote::from_record(vote)?))
-            }
+            AppendResultRecord::Conflict(at, samples) => Err(AppendError::Conflict {
+                log_id: at.into(),
+                hint: samples.map(conflict_hint).transpose()?,
+            }),
+            AppendResultRecord::HigherVote(vote) => Err(AppendError::HigherVote(Vote::from_record(vote)?)),
         })
     }
+}
+
+fn conflict_hint(samples: Vec<LogIdRecord>) -> Result<ConflictHint<TypeConfig>, &'static str> {
+    let log_ids: Vec<LogId> = samples.into_iter().map(Into::into).collect();
+    if log_ids.len() > HINT_LOG_IDS_MAX || !log_ids.is_sorted_by_key(|id| id.index) {
+        return Err("invalid conflict hint");
+    }
+    Ok(ConflictHint::new(log_ids))
 }

@@ -15,6 +15,8 @@ pub(crate) struct VoteRequestRecord {
     vote: VoteRecord,
     #[n(1)]
     last_log_id: Option<LogIdRecord>,
+    /// Asks the voter to ignore its leader's lease. The wire format does not name that leader, so a decoded request holds
+    /// the candidate's vote until the voter substitutes its own.
     #[n(2)]
     leadership_transfer: bool,
 }
@@ -26,15 +28,16 @@ impl WireMessage for VoteRequest<TypeConfig> {
         VoteRequestRecord {
             vote: self.vote.to_record(),
             last_log_id: log_id_record(self.last_log_id),
-            leadership_transfer: self.leadership_transfer,
+            leadership_transfer: self.leadership_transfer_from.is_some(),
         }
     }
 
     fn from_record(record: VoteRequestRecord) -> Result<Self, &'static str> {
+        let vote = Vote::from_record(record.vote)?;
         Ok(VoteRequest {
-            vote: Vote::from_record(record.vote)?,
+            vote,
             last_log_id: record.last_log_id.map(Into::into),
-            leadership_transfer: record.leadership_transfer,
+            leadership_transfer_from: record.leadership_transfer.then_some(vote),
         })
     }
 }

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use minicbor::Decoder;
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 
 use super::frame::{self, ResponseError, WireMessage};
@@ -33,7 +33,7 @@ pub fn check(input: &[u8]) -> bool {
         response::<HeartbeatResponse>,
         response::<VoteResponse<TypeConfig>>,
         response::<TransferLeaderResponse<TypeConfig>>,
-        response::<StreamAppendResult<TypeConfig>>,
+        response::<AppendResult<TypeConfig>>,
         response::<SnapshotResponse<TypeConfig>>,
         response::<LeaderResponse<u64>>,
         response::<MemberChangeResponse>,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hyperion_vault_core::state::Origin;
 use hyperion_vault_core::time::Timestamp;
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use proptest::prelude::*;
@@ -123,7 +123,7 @@ fn heartbeat_decoder_skips_later_fields() {
 #[test]
 fn vote_encoding() {
     let mut request = VoteRequest::new(Vote::new(4, 2), Some(log_id(42)));
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(request.vote);
     assert_golden_request(request, golden!("vote_request_1"));
     assert_golden_response(
         VoteResponse::<TypeConfig>::new(Vote::new(4, 2), None, true),
@@ -149,11 +149,26 @@ fn append_request_encoding() {
 
 #[test]
 fn append_response_encoding() {
-    let assert_result =
-        |result: StreamAppendResult<TypeConfig>, golden| assert_golden_response(result, golden);
+    let assert_result = |result: AppendResult<TypeConfig>, golden| assert_golden_response(result, golden);
     assert_result(Ok(Some(log_id(43))), golden!("appended_1"));
-    assert_result(Err(StreamAppendError::Conflict(log_id(41))), golden!("append_conflict_1"));
-    assert_result(Err(StreamAppendError::HigherVote(Vote::new(4, 2))), golden!("append_higher_vote_1"));
+    assert_result(
+        Err(AppendError::Conflict { log_id: log_id(41), hint: None }),
+        golden!("append_conflict_1"),
+    );
+    assert_result(Err(AppendError::HigherVote(Vote::new(4, 2))), golden!("append_higher_vote_1"));
+}
+
+#[test]
+fn conflict_hint_is_ordered_and_bounded() {
+    let conflict = |indexes: Vec<u64>| -> AppendResult<TypeConfig> {
+        let hint = Some(ConflictHint::new(indexes.into_iter().map(log_id).collect()));
+        Err(AppendError::Conflict { log_id: log_id(41), hint })
+    };
+    assert_golden_response(conflict(vec![30, 35]), golden!("append_conflict_2"));
+    for indexes in [vec![35, 30], (0..65).collect()] {
+        let read = AppendResult::<TypeConfig>::from_record(conflict(indexes).into_record());
+        assert_eq!(read, Err("invalid conflict hint"));
+    }
 }
 
 #[test]

@@ -6,8 +6,7 @@ use async_trait::async_trait;
 use futures::StreamExt;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
-    VoteResponse,
+    SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 
@@ -103,18 +102,6 @@ impl LocalPeerService {
         Ok(())
     }
 
-    /// Tells Raft that a snapshot's entries are committed, so that it skips the snapshot if this leader's appends have
-    /// delivered them, or do so before the installation.
-    ///
-    /// Installing such a snapshot moves openraft's record of written entries backwards, and it then applies none of the
-    /// later entries until a new one arrives. openraft 0.10.2 fixes this.
-    async fn commit_through(&self, vote: Vote, last: Option<LogId>) -> Result<(), Rejection> {
-        let request =
-            AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: last };
-        // The response can only reject the vote, which the installation then reports too.
-        self.consensus.raft.append_entries(request).await.map(drop).map_err(|_| Rejection::Halted)
-    }
-
     fn not_leader(&self) -> LeaderResponse<u64> {
         LeaderResponse::NotLeader { leader: self.consensus.known_leadership().leader }
     }
@@ -131,9 +118,14 @@ impl PeerService for LocalPeerService {
     async fn vote(
         &self,
         caller: Caller,
-        request: VoteRequest<TypeConfig>,
+        mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Rejection> {
         self.admit(&caller, Call::Vote).await?;
+        // A transfer overrides the lease of whichever leader this node follows. No safety property relies on the lease.
+        if let Some(leader) = &mut request.leadership_transfer_from {
+            let own = self.consensus.raft.with_raft_state(|core| *core.vote_ref()).await;
+            *leader = own.map_err(|_| Rejection::Halted)?;
+        }
         self.consensus.raft.vote(request).await.map_err(|_| Rejection::Halted)
     }
 
@@ -175,7 +167,6 @@ impl PeerService for LocalPeerService {
         self.admit(&caller, Call::Snapshot).await?;
         let snapshot = open_received(received).await?;
         self.validate_snapshot(&vote, snapshot.meta.last_log_id)?;
-        self.commit_through(vote, snapshot.meta.last_log_id).await?;
         self.consensus.raft.install_full_snapshot(vote, snapshot).await.map_err(|_| Rejection::Halted)
     }
 

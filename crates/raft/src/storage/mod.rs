@@ -83,9 +83,6 @@ impl Storage {
             .map_err(|source| DataDirError::Io { path: disk.snapshots().to_owned(), source })?;
         let (count, recovered) = (log.increment_boot_count()?, log.recover()?);
         snapshots.require(recovered.purged.max(snapshots.newest()?.and_then(|(meta, _)| meta.last_log_id)));
-        // A checkpoint can overtake the log's sync. After a crash, openraft then purges the log up to the state.
-        snapshots
-            .require(state.durable().snapshot_meta().last_log_id.filter(|id| Some(*id) > recovered.last));
         Ok(Storage {
             boot: Boot { disk_id: identity.disk_id, count, nonce: config.random_ids.boot_nonce },
             verifier: StateVerifier::open(disk, state.health()).map_err(failed)?,

@@ -12,8 +12,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 
@@ -150,10 +150,10 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let mut appended = self.stream_append(stream::iter([request]), option).await?;
         match appended.next().await {
-            Some(result) => Ok(result?.into()),
+            Some(result) => result,
             None => Err(Unreachable::from_string("the peer sent no response").into()),
         }
     }
@@ -162,13 +162,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         &'s mut self,
         mut appends: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // openraft applies its backoff inside this stream. Failing before polling it would cause a busy retry
-            // loop.
             let Some(first) = appends.next().await else { return Ok(stream::empty().boxed()) };
             let stall_max = option.soft_ttl().max(APPEND_STALL_MIN);
             let replication = Replication::begin(self.open()?, first, stall_max).await?;

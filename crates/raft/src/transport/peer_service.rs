@@ -5,8 +5,8 @@ use std::pin::Pin;
 use async_trait::async_trait;
 use futures::Stream;
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 
 use crate::message::{
@@ -20,7 +20,7 @@ use crate::types::{TypeConfig, Vote};
 pub(crate) type AppendStream = Pin<Box<dyn Stream<Item = AppendEntriesRequest<TypeConfig>> + Send>>;
 /// Append results in request order. Ends after the first failure.
 pub(crate) type AppendResultStream =
-    Pin<Box<dyn Stream<Item = Result<StreamAppendResult<TypeConfig>, Rejection>> + Send>>;
+    Pin<Box<dyn Stream<Item = Result<AppendResult<TypeConfig>, Rejection>> + Send>>;
 
 /// Handles peer requests. The listener checks the certificate, the target ID and the message size; the implementation
 /// checks everything else.

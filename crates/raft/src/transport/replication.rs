@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use openraft::errors::{RPCError, Unreachable};
 use openraft::network::RPCTypes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -19,7 +19,7 @@ use crate::network::Frames;
 use crate::types::TypeConfig;
 
 type Append = AppendEntriesRequest<TypeConfig>;
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Response = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// An open append stream.
 pub(super) struct Replication {
@@ -56,7 +56,7 @@ impl Replication {
 
     /// Sends appends and yields their results, stopping after the first failure. Dropping the stream must drop
     /// `appends` immediately, because it holds an openraft lock.
-    pub(super) fn replicate<S>(self, appends: S) -> impl Stream<Item = AppendResult> + Send
+    pub(super) fn replicate<S>(self, appends: S) -> impl Stream<Item = Response> + Send
     where
         S: Stream<Item = Append> + Send + Unpin + 'static,
     {
@@ -68,7 +68,7 @@ impl Replication {
         })
     }
 
-    async fn next<S>(&mut self, appends: &mut S) -> Option<AppendResult>
+    async fn next<S>(&mut self, appends: &mut S) -> Option<Response>
     where
         S: Stream<Item = Append> + Unpin,
     {
@@ -107,8 +107,8 @@ impl Replication {
         Ok(())
     }
 
-    fn receive(&mut self, response: Option<io::Result<Bytes>>) -> Option<AppendResult> {
-        let result: Result<StreamAppendResult<TypeConfig>, CallError> = match response {
+    fn receive(&mut self, response: Option<io::Result<Bytes>>) -> Option<Response> {
+        let result: Result<AppendResult<TypeConfig>, CallError> = match response {
             None if self.in_flight == 0 && self.to_send.is_none() => return None,
             None => return Some(Err(Unreachable::from_string("the peer ended the stream").into())),
             Some(Err(error)) => Err(error.into()),

@@ -5,18 +5,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::stream;
 use openraft::errors::RPCError;
 use openraft::network::RaftNetworkV2;
-use openraft::raft::StreamAppendResult;
+use openraft::raft::AppendResult;
 use tokio::time::{Instant, timeout};
 
 use super::super::limits::{APPEND_BYTES_MAX, APPENDS_IN_FLIGHT_MAX};
 use super::*;
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Response = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 async fn replicate(
     sender: &mut Sender,
     appends: impl futures::Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-) -> Result<Vec<AppendResult>, RPCError<TypeConfig>> {
+) -> Result<Vec<Response>, RPCError<TypeConfig>> {
     let responses = sender.network.stream_append(appends, rpc_option(CALL_TIMEOUT)).await?;
     Ok(responses.collect().await)
 }
@@ -28,7 +28,7 @@ async fn preserves_append_order() {
     let mut sender = Sender::to(&callee).await;
     let appends = stream::iter(0..COUNT).map(|index| append(index, 10_000));
     let responses = replicate(&mut sender, appends).await.unwrap();
-    let expected: Vec<AppendResult> = (0..COUNT).map(|index| Ok(Ok(Some(log_id(index))))).collect();
+    let expected: Vec<Response> = (0..COUNT).map(|index| Ok(Ok(Some(log_id(index))))).collect();
     assert_eq!(responses, expected);
     let sent: Vec<Entry> = (0..COUNT).map(|index| entry(index, 10_000)).collect();
     assert_eq!(*callee.node.appended.lock().unwrap(), sent);
@@ -167,7 +167,6 @@ async fn dropping_responses_drops_input() {
     assert_eq!(Arc::strong_count(&held), 1);
 }
 
-/// openraft applies its backoff inside the input stream.
 #[tokio::test]
 async fn waits_for_first_append_before_connecting() {
     let callee = Callee::start(TransportSecurity::Plain).await;
