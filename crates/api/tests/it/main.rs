@@ -5,6 +5,8 @@
 
 #[path = "../released/53bdfd7.rs"]
 mod program_of_53bdfd7;
+#[path = "../released/9e2d066.rs"]
+mod program_of_9e2d066;
 #[path = "../released/a63a323.rs"]
 mod program_of_a63a323;
 
@@ -16,4 +18,9 @@ async fn a63a323_program_reports_unreachable_server() {
 #[tokio::test]
 async fn release_53bdfd7_program_reports_unreachable_server() {
     program_of_53bdfd7::expect_unreachable().await;
+}
+
+#[tokio::test]
+async fn release_9e2d066_program_reports_unreachable_server() {
+    program_of_9e2d066::expect_unreachable().await;
 }

@@ -2,6 +2,7 @@
 //! `tests/released` has a directory per release. Its README describes the fixtures and how to record them.
 
 mod api;
+mod database;
 mod exchange;
 mod make;
 mod metrics;
@@ -9,20 +10,24 @@ mod mysql_target;
 mod nodes;
 #[path = "../../../api/tests/released/53bdfd7.rs"]
 mod program_of_53bdfd7;
+#[path = "../../../api/tests/released/9e2d066.rs"]
+mod program_of_9e2d066;
 #[path = "../../../api/tests/released/a63a323.rs"]
 mod program_of_a63a323;
+mod recovery;
 mod settings;
 mod stored;
 
 use std::fs;
 use std::path::Path;
 
+use database::Database;
 use exchange::Exchange;
 use hyperion_vault_audit::{Hash, Head, verify};
 use nodes::Nodes;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-use stored::{Manifest, ready, releases, unpack};
+use stored::{Manifest, ready, recordings, unpack};
 
 use crate::backup::restore;
 use crate::vault::{ADMIN, Vault};
@@ -42,16 +47,15 @@ fn assert_compatible(guarantee: &str, release: &Path, broken: &[String]) {
 }
 
 /// Opens the files of one node.
-async fn open(release: &Path, name: &str) -> (Manifest, Vault) {
-    let manifest = Manifest::read(release, name);
+async fn open(release: &Path, name: &str, manifest: &Manifest) -> Vault {
     let mut vault = manifest.vault(&[]);
     unpack(release, name, &vault);
     verify(&vault.audit_path(), None).unwrap();
     vault.resume();
     ready(&vault).await;
-    assert_reads_replay(release, &manifest, &vault).await;
-    assert_changes_replay(release, &manifest, &vault).await;
-    (manifest, vault)
+    assert_reads_replay(release, manifest, &vault).await;
+    assert_changes_replay(release, manifest, &vault).await;
+    vault
 }
 
 async fn assert_reads_replay(release: &Path, manifest: &Manifest, vault: &Vault) {
@@ -91,8 +95,8 @@ async fn expect_write(vault: &Vault, name: &str) {
 
 #[tokio::test]
 async fn opens_data_of_stopped_node() {
-    for release in releases() {
-        let (manifest, vault) = open(&release, "stopped").await;
+    for (release, manifest) in recordings("stopped") {
+        let mut vault = open(&release, "stopped", &manifest).await;
         let metrics = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
         let (shown, known) =
             (metrics::series(&metrics), fs::read_to_string(release.join("metrics.txt")).unwrap());
@@ -108,6 +112,10 @@ async fn opens_data_of_stopped_node() {
         let reads: Vec<_> = reads.cloned().collect();
         assert_compatible(STORED, &release, &manifest.client(&vault).repeat(&reads).await);
         run_programs(&vault).await;
+        if let Some(database) = Database::connect(&manifest, &vault).await {
+            database.assert_revokes_and_rotates(&vault).await;
+            database.assert_meets_deadlines(&mut vault).await;
+        }
     }
 }
 
@@ -118,6 +126,7 @@ async fn run_programs(vault: &Vault) {
     let user = json!({"password": "for tests only", "token_roles": ["reader"]});
     vault.expect(Method::POST, "/v1/auth/program/users/program", user, 204).await;
     program_of_53bdfd7::run(&address, ADMIN).await;
+    program_of_9e2d066::run(&address, ADMIN).await;
 }
 
 fn is_read_of_value(exchange: &Exchange) -> bool {
@@ -128,8 +137,8 @@ fn is_read_of_value(exchange: &Exchange) -> bool {
 
 #[tokio::test]
 async fn opens_data_of_crashed_node_and_restores_backup() {
-    for release in releases() {
-        let (_, vault) = open(&release, "killed").await;
+    for (release, manifest) in recordings("killed") {
+        let vault = open(&release, "killed", &manifest).await;
         assert_audit_log_intact(&vault, 1).await;
         expect_write(&vault, "amid/today").await;
         let backup = fs::read(release.join("backup.jsonl")).unwrap();
@@ -138,13 +147,18 @@ async fn opens_data_of_crashed_node_and_restores_backup() {
         let manifest = Manifest::read(&release, "restored");
         assert_reads_replay(&release, &manifest, &vault).await;
         assert_changes_replay(&release, &manifest, &vault).await;
+        if manifest.accounts.is_some() {
+            vault.expect(Method::POST, "/v1/sys/leases/resume", Value::Null, 204).await;
+        }
+        if let Some(database) = Database::connect(&manifest, &vault).await {
+            database.assert_revokes_and_rotates(&vault).await;
+        }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opens_data_of_cluster() {
-    for release in releases() {
-        let manifest = Manifest::read(&release, "cluster");
+    for (release, manifest) in recordings("cluster") {
         let mut nodes = Nodes::prepare(&manifest, &[]);
         nodes.unpack(&release);
         nodes.start().await;
@@ -154,5 +168,8 @@ async fn opens_data_of_cluster() {
         }
         assert_changes_replay(&release, &manifest, nodes.node(2)).await;
         expect_write(nodes.node(2), "team/today").await;
+        if let Some(database) = Database::connect(&manifest, nodes.node(2)).await {
+            database.assert_revokes_and_rotates(nodes.node(2)).await;
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::{StreamExt, stream};
-use reqwest::{Client, Method};
+use reqwest::{Client, Method, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -26,6 +26,11 @@ pub(super) struct Exchange {
     pub(super) from: String,
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(super) body: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) idempotency_key: Option<String>,
+    /// For an endless stream, the number of lines to read. They are recorded as an array.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lines: Option<usize>,
     /// Changes state or depends on such a change: replayed once, in order, after all other requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) once: bool,
@@ -53,6 +58,8 @@ impl Exchange {
             token: None,
             from: reader(),
             body: Value::Null,
+            idempotency_key: None,
+            lines: None,
             once: false,
             status: 0,
             response: Value::Null,
@@ -104,13 +111,17 @@ impl Exchange {
         if let Some(name) = &self.token {
             request = request.bearer_auth(&vault.tokens[name]);
         }
+        if let Some(key) = &self.idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
         if !self.body.is_null() {
             request = request.json(&self.body);
         }
         let response = request.send().await.unwrap();
         self.status = response.status().as_u16();
-        self.response = match self.status {
-            200..300 => serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or(Value::Null),
+        self.response = match (self.status, self.lines) {
+            (200, Some(count)) => first_lines(response, count).await,
+            (200..300, _) => serde_json::from_slice(&response.bytes().await.unwrap()).unwrap_or(Value::Null),
             _ => Value::Null,
         };
         self
@@ -127,6 +138,18 @@ impl Exchange {
         find_difference(&without_expired(&self.response), &without_expired(&now.response), "")
             .map(|label| format!("{request}: {label}"))
     }
+}
+
+async fn first_lines(mut response: Response, count: usize) -> Value {
+    let mut bytes = Vec::new();
+    while bytes.split(|byte| *byte == b'\n').count() <= count {
+        bytes.extend_from_slice(&response.chunk().await.unwrap().expect("the stream ended"));
+    }
+    serde_json::Deserializer::from_slice(&bytes)
+        .into_iter::<Value>()
+        .take(count)
+        .map(Result::unwrap)
+        .collect()
 }
 
 /// A client that acts as a trusted proxy and holds all of the fixture's tokens.

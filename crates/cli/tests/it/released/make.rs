@@ -3,10 +3,15 @@
 mod access;
 mod content;
 mod credentials;
+mod database;
 mod history;
+mod identity;
+mod mounts;
 mod probes;
+mod resumption;
+mod script;
+mod transit;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -15,17 +20,20 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
+use hyperion_vault_fixtures::age::AgeKey;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use self::access::Access;
 use self::credentials::Credentials;
+use self::script::Script;
 use super::exchange::Exchange;
 use super::metrics::series;
 use super::nodes::Nodes;
-use super::stored::{Manifest, folder, pack, ready, unpack};
+use super::stored::{Manifest, RECOVERY_KEY, folder, pack, ready, unpack};
 use super::{anchored, api, settings};
 use crate::backup::{backup, restore};
+use crate::engines::wait_until;
 use crate::vault::{ADMIN, Vault};
 use crate::{rotation, test_env};
 
@@ -33,6 +41,7 @@ use crate::{rotation, test_env};
 const FIRST_KEY: &str = "dGhlIDFzdCBtYXN0ZXIga2V5LCBmb3IgdGVzdHMgISE=";
 const SECOND_KEY: &str = "dGhlIDJuZCBtYXN0ZXIga2V5LCBmb3IgdGVzdHMgISE=";
 const THIRD_KEY: &str = "dGhlIDNyZCBtYXN0ZXIga2V5LCBmb3IgdGVzdHMgISE=";
+const RECIPIENTS: &str = "VAULT_RECOVERY_RECIPIENTS";
 /// Number of writes to acknowledge before the server is killed.
 const ACKNOWLEDGED: usize = 40;
 const WRITERS: usize = 4;
@@ -53,24 +62,41 @@ async fn write_the_release() {
         Some(binary) => ["sh", "-c", r#"exec "$0" "$2""#, &binary].map(str::to_owned).to_vec(),
         None => Vec::new(),
     };
-    let backed_up = stopped(&launcher, &release).await;
+    // `age-keygen` does not overwrite the key of an earlier attempt.
+    let _ = fs::remove_file(release.join(RECOVERY_KEY));
+    let recipient = AgeKey::generate(&release.join(RECOVERY_KEY)).recipient;
+    let backed_up = stopped(&launcher, &release, &recipient).await;
     killed(&launcher, &release, &backed_up).await;
-    cluster(&launcher, &release).await;
+    cluster(&launcher, &release, &recipient).await;
 }
 
-/// The auth methods of one vault and the credentials that it issued.
-struct Auth {
+/// What one vault holds in addition to its [`content`].
+struct Filled {
+    role_tokens: Vec<String>,
     access: Access,
     credentials: Credentials,
+    probes: Vec<Exchange>,
 }
 
-impl Auth {
-    async fn fill(vault: &Vault, manifest: &mut Manifest) -> Auth {
-        let access = Access::fill(vault).await;
-        let credentials = Credentials::issue(vault, manifest.client(vault), &access).await;
-        manifest.tokens.extend(credentials.tokens.clone());
-        Auth { access, credentials }
-    }
+async fn fill(vault: &Vault, manifest: &mut Manifest) -> Filled {
+    let role_tokens = manifest.tokens.keys().cloned().collect();
+    let access = Access::fill(vault).await;
+    let credentials = Credentials::issue(vault, manifest.client(vault), &access).await;
+    manifest.tokens.extend(credentials.tokens.clone());
+    let client = manifest.client(vault);
+    let mut script = Script { vault, tokens: &mut manifest.tokens, probes: Vec::new() };
+    mounts::fill(&mut script).await;
+    transit::fill(&mut script).await;
+    identity::fill(&mut script, &access.jwt()).await;
+    resumption::fill(&mut script, &client).await;
+    manifest.accounts = Some(database::fill(&mut script).await);
+    Filled { role_tokens, access, credentials, probes: script.probes }
+}
+
+async fn wait_for_recovery_copies(vault: &Vault) {
+    let status = async || vault.expect(Method::GET, "/v1/admin/kms/status", Value::Null, 200).await;
+    wait_until("every key has a recovery copy", async || status().await["recovery"]["complete"] == true)
+        .await;
 }
 
 /// Returns a manifest with the settings needed to open a fixture.
@@ -92,28 +118,32 @@ fn manifest(extra: &[(&str, &str)]) -> Manifest {
     ];
     let settings =
         settings.iter().chain(extra).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    Manifest { settings: settings.collect(), tokens: BTreeMap::new(), clock: None, exchanges: Vec::new() }
+    Manifest { settings: settings.collect(), ..Manifest::default() }
 }
 
 /// Records a cleanly stopped node that has rotated a database password, restored a backup and used three master keys.
-async fn stopped(launcher: &[String], release: &Path) -> Auth {
-    let mut manifest = manifest(&[]);
+async fn stopped(launcher: &[String], release: &Path, recipient: &str) -> Filled {
+    let mut manifest = manifest(&[(RECIPIENTS, recipient)]);
     let first = [("VAULT_LOCAL_MASTER_KEY", FIRST_KEY), ("VAULT_ROTATION_ENABLED", "true")];
     let mut vault = manifest.vault(&first).launched_by(launcher.to_vec());
+    // The first versions get their recovery copies from the backfill.
+    vault.unset(RECIPIENTS);
     vault.resume();
     ready(&vault).await;
     manifest.tokens = content::fill(&vault).await;
     rotate_with_a_database(&vault).await;
     let taken = backup(&vault).await;
     assert_eq!(restore(&vault, "", taken).await.status(), StatusCode::NO_CONTENT);
-    let auth = Auth::fill(&vault, &mut manifest).await;
+    let filled = fill(&vault, &mut manifest).await;
     for (key, previous, name) in [(SECOND_KEY, FIRST_KEY, "second"), (THIRD_KEY, SECOND_KEY, "third")] {
         assert_eq!(vault.terminate().code(), Some(0));
         vault.set("VAULT_LOCAL_MASTER_KEY", key);
         vault.set("VAULT_LOCAL_PREVIOUS_KEYS", previous);
         vault.set("VAULT_ROTATION_ENABLED", "false");
+        vault.set(RECIPIENTS, recipient);
         vault.resume();
         ready(&vault).await;
+        wait_for_recovery_copies(&vault).await;
         // Leave the rewrap to the third key for the test that opens the fixture.
         if key == SECOND_KEY {
             let pass = vault.expect(Method::POST, "/v1/admin/kms/rewrap", Value::Null, 200).await;
@@ -126,11 +156,11 @@ async fn stopped(launcher: &[String], release: &Path) -> Auth {
     assert_eq!(vault.terminate().code(), Some(0));
     pack(release, "stopped", &vault);
 
-    let opened = open(launcher, release, "stopped", &mut manifest, &auth).await;
+    let opened = open(launcher, release, "stopped", &mut manifest, &filled).await;
     let metrics = opened.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let series: Vec<_> = series(&metrics).into_iter().collect();
     fs::write(release.join("metrics.txt"), series.join("\n") + "\n").unwrap();
-    auth
+    filled
 }
 
 /// Completes one rotation and leaves another pending on an unreachable database.
@@ -151,7 +181,7 @@ async fn open(
     release: &Path,
     name: &str,
     manifest: &mut Manifest,
-    auth: &Auth,
+    filled: &Filled,
 ) -> Vault {
     let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
     unpack(release, name, &vault);
@@ -161,42 +191,49 @@ async fn open(
     vault
 }
 
-async fn record_manifest(release: &Path, name: &str, manifest: &mut Manifest, vault: &Vault, auth: &Auth) {
-    let (client, Auth { access, credentials }) = (manifest.client(vault), auth);
-    let role_tokens = manifest.tokens.keys().filter(|name| !credentials.tokens.contains_key(*name));
-    let mut exchanges = probes::record_all(&client, role_tokens).await;
+async fn record_manifest(
+    release: &Path,
+    name: &str,
+    manifest: &mut Manifest,
+    vault: &Vault,
+    filled: &Filled,
+) {
+    let (client, Filled { role_tokens, access, credentials, probes }) = (manifest.client(vault), filled);
+    let mut exchanges = probes::record_all(&client, role_tokens.iter()).await;
     exchanges.extend(history::record(&client).await);
     exchanges.extend(access.record(&client).await);
     exchanges.extend(credentials.record_tokens(&client).await);
+    exchanges.extend(script::record(&client, probes).await);
     exchanges.extend(credentials.record_uses(&client).await);
     exchanges.extend(credentials.record_logins(&client).await);
     exchanges.extend(history::record_undeletes(&client).await);
     manifest.exchanges = exchanges;
-    manifest.clock = Some(next_second());
+    // Rounded up, so that it follows every stored timestamp.
+    manifest.clock = Some(time_in("1 second"));
     manifest.write(release, name);
 }
 
-/// Returns the current time, rounded up so that it follows every stored timestamp.
-fn next_second() -> String {
-    let date = Command::new("date").args(["--utc", "--date=1 second", "+%F %T"]).output().unwrap();
+/// Returns a future time in the format of [`Manifest::clock`].
+fn time_in(delay: &str) -> String {
+    let date = Command::new("date").args(["--utc", "--date", delay, "+%F %T"]).output().unwrap();
     String::from_utf8(date.stdout).unwrap().trim().to_owned()
 }
 
 /// Records a node killed during writes, and its state after restoring a backup.
-async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
+async fn killed(launcher: &[String], release: &Path, backed_up: &Filled) {
     let mut manifest = manifest(&[]);
     let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
     vault.resume();
     ready(&vault).await;
     manifest.tokens = content::fill(&vault).await;
-    let auth = Auth::fill(&vault, &mut manifest).await;
+    let filled = fill(&vault, &mut manifest).await;
     while anchored(&vault, 1).await.is_empty() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let acknowledged = write_until_killed(&mut vault).await;
     pack(release, "killed", &vault);
 
-    let opened = open(launcher, release, "killed", &mut manifest, &auth).await;
+    let opened = open(launcher, release, "killed", &mut manifest, &filled).await;
     for name in acknowledged {
         let path = format!("/v1/secrets/{name}");
         let has_secret = |exchange: &Exchange| exchange.path == path && exchange.response["value"] == name;
@@ -205,7 +242,7 @@ async fn killed(launcher: &[String], release: &Path, backed_up: &Auth) {
     let stopped = Manifest::read(release, "stopped");
     let taken = fs::read(release.join("backup.jsonl")).unwrap();
     assert_eq!(restore(&opened, "?other_cluster=true", taken).await.status(), StatusCode::NO_CONTENT);
-    manifest.tokens = stopped.tokens;
+    (manifest.tokens, manifest.accounts) = (stopped.tokens, stopped.accounts);
     record_manifest(release, "restored", &mut manifest, &opened, backed_up).await;
     // These times count from the restore, so they differ in each replay.
     let lists = manifest.exchanges.iter_mut().filter_map(|exchange| exchange.response.as_array_mut());
@@ -246,14 +283,16 @@ async fn write_until_killed(vault: &mut Vault) -> Vec<String> {
 }
 
 /// Records a three-node cluster whose third node lags so far that it needs a snapshot.
-async fn cluster(launcher: &[String], release: &Path) {
+async fn cluster(launcher: &[String], release: &Path, recipient: &str) {
     let mut manifest = manifest(&Nodes::settings());
+    manifest.settings.insert(RECIPIENTS.to_owned(), recipient.to_owned());
     // These changes produce more audit records than the fixture needs.
     manifest.settings.insert("VAULT_AUDIT_SEGMENTS_MAX".to_owned(), "2".to_owned());
     let mut nodes = Nodes::prepare(&manifest, launcher);
     nodes.start().await;
     manifest.tokens = content::fill(nodes.node(0)).await;
-    let auth = Auth::fill(nodes.node(0), &mut manifest).await;
+    let filled = fill(nodes.node(0), &mut manifest).await;
+    wait_for_recovery_copies(nodes.node(0)).await;
     for node in nodes.all() {
         node.expect(Method::GET, "/v1/roles", Value::Null, 200).await;
     }
@@ -268,7 +307,7 @@ async fn cluster(launcher: &[String], release: &Path) {
     let mut opened = Nodes::prepare(&manifest, launcher);
     opened.unpack(release);
     opened.start().await;
-    record_manifest(release, "cluster", &mut manifest, opened.node(0), &auth).await;
+    record_manifest(release, "cluster", &mut manifest, opened.node(0), &filled).await;
 }
 
 async fn change_often(vault: &Vault) {

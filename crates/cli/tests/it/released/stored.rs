@@ -6,14 +6,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use hyperion_vault_fixtures::faketime;
+use hyperion_vault_fixtures::{faketime, prerequisite};
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
+use super::database::Accounts;
 use super::exchange::{Exchange, ReplayClient};
 use crate::vault::Vault;
 
+/// The age identity file that opens a release's backup.
+pub(super) const RECOVERY_KEY: &str = "recovery.key";
 /// How long a start may take on a busy machine.
 const READY_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -31,8 +34,22 @@ pub(super) fn releases() -> Vec<PathBuf> {
     releases
 }
 
+/// Returns each release with its fixture `name`. Without faketime, it leaves out those that need it and reports a skip.
+///
+/// The oldest come first, because a missing PostgreSQL ends the test at the first release that needs it.
+pub(super) fn recordings(name: &str) -> Vec<(PathBuf, Manifest)> {
+    let read = |release: &PathBuf| (release.clone(), Manifest::read(release, name));
+    let mut recordings: Vec<_> = releases().iter().map(read).collect();
+    recordings.sort_by_key(|(_, manifest)| manifest.clock.clone());
+    if faketime::environment("+0").is_none() {
+        prerequisite::skip("faketime");
+        recordings.retain(|(_, manifest)| manifest.clock.is_none());
+    }
+    recordings
+}
+
 /// Describes a fixture. Stored as the first line of `<name>.jsonl`, followed by one exchange per line.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// Server settings, excluding addresses and the data directory.
     pub(super) settings: BTreeMap<String, String>,
@@ -41,6 +58,8 @@ pub(super) struct Manifest {
     /// The time (`YYYY-MM-DD hh:mm:ss`, UTC) at which the server's clock starts in a replay. Shares and service tokens
     /// live for days at most, so the real clock would expire them.
     pub(super) clock: Option<String>,
+    /// Absent for releases without the database engine.
+    pub(super) accounts: Option<Accounts>,
     #[serde(skip)]
     pub(super) exchanges: Vec<Exchange>,
 }
@@ -65,10 +84,7 @@ impl Manifest {
         let settings = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let mut vault = Vault::prepare(&settings.chain(extra.iter().copied()).collect::<Vec<_>>());
         if let Some(clock) = &self.clock {
-            let environment = faketime::environment(&format!("@{clock}"));
-            for (name, value) in environment.expect("faketime is not installed: run `cargo xtask setup`") {
-                vault.set(name, &value);
-            }
+            set_clock(&mut vault, clock);
         }
         vault
     }
@@ -77,6 +93,13 @@ impl Manifest {
     pub(super) fn client(&self, vault: &Vault) -> ReplayClient {
         let url = format!("http://{}", vault.address());
         ReplayClient { http: vault.http.clone(), url, tokens: self.tokens.clone() }
+    }
+}
+
+/// Sets the time at which the server's clock next starts.
+pub(super) fn set_clock(vault: &mut Vault, clock: &str) {
+    for (name, value) in faketime::environment(&format!("@{clock}")).unwrap() {
+        vault.set(name, &value);
     }
 }
 

@@ -13,9 +13,14 @@ const VERIFIED_BYTES_MAX: usize = 100;
 /// Records the native API, with the permissions of the role tokens named in `tokens`.
 pub(super) async fn record_all(vault: &ReplayClient, tokens: impl Iterator<Item = &String>) -> Vec<Exchange> {
     let mut recorded = Vec::new();
-    for path in
-        ["/v1/secrets", "/v1/roles", "/v1/tokens", "/v1/admin/kms/rewrap/status", "/v1/admin/lockouts"]
-    {
+    for path in [
+        "/v1/secrets",
+        "/v1/roles",
+        "/v1/tokens",
+        "/v1/admin/kms/rewrap/status",
+        "/v1/admin/kms/status",
+        "/v1/admin/lockouts",
+    ] {
         recorded.push(admin(Exchange::get(path)).record(vault).await);
     }
     let secrets = names(&recorded[0].response);
