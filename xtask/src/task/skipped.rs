@@ -1,13 +1,18 @@
 //! Collects the tests that `hyperion_vault_fixtures::prerequisite` skipped during a run.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
+use super::needs::{NEEDS, instructions};
+
 /// The file to which skipped tests append a line.
-pub(super) struct SkipLog(String);
+pub(super) struct SkipLog {
+    root: PathBuf,
+    path: String,
+}
 
 impl SkipLog {
     /// Creates an empty log for `task`, replacing that of an earlier run.
@@ -15,18 +20,39 @@ impl SkipLog {
         fs::create_dir_all(root.join("target"))?;
         let path = format!("{}/target/{task}-skipped.log", root.display());
         fs::write(&path, "").with_context(|| path.clone())?;
-        Ok(SkipLog(path))
+        Ok(SkipLog { root: root.to_owned(), path })
     }
 
     /// Returns the environment variable that directs tests to this log.
     pub(super) fn variable(&self) -> (&'static str, &str) {
-        ("VAULT_TEST_SKIP_LOG", &self.0)
+        ("VAULT_TEST_SKIP_LOG", &self.path)
     }
 
+    /// Lists the skipped tests by prerequisite, and says how to get the prerequisites.
     pub(super) fn summary(&self) -> anyhow::Result<String> {
-        let log = fs::read_to_string(&self.0).with_context(|| self.0.clone())?;
-        let lines: BTreeSet<_> = log.lines().map(|line| format!("\n- {line}")).collect();
-        Ok(format!("Tests skipped for a missing prerequisite: {}{}", lines.len(), String::from_iter(lines)))
+        let log = fs::read_to_string(&self.path).with_context(|| self.path.clone())?;
+        let mut skipped = BTreeMap::<&str, BTreeSet<&str>>::new();
+        for (test, prerequisite) in log.lines().filter_map(|line| line.split_once(": needs ")) {
+            skipped.entry(prerequisite).or_default().insert(test);
+        }
+        let count = skipped.values().flatten().collect::<BTreeSet<_>>().len();
+        let mut lines = vec![format!("Tests skipped for a missing prerequisite: {count}")];
+        for (prerequisite, tests) in &skipped {
+            let modules: BTreeSet<_> = tests.iter().filter_map(|test| test.split("::").next()).collect();
+            lines.push(format!(
+                "- {prerequisite}: {} in {}",
+                tests.len(),
+                Vec::from_iter(modules).join(", ")
+            ));
+        }
+        if count > 0 {
+            lines.push(format!("The test runner counts them as passed. Their names are in {}.", self.path));
+            if skipped.keys().any(|name| name.contains("permission") || name.contains("root")) {
+                lines.push("To get the missing permissions, run the tests as root.".to_owned());
+            }
+            lines.push(instructions(NEEDS, &self.root));
+        }
+        Ok(lines.join("\n").trim_end().to_owned())
     }
 }
 
@@ -55,7 +81,9 @@ mod tests {
         };
         assert!(!passes_without_programs("true"));
         assert!(passes_without_programs("false"));
-        assert!(log.summary().unwrap().ends_with(&format!(": 1\n- {test}: needs true")));
+        assert_eq!(fs::read_to_string(&log.path).unwrap(), format!("{test}: needs true\n"));
+        let summary = log.summary().unwrap();
+        assert!(summary.contains(": 1\n- true: 1 in task\n") && summary.contains("To install"), "{summary}");
         assert!(SkipLog::create(root.path(), "test").unwrap().summary().unwrap().ends_with(": 0"));
     }
 
