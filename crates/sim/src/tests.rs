@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite::has;
 use tracing_subscriber::EnvFilter;
 
 use crate::run::run;
@@ -25,6 +26,9 @@ fn sample() {
 
 #[test]
 fn bug_patches_apply() {
+    if !has("git") {
+        return;
+    }
     let mut git = Command::new("sh");
     git.args(["-c", "cat crates/sim/bugs/*.patch | git apply --check --unidiff-zero"]);
     let output = git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../..")).output().unwrap();

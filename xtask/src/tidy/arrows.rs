@@ -32,10 +32,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("backoff", &[]),
     ("sim", &[]),
     ("fixtures", &["core"]),
+    ("harness", &["harness-macros"]),
 ];
 
 /// Crates that may appear only in `[dev-dependencies]`.
-const FOR_TESTS: &[&str] = &["sim", "fixtures", DEV_FEATURES];
+const FOR_TESTS: &[&str] = &["sim", "fixtures", "harness", DEV_FEATURES];
 
 /// Third-party crates and the workspace crates that may depend on them.
 const RESTRICTED: &[(&str, &[&str])] = &[

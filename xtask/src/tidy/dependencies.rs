@@ -59,7 +59,7 @@ fn referenced_crates(tree: &Tree, folder: &str, parts: &[&str]) -> HashSet<Strin
     named
 }
 
-/// Collects the first segment of each `name::…` path and of `use name`. Comments are ignored.
+/// Collects the first segment of each `name::…` path, `use name` and `extern crate name`. Comments are ignored.
 fn collect_roots(tokens: TokenStream, roots: &mut HashSet<String>) {
     let tokens: Vec<TokenTree> = tokens.into_iter().collect();
     for (at, token) in tokens.iter().enumerate() {
@@ -83,7 +83,8 @@ fn is_root(before: &[TokenTree], after: &[TokenTree]) -> bool {
         }
         (_, [colon, second, ..]) if is_punct(colon, ':') && is_punct(second, ':') => true,
         ([.., TokenTree::Ident(word)], [end, ..]) => {
-            word == "use" && (is_punct(end, ';') || matches!(end, TokenTree::Ident(end) if end == "as"))
+            (word == "use" || word == "crate")
+                && (is_punct(end, ';') || matches!(end, TokenTree::Ident(end) if end == "as"))
         }
         _ => false,
     }

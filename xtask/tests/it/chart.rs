@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use hyperion_vault_fixtures::tools;
 use tempfile::TempDir;
 
 use crate::fixture::{Packages, python, root, run};
@@ -13,7 +14,7 @@ fn rendered_chart_matches_plain_manifests() {
     let mut chart = python();
     chart.arg(root().join("xtask/tests/chart.py")).arg(packages.file(".tgz"));
     run(chart.arg(root().join("deploy/kubernetes/hyperion-vault.yaml")).arg(&others));
-    let mut validate = Command::new(root().join("target/tools/validators/bin/kubernetes-validate"));
+    let mut validate = Command::new(tools::installed("validators").join("bin/kubernetes-validate"));
     let text = run(validate.args(["-k", "1.33", "--strict"]).arg(&others));
     assert_eq!(text.matches("passed").count(), 7, "{text}");
 }

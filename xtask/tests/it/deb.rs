@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite;
 use tempfile::TempDir;
 
 use crate::fixture::{Packages, run};
@@ -13,8 +14,10 @@ const SETTINGS: &str = "etc/hyperion-vault/vault.env";
 const DEFAULTS: &str = "etc/hyperion-vault/defaults.env";
 
 fn dpkg(root: &Path, arguments: &[&str], package: &Path) -> String {
-    let mut dpkg = Command::new("dpkg");
+    let mut dpkg = prerequisite::command("dpkg");
     dpkg.arg(format!("--root={}", root.display())).args(["--force-depends", "--force-script-chrootless"]);
+    // An unprivileged user can neither write the system log nor find ldconfig.
+    dpkg.args(["--force-not-root", "--force-bad-path", "--log=/dev/null"]);
     run(dpkg.args(arguments).arg(package))
 }
 
@@ -38,7 +41,7 @@ fn earlier_package(folder: &Path, settings: &str) -> PathBuf {
         fs::create_dir_all(tree.join(path).parent().unwrap()).unwrap();
         fs::write(tree.join(path), text).unwrap();
     }
-    run(Command::new("dpkg-deb").args(["--nocheck", "--build"]).arg(tree).arg(&package));
+    run(prerequisite::command("dpkg-deb").args(["--nocheck", "--build"]).arg(tree).arg(&package));
     package
 }
 
@@ -51,6 +54,7 @@ fn active_settings(root: &Path) -> Vec<String> {
 
 #[test]
 fn only_a_first_installation_requires_tokens_for_reads() {
+    prerequisite::require_program("dpkg-deb");
     let packages = Packages::make(&["deb"]);
     let install = |root: &TempDir| {
         dpkg(root.path(), &["--force-confold", "--install"], &packages.file(".deb"));
@@ -80,6 +84,7 @@ fn only_a_first_installation_requires_tokens_for_reads() {
 
 #[test]
 fn installs_and_purges_without_removing_user_data() {
+    prerequisite::require_program("dpkg-deb");
     let packages = Packages::make(&["deb"]);
     let (package, root) = (packages.file(".deb"), empty_root());
     let root = root.path();

@@ -5,7 +5,8 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use hyperion_vault_fixtures::prerequisite::skip;
+use hyperion_vault_fixtures::prerequisite::has_git_checkout;
+use hyperion_vault_fixtures::tools;
 use tempfile::TempDir;
 
 pub(crate) fn root() -> PathBuf {
@@ -43,6 +44,10 @@ impl Packages {
     fn make_with(&self, options: &[&str], names: &[&str]) {
         let mut package = Command::new(env!("CARGO_BIN_EXE_xtask"));
         package.arg("package").args(options).arg("--out").arg(self.0.path()).args(names);
+        if !has_git_checkout() {
+            // The packages are otherwise dated by the last commit.
+            package.env("SOURCE_DATE_EPOCH", "1700000000");
+        }
         run(package.current_dir(root()));
         run(Command::new("sha256sum").args(["--check", "--strict", "SHA256SUMS"]).current_dir(self.0.path()));
     }
@@ -68,17 +73,7 @@ pub(crate) fn run(command: &mut Command) -> String {
 
 /// Returns the Python interpreter that has the validators installed.
 pub(crate) fn python() -> Command {
-    Command::new(root().join("target/tools/validators/bin/python"))
-}
-
-/// Returns whether the command succeeds, and records the test as skipped if it does not.
-pub(crate) fn succeeds_or_skip(command: &mut Command) -> bool {
-    let succeeded =
-        command.stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok_and(|status| status.success());
-    if !succeeded {
-        skip(&format!("{command:?} to succeed"));
-    }
-    succeeded
+    Command::new(tools::installed("validators").join("bin/python"))
 }
 
 /// Starts `program` as a development server and returns whether `/readyz` succeeds.

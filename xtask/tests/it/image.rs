@@ -3,10 +3,11 @@
 use std::fs;
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite::{command, require, require_program};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::fixture::{Packages, is_ready, root, run, succeeds_or_skip};
+use crate::fixture::{Packages, is_ready, root, run};
 
 /// Runs the arguments as an unprivileged user in root directory `$0`, where only `/data` is writable.
 const CONTAINER: &str = r#"mount --bind "$0" "$0" && mount -o remount,bind,ro "$0" &&
@@ -15,11 +16,10 @@ exec chroot --userspec=65532:65532 "$0" "$@""#;
 
 #[test]
 fn starts_unprivileged_on_read_only_root() {
-    if !succeeds_or_skip(Command::new("umoci").arg("--version"))
-        || !succeeds_or_skip(Command::new("unshare").args(["--mount", "true"]))
-    {
-        return;
-    }
+    let mut umoci = command("umoci");
+    require_program("apt-get");
+    let unshared = command("unshare").args(["--mount", "true"]).output().unwrap();
+    require("permission to create mount namespaces", unshared.status.success());
     let (packages, folder) = (Packages::make(&["image"]), TempDir::new().unwrap());
     let (layout, bundle) = (folder.path().join("layout"), folder.path().join("bundle"));
     fs::create_dir(&layout).unwrap();
@@ -30,7 +30,7 @@ fn starts_unprivileged_on_read_only_root() {
         .arg("--file")
         .arg(packages.file(".oci.tar")));
     let image = format!("{}:{}", layout.display(), env!("CARGO_PKG_VERSION"));
-    run(Command::new("umoci").args(["unpack", "--image", &image]).arg(&bundle));
+    run(umoci.args(["unpack", "--image", &image]).arg(&bundle));
 
     let config: Value = serde_json::from_slice(&fs::read(bundle.join("config.json")).unwrap()).unwrap();
     let process = &config["process"];

@@ -1,11 +1,17 @@
-//! Installation tests for the output of `cargo xtask package`.
+//! Tests of the packages, of `cargo xtask setup` and of the test attributes.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
+
+// Lets fixtures skip a test or run it alone.
+#[macro_use(test)]
+extern crate hyperion_vault_harness as tokio;
 
 mod chart;
 mod deb;
 mod fixture;
+mod harness;
 mod image;
 mod oldest_system;
 mod sbom;
+mod setup;
 mod tarball;

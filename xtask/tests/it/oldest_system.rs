@@ -3,6 +3,7 @@
 use std::fs;
 use std::process::Command;
 
+use hyperion_vault_fixtures::prerequisite;
 use tempfile::TempDir;
 
 use crate::fixture::{Packages, is_ready, run};
@@ -12,7 +13,7 @@ use crate::fixture::{Packages, is_ready, run};
 fn packages_run_on_debian_11() {
     let system = TempDir::new().unwrap();
     let system = system.path();
-    run(Command::new("debootstrap").args(["--variant=minbase", "bullseye"]).arg(system));
+    run(prerequisite::command("debootstrap").args(["--variant=minbase", "bullseye"]).arg(system));
     // Build after debootstrap has succeeded, because the build takes many minutes.
     let packages = Packages::make_release(&["deb", "tarball"]);
     fs::copy(packages.file(".deb"), system.join("vault.deb")).unwrap();

@@ -9,9 +9,10 @@ use crate::fixture::{Packages, python, root, run};
 
 #[test]
 fn sbom_is_valid_and_lists_only_linked_crates() {
+    let mut python = python();
     let packages = Packages::make_release(&["sbom"]);
     let file = packages.file(".cdx.json");
-    run(python().arg(root().join("xtask/tests/sbom.py")).arg(&file));
+    run(python.arg(root().join("xtask/tests/sbom.py")).arg(&file));
     let list: Value = serde_json::from_slice(&fs::read(file).unwrap()).unwrap();
     assert_eq!(list["metadata"]["component"]["name"], "hyperion-vault");
     let parts = list["components"].as_array().unwrap();

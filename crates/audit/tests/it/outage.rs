@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hyperion_vault_audit::{AuditConfig, AuditError, AuditLog, Step, verify};
 use hyperion_vault_fixtures::prerequisite::skip;
+use hyperion_vault_fixtures::runner::run_alone;
 
 use crate::audit_fixture::{log_path, open, records};
 use crate::fixture::{read_event, small_segments, with_sync_always};
@@ -18,6 +19,8 @@ struct SmallDisk(tempfile::TempDir);
 impl SmallDisk {
     /// Returns `None` if mounting is not permitted.
     fn mount(kib: u32) -> Option<SmallDisk> {
+        // A new child process briefly holds the file locks of other tests, which then cannot reopen their files.
+        run_alone();
         let directory = tempfile::tempdir().unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={kib}k"), "audit-test"])
@@ -121,6 +124,8 @@ async fn child_that_appends_until_it_is_killed() {
 
 #[tokio::test]
 async fn acknowledged_records_survive_kill() {
+    // See `SmallDisk::mount`.
+    run_alone();
     let directory = tempfile::tempdir().unwrap();
     let mut acknowledged = 0;
     for round in 0..8 {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::engine::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hyperion_vault_fixtures::runner::run_alone;
 use hyperion_vault_native::endpoints::{Endpoint, ROUTES};
 use reqwest::{Client, Method, RequestBuilder, Response};
 use serde_json::{Value, json};
@@ -116,6 +117,7 @@ async fn send(request: RequestBuilder, status: u16) -> (Response, String, String
 
 #[tokio::test]
 async fn secrets_do_not_leak() {
+    run_alone();
     let mut run = Run::start();
     scenario(&mut run, "http1").await;
     run.expect_no_leak_in_arguments();

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use hyperion_vault_fixtures::prerequisite::{has, skip};
+use hyperion_vault_fixtures::prerequisite::{self, has, has_git_checkout, skip};
+use hyperion_vault_fixtures::tools;
 use reqwest::Method;
 use serde_json::Value;
 
@@ -144,7 +145,10 @@ fn dashboard_queries_pass_promtool() {
 /// Regression test: `**/secrets`, meant to exclude keys, also excluded source directories.
 #[test]
 fn dockerignore_keeps_build_inputs() {
-    let mut list = Command::new("git");
+    if !has_git_checkout() {
+        return;
+    }
+    let mut list = prerequisite::command("git");
     let (is_listed, tracked) = run_captured(list.args(["ls-files"]).current_dir(root()));
     assert!(is_listed && tracked.contains("crates/app/src/secrets/read.rs"), "{tracked}");
     for pattern in file(".dockerignore").lines().filter(|line| !line.starts_with('#')) {
@@ -211,7 +215,7 @@ fn container_definitions_are_valid() {
 /// Type-checks the manifests against the operator's types, which catches unknown fields and invalid values.
 #[test]
 fn external_secrets_manifests_are_valid() {
-    let types = root().join("target/tools/external-secrets");
+    let types = tools::installed("external-secrets");
     let mut typed = validator("python");
     typed.arg(root().join("crates/cli/tests/external-secrets/typed.py"));
     let output = typed.arg(root().join("deploy/kubernetes/external-secrets.yaml")).output().unwrap();

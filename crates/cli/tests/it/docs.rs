@@ -16,7 +16,7 @@ use dev_vault::DevVault;
 use examples::{examples, examples_with_setup, run};
 use hyperion_vault_audit::{Action, Outcome};
 use hyperion_vault_fixtures::port::{free_port, reserve_ports};
-use hyperion_vault_fixtures::prerequisite::has;
+use hyperion_vault_fixtures::prerequisite::{self, has, has_git_checkout};
 use hyperion_vault_native::endpoints::ROUTES;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -46,9 +46,6 @@ fn path() -> String {
 
 /// Runs each `(page, section)` in order against one development server.
 fn run_on_dev_server(tours: &[(&str, &str)]) {
-    if !has("curl") {
-        return;
-    }
     let home = TempDir::new().unwrap();
     let vault = DevVault::start(home.path());
     let (path, demo) = (path(), home.path().join("demo"));
@@ -79,11 +76,14 @@ fn run_in_demo_directory(document: &str, section: &str, variables: &[(&str, &str
 
 /// Asserts that Git ignores the entries of `folder`, which may hold tokens, keys and data.
 fn assert_git_ignores(folder: &Path, except: &[&str]) {
+    if !has_git_checkout() {
+        return;
+    }
     let left =
         std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut left: Vec<_> = left.filter(|name| !except.contains(&name.as_str())).collect();
     left.sort();
-    let mut git = Command::new("git");
+    let mut git = prerequisite::command("git");
     git.args(["check-ignore", "--no-index", "--"]).args(&left);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let ignored = String::from_utf8(git.current_dir(root).output().unwrap().stdout).unwrap();

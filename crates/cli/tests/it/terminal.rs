@@ -35,6 +35,7 @@ use std::io::{Read, Write};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use hyperion_vault_fixtures::prerequisite;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -91,7 +92,7 @@ pub(crate) fn shell_in_pty(vault: &Vault, line: &str, replies: &[(&str, &str)]) 
     let mut script = command(vault, &[]);
     let environment: Vec<_> =
         script.get_envs().map(|(name, value)| (name.to_owned(), value.unwrap().to_owned())).collect();
-    script = Command::new("script");
+    script = prerequisite::command("script");
     script
         .args(["--quiet", "--return", "--flush", "--command", line, "/dev/null"])
         .env_clear()

@@ -3,6 +3,7 @@
 use std::io::pipe;
 use std::time::Duration;
 
+use hyperion_vault_fixtures::signal;
 use reqwest::Method;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -45,8 +46,7 @@ async fn full_output_pipe_does_not_block_server() {
         }
     }
     assert_eq!(get("/healthz").await.unwrap().status(), 200);
-    let pid = process.id().unwrap().to_string();
-    assert!(std::process::Command::new("kill").args(["-s", "TERM", &pid]).status().unwrap().success());
+    signal::send(process.id().unwrap(), "TERM");
     let ended = timeout(STOP_TIMEOUT, process.wait()).await.expect("the vault should stop").unwrap();
     assert_eq!(ended.code(), Some(0));
 }

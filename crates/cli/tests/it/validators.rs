@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use hyperion_vault_fixtures::tools;
+
 /// Returns a command for the installed validator `name`.
 pub(crate) fn validator(name: &str) -> Command {
-    Command::new(root().join("target/tools/validators/bin").join(name))
+    Command::new(tools::installed("validators").join("bin").join(name))
 }
 
 /// Returns the workspace root.

@@ -2,11 +2,13 @@
 
 use std::process::Command;
 
+use hyperion_vault_fixtures::{postgres_server, tools};
+
 use crate::test_env;
 use crate::validators::{root, run_captured};
 
 fn python() -> Command {
-    let mut python = Command::new(root().join("target/tools/vault-clients/bin/python"));
+    let mut python = Command::new(tools::installed("vault-clients").join("bin/python"));
     python.current_dir(root()).env("PYTHONPATH", "vault-client-tests").env("PYTHONDONTWRITEBYTECODE", "1");
     python
 }
@@ -34,16 +36,19 @@ fn run_groups(groups: &[&str]) {
 /// Takes about 30 seconds, because it runs 250 tests that wait for disk syncs.
 #[test]
 fn clients_manage_secrets_tokens_and_policies() {
+    tools::installed("node-vault");
     run_groups(&["core"]);
 }
 
 #[test]
 fn clients_use_wrapping_and_logins() {
+    tools::installed("node-vault");
     run_groups(&["wrapping", "approle", "kubernetes", "jwt", "userpass", "cert"]);
 }
 
 #[test]
 fn clients_use_transit_and_databases() {
+    postgres_server::require_installed();
     run_groups(&["transit", "database"]);
 }
 
@@ -56,6 +61,7 @@ fn terraform_agent_and_kubernetes_work() {
 /// A fixed sample of `cargo xtask soak differential`: two sequences per area.
 #[test]
 fn random_operations_get_the_same_responses_as_from_openbao() {
+    postgres_server::require_installed();
     let mut test = python();
     test.args(["-m", "differential", "--program", env!("CARGO_BIN_EXE_hyperion-vault")]);
     for (option, variable) in [("--seed", "VAULT_TEST_SEED"), ("--operations", "VAULT_TEST_OPERATIONS")] {

@@ -20,6 +20,7 @@ mod tab;
 mod target;
 
 use browser::Browser;
+use hyperion_vault_fixtures::tools::axe_script;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -27,8 +28,6 @@ use crate::audit_log::records;
 use crate::callers::token_with_permissions;
 use crate::vault::{ADMIN, Vault};
 
-const AXE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/tools/axe/node_modules/axe-core/axe.min.js");
 /// Runs axe on the current page and returns one line per accessibility violation.
 const RUN_AXE: &str = "axe.run().then((found) => found.violations.map((one) => \
     `${one.id}: ${one.nodes.map((node) => node.html).join(' ')}`).join('\\n'))";
@@ -48,7 +47,7 @@ fn sign_in(browser: &mut Browser, vault: &Vault, token: &str) {
 }
 
 fn assert_accessible(browser: &mut Browser) {
-    browser.eval(&std::fs::read_to_string(AXE).expect("axe is missing: run `cargo xtask setup`"));
+    browser.eval(&axe_script());
     let found = browser.eval(RUN_AXE);
     assert_eq!(found, "", "{}", browser.eval("location.href"));
     assert_eq!(browser.eval(FITS_VIEWPORT), true, "{}", browser.eval("location.href"));

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
+// Lets fixtures skip a test or run it alone.
+extern crate hyperion_vault_harness as tokio;
+
 mod connections;
 mod dynamic_roles;
 mod fixture;

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use cryptoki::context::Pkcs11;
 use futures::future::join_all;
@@ -34,7 +34,8 @@ impl Hsm {
         subprocess
             .args(["--exact", test])
             .envs([CONFIG_VARIABLE, SUBPROCESS_VARIABLE].map(|name| (name, hsm.config())));
-        let output = subprocess.output().unwrap();
+        // The subprocess reports a skip on standard error.
+        let output = subprocess.stderr(Stdio::inherit()).output().unwrap();
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && printed.contains(" 1 passed"), "{}: {printed}", output.status);
         None

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use hyperion_vault_fixtures::runner::run_alone;
 use hyperion_vault_server::hardening::harden_process;
 use rustix::process::{DumpableBehavior, dumpable_behavior};
 
@@ -22,6 +23,8 @@ fn child_that_hardens_itself() {
 #[test]
 fn disables_core_dumps_and_tracing() {
     let executable = std::env::current_exe().unwrap();
+    // A new child process briefly holds the file locks of other tests, which then cannot reopen their files.
+    run_alone();
     let child = Command::new(executable).args(["--exact", CHILD, "--ignored"]).output().unwrap();
     let stdout = String::from_utf8_lossy(&child.stdout);
     assert!(child.status.success() && stdout.contains("1 passed"), "{stdout}");

@@ -2,6 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
+// Lets fixtures skip a test or run it alone.
+#[macro_use(test)]
+extern crate hyperion_vault_harness as tokio;
+
 mod engine_interface;
 mod hardening;
 mod request_body;

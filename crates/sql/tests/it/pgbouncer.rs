@@ -9,11 +9,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use hyperion_vault_fixtures::postgres_server::{Identity, SUPERUSER, SUPERUSER_PASSWORD, Server};
+use hyperion_vault_fixtures::prerequisite::require;
 use tempfile::TempDir;
 
 /// The path used by Debian's package.
 const PROGRAM: &str = "/usr/sbin/pgbouncer";
-const INSTALL_HINT: &str = "PgBouncer is not installed: run `cargo xtask setup`";
 /// The `nobody` user and group. PgBouncer refuses to run as root.
 const UNPRIVILEGED_ID: u32 = 65_534;
 /// Another process may take the chosen port before PgBouncer binds it.
@@ -51,9 +51,9 @@ impl Pool {
     /// Starts a pool in front of `server`. Clients must use TLS if `identity` is set.
     ///
     /// # Panics
-    /// If PgBouncer is not installed or fails to start.
+    /// If PgBouncer fails to start.
     pub(crate) fn start(server: &Server, identity: Option<Identity<'_>>) -> Pool {
-        assert!(Path::new(PROGRAM).exists(), "{INSTALL_HINT}");
+        require("PgBouncer", Path::new(PROGRAM).exists());
         (0..START_ATTEMPTS)
             .find_map(|_| Pool::try_start(server, identity.as_ref()))
             .expect("PgBouncer didn't start")

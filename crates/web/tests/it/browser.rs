@@ -11,6 +11,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{Html, IntoResponse, Response};
+use hyperion_vault_fixtures::{prerequisite, tools};
 use hyperion_vault_web::{HEADERS, asset};
 use serde::Deserialize;
 use tokio::net::TcpListener;
@@ -20,8 +21,6 @@ use tokio::sync::Semaphore;
 use super::markup::parse;
 use super::samples;
 
-const AXE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/tools/axe/node_modules/axe-core/axe.min.js");
 /// Replaces axe for variants of a page that is already checked.
 const NO_AXE: &str = "const axe = { run: async () => ({ violations: [] }) }";
 /// Tests both viewport sizes concurrently, each in an iframe.
@@ -52,6 +51,7 @@ struct Report {
 
 /// The pages to visit and the problems found in each.
 struct Run {
+    axe: String,
     pages: Vec<(&'static str, String)>,
     problems: Mutex<HashMap<String, Vec<String>>>,
     /// Gains a permit when an iframe finishes.
@@ -66,7 +66,12 @@ async fn all_pages_are_accessible() {
     let pages =
         samples.iter().filter(|sample| !sample.name.contains("fragment") && sample.name != "01-onward");
     let pages = pages.map(|sample| (sample.name, sample.render().unwrap().as_str().to_owned())).collect();
-    let run = Arc::new(Run { pages, problems: Mutex::default(), done: Semaphore::new(0) });
+    let run = Arc::new(Run {
+        axe: tools::axe_script(),
+        pages,
+        problems: Mutex::default(),
+        done: Semaphore::new(0),
+    });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}/frames", listener.local_addr().unwrap());
     let router = Router::new().fallback(handle_request).with_state(Arc::clone(&run));
@@ -90,12 +95,12 @@ async fn all_pages_are_accessible() {
 }
 
 fn launch_browser(profile: &Path, address: &str) -> Child {
-    let mut chromium = Command::new("chromium");
+    let mut chromium = Command::from(prerequisite::command("chromium"));
     chromium.args(ARGUMENTS).arg(format!("--user-data-dir={}", profile.display())).arg(address);
     // The debugging port keeps headless Chromium running after the page loads.
     chromium.arg("--remote-debugging-port=0");
     chromium.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    chromium.spawn().expect("failed to start Chromium: run `cargo xtask setup`")
+    chromium.spawn().expect("failed to start Chromium")
 }
 
 async fn handle_request(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: String) -> Response {
@@ -112,9 +117,7 @@ async fn handle_request(State(run): State<Arc<Run>>, method: Method, uri: Uri, b
     let segments: Vec<&str> = path.trim_start_matches('/').split('/').collect();
     match (method, segments.as_slice()) {
         (Method::GET, ["frames"]) => Html(FRAMES).into_response(),
-        (Method::GET, ["axe.js"]) => {
-            (script, std::fs::read(AXE).expect("axe is missing: run `cargo xtask setup`")).into_response()
-        }
+        (Method::GET, ["axe.js"]) => (script, run.axe.clone()).into_response(),
         (Method::GET, ["no-axe.js"]) => (script, NO_AXE).into_response(),
         (Method::GET, ["check.js"]) => (script, include_str!("../browser/check.js")).into_response(),
         (Method::GET, [view @ ("wide" | "phone"), number]) => {

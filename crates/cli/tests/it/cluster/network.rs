@@ -11,6 +11,8 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
+use hyperion_vault_fixtures::{prerequisite, signal};
+
 use super::slot::Slot;
 
 /// Namespace and interface names start with this prefix and the slot number.
@@ -187,7 +189,7 @@ fn clear(slot: u8) {
         if namespace.starts_with(&members) {
             let pids = ip(&format!("netns pids {namespace}"));
             for pid in pids.split_whitespace() {
-                let _ = Command::new("kill").args(["-KILL", pid]).output();
+                signal::try_send(pid, "KILL");
             }
             ip(&format!("netns delete {namespace}"));
         }
@@ -202,7 +204,7 @@ fn entries(directory: &str) -> Vec<String> {
 
 /// Runs `ip` and returns its standard output.
 fn ip(args: &str) -> String {
-    let output = Command::new("ip").args(args.split(' ')).output().unwrap();
+    let output = prerequisite::command("ip").args(args.split(' ')).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     // While a test unwinds, a second panic would hide the first.
     assert!(output.status.success() || std::thread::panicking(), "ip {args}: {stderr}");
@@ -210,7 +212,7 @@ fn ip(args: &str) -> String {
 }
 
 fn nft(namespace: &str, rules: &str) {
-    let mut nft = Command::new("ip")
+    let mut nft = prerequisite::command("ip")
         .args(["netns", "exec", namespace, "nft", "-f", "-"])
         .stdin(Stdio::piped())
         .spawn()
@@ -255,9 +257,10 @@ for _ in range(5):
 
     #[test]
     fn partitions_and_heals() {
+        prerequisite::require_program("python3");
         let mut network = Network::new();
         if !network.can_partition() {
-            hyperion_vault_fixtures::prerequisite::skip("root, iproute2 and nftables");
+            prerequisite::skip("root, iproute2 and nftables");
             return;
         }
         network.add_node(1);

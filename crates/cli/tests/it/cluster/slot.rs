@@ -18,7 +18,9 @@ impl Slot {
         fs::create_dir_all(&directory).unwrap();
         let mut taken = None;
         for number in 1..=SLOTS {
-            let lock = File::create(directory.join(format!("cluster-{number}.lock"))).unwrap();
+            let path = directory.join(format!("cluster-{number}.lock"));
+            // The file may belong to another user, and locking needs only read access.
+            let lock = File::open(&path).or_else(|_| File::create(&path)).unwrap();
             if lock.try_lock().is_ok() {
                 tidy(number);
                 // Release the other slots immediately, because concurrent tests may need them.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use hyperion_vault_fixtures::signal;
 use reqwest::Method;
 use tokio::time::{Instant, sleep};
 
@@ -151,6 +152,6 @@ async fn run_restarts_child_after_failover() {
     cluster.kill(leader);
     assert_eq!(run(&cluster, &["secret", "rotate", "key"]).0, Some(0));
     has(value(&cluster).await).await;
-    assert!(Command::new("kill").arg(program.id().to_string()).status().unwrap().success());
+    signal::send(program.id(), "TERM");
     assert_eq!(program.wait().unwrap().code(), Some(0));
 }

@@ -1,5 +1,6 @@
 //! Replication of large values and of more entries than the log retains.
 
+use hyperion_vault_fixtures::runner::run_alone;
 use reqwest::Method;
 
 use super::writers::{WriteResults, create_many};
@@ -11,6 +12,7 @@ const LARGE_BYTES: usize = 65_000;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicates_concurrent_large_writes() {
     const CLIENTS: usize = 32;
+    run_alone();
     let cluster = Cluster::start(3).await;
     let written = create_many(&cluster.client(), "large", CLIENTS, CLIENTS, LARGE_BYTES).await;
     println!("{:?}", written.stats);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use hyperion_vault_fixtures::signal;
 use tokio::time::Instant;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -82,8 +83,7 @@ impl DevVault {
 
     /// Sends SIGINT and waits for the process to exit.
     pub(crate) fn interrupt(&mut self) -> ExitStatus {
-        let pid = self.child.id().to_string();
-        assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+        signal::send(self.child.id(), "INT");
         self.child.wait().unwrap()
     }
 }

@@ -7,10 +7,14 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use hyperion_vault_fixtures::{prerequisite, signal};
 use serde_json::Value;
 
 /// Separates the outputs of consecutive blocks.
 const SEPARATOR: &str = "=== the next example ===";
+
+/// Programs that examples may use, but that a minimal system lacks.
+const OPTIONAL_PROGRAMS: [&str; 6] = ["age-keygen", "curl", "jq", "openssl", "psql", "python3"];
 
 /// Wraps `curl --retry` to retry every 50 ms. curl's own minimum delay is one second.
 const CURL: &str = r#"curl() {
@@ -119,6 +123,7 @@ pub(crate) fn run(examples: &[Example], dir: &Path, variables: &[(&str, &str)]) 
     for example in examples {
         script.push_str(&format!("echo '{SEPARATOR}'\n{}", example.commands_with(variables)));
     }
+    require_programs(examples);
     let output = output_of(&script, dir);
     let printed = String::from_utf8(output.stdout).unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
@@ -128,6 +133,13 @@ pub(crate) fn run(examples: &[Example], dir: &Path, variables: &[(&str, &str)]) 
     for (example, output) in examples.iter().zip(outputs) {
         example.check(output);
     }
+}
+
+/// Skips the test if the examples use a program that is not installed.
+fn require_programs(examples: &[Example]) {
+    let is_separator = |character: char| !character.is_alphanumeric() && character != '-';
+    let words = examples.iter().flat_map(|example| example.commands.split(is_separator));
+    words.filter(|word| OPTIONAL_PROGRAMS.contains(word)).for_each(prerequisite::require_program);
 }
 
 /// Runs the script in its own process group, then kills any remaining members of the group.
@@ -143,7 +155,7 @@ fn output_of(script: &str, dir: &Path) -> Output {
         .expect("failed to start sh");
     let group = format!("-{}", child.id());
     let output = child.wait_with_output().unwrap();
-    let _ = Command::new("kill").args(["-KILL", "--", &group]).stderr(Stdio::null()).status();
+    signal::try_send(&group, "KILL");
     output
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use hyperion_vault_fixtures::runner::run_alone;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -81,6 +82,7 @@ async fn unresponsive_kms_times_out() {
 /// Sends 200 concurrent reads while KMS allows 20 calls per second.
 #[tokio::test]
 async fn throttled_requests_are_retryable() {
+    run_alone();
     let aws = AwsVault::start(&[]);
     let names: Vec<_> = (0..200).map(|number| format!("s{number}")).collect();
     for name in &names {

@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
+use hyperion_vault_fixtures::prerequisite;
 use reqwest::Method;
 use serde_json::json;
 
@@ -83,7 +84,7 @@ async fn import_keeps_change_made_after_preview() {
     run_piped(&vault, &["secret", "put", "app/KEY"], "old");
     fs::write(vault.home().join(".env"), "KEY=imported").unwrap();
     let import = shell_line(&["secret", "import", ".env", "--into", "app", "--each"]);
-    let mut child = Command::new("script")
+    let mut child = prerequisite::command("script")
         .args(["--quiet", "--return", "--flush", "--command", &import, "/dev/null"])
         .env_clear()
         .envs(command(&vault, &[]).get_envs().map(|(name, value)| (name, value.unwrap())))

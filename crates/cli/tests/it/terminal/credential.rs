@@ -22,7 +22,7 @@ fn load(vault: &Vault, words: &[&str], unit: &str, id: &str) -> (Vec<u8>, bool) 
     let _ = std::fs::remove_file(&path);
     let listener = UnixListener::bind(&path).unwrap();
     let client = socket(AddressFamily::UNIX, SocketType::STREAM, None).unwrap();
-    let own = format!("{:x}/unit/{unit}/{id}", std::process::id());
+    let own = format!("{:x}/unit/{unit}/{id}", vault.pid());
     bind(&client, &SocketAddrUnix::new_abstract_name(own.as_bytes()).unwrap()).unwrap();
     connect(&client, &SocketAddrUnix::new(&path).unwrap()).unwrap();
     let (connection, from): (UnixStream, SocketAddr) = listener.accept().unwrap();

@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
+use hyperion_vault_fixtures::prerequisite;
 use serde_json::{Value, json};
 
 use super::{command, expect_code, policy_token, read_until, run, run_piped, run_with_input, shell_line};
@@ -132,7 +133,7 @@ async fn change_during_prompt_stops_the_whole_import() {
     {
         expect_code(&import(&vault, &[&["--into", name], flags].concat().join(" "), "A=old"), 0, "imported");
         let line = shell_line(&[&["secret", "import", ".env", "--into", name], flags].concat());
-        let mut script = Command::new("script");
+        let mut script = prerequisite::command("script");
         script.args(["--quiet", "--return", "--flush", "--command", &line, "/dev/null"]).env_clear();
         script.envs(command(&vault, &[]).get_envs().map(|(name, value)| (name, value.unwrap())));
         let mut child =

@@ -98,8 +98,8 @@ async fn moves_a_team_from_openbao() {
 #[tokio::test]
 #[ignore = "needs a large program from conda-forge: run `cargo xtask soak migration`"]
 async fn moves_a_team_from_hashicorp_vault() {
-    move_a_team(Source::start(tools::folder().join("programs/bin/vault")), 1_000).await;
-    engines::move_engines(Source::start(tools::folder().join("programs/bin/vault"))).await;
+    move_a_team(Source::start(tools::installed("programs").join("bin/vault")), 1_000).await;
+    engines::move_engines(Source::start(tools::installed("programs").join("bin/vault"))).await;
 }
 
 #[tokio::test]
@@ -329,7 +329,7 @@ fn refuses_tokenless_reads_unless_accepted() {
 #[tokio::test]
 #[ignore = "needs a release build and HashiCorp Vault: run `cargo xtask soak migration`"]
 async fn moves_ten_thousand_secrets_in_a_minute() {
-    let source = Source::start(tools::folder().join("programs/bin/vault"));
+    let source = Source::start(tools::installed("programs").join("bin/vault"));
     source.add_bulk(10_000).await;
     let servers = Servers::start(source).await;
     for change in ["created", "unchanged"] {

@@ -6,6 +6,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use hyperion_vault_fixtures::prerequisite::skip;
+use hyperion_vault_fixtures::signal;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -33,8 +34,7 @@ pub(super) fn start(vault: &Vault, options: &[&str], script: &str) -> Child {
 }
 
 pub(super) fn signal(child: &Child, name: &str) {
-    let pid = child.id().to_string();
-    assert!(std::process::Command::new("kill").args(["-s", name, &pid]).status().unwrap().success());
+    signal::send(child.id(), name);
 }
 
 #[tokio::test]
@@ -290,7 +290,7 @@ async fn pid_1_handles_sigterm_before_spawn() {
         while !listens().await {
             sleep(Duration::from_millis(5)).await;
         }
-        assert!(std::process::Command::new("kill").arg(&run).status().unwrap().success());
+        signal::send(run.parse().unwrap(), "TERM");
         assert_eq!(outside.wait().unwrap().code(), Some(143));
     }
     vault.kill();

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hyperion_vault_fixtures::prerequisite::require_program;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -36,6 +37,7 @@ pub(super) struct Browser {
 impl Browser {
     /// Launches the browser and opens one tab with the given viewport size.
     pub(super) fn start(width: u32, height: u32) -> Browser {
+        require_program("chromium");
         let home = TempDir::new().unwrap();
         let pipes = ["in", "out"].map(|name| home.path().join(name));
         assert!(Command::new("mkfifo").args(&pipes).status().unwrap().success());

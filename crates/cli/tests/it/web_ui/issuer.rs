@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use hyperion_vault_fixtures::port::free_port;
+use hyperion_vault_fixtures::{prerequisite, tools};
 use reqwest::{Client, Method, Response, redirect};
 use serde_json::{Value, json};
 
@@ -29,8 +30,8 @@ impl Issuer {
     pub(crate) fn start(redirects: &[String]) -> Issuer {
         let port = free_port().to_string();
         let script = root().join("crates/cli/tests/oidc-provider/provider.mjs");
-        let mut command = Command::new("node");
-        command.arg(script).arg(root().join("target/tools/oidc-provider")).arg(&port).args(redirects);
+        let mut command = prerequisite::command("node");
+        command.arg(script).arg(tools::installed("oidc-provider")).arg(&port).args(redirects);
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("failed to start Node.js");
         let mut output = BufReader::new(child.stdout.take().unwrap()).lines();

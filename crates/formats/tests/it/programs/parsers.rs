@@ -6,7 +6,7 @@ use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyperion_vault_fixtures::prerequisite::skip;
+use hyperion_vault_fixtures::prerequisite::{self, skip};
 use hyperion_vault_fixtures::tools;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -33,12 +33,6 @@ fn program(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs").join(name)
 }
 
-fn tool(path: &str) -> PathBuf {
-    let path = tools::folder().join(path);
-    assert!(path.exists(), "{} is missing: run `cargo xtask setup`", path.display());
-    path
-}
-
 fn convert<T: DeserializeOwned>(command: &mut Command, texts: &[String]) -> Vec<T> {
     let input = file(&json!(texts).to_string());
     let results: Vec<T> = serde_json::from_str(&output(command.arg(input.path()))).unwrap();
@@ -48,12 +42,15 @@ fn convert<T: DeserializeOwned>(command: &mut Command, texts: &[String]) -> Vec<
 
 /// `function` is defined in `convert.py`.
 pub(super) fn python<T: DeserializeOwned>(function: &str, texts: &[String]) -> Vec<T> {
-    convert(Command::new(tool("readers/bin/python")).arg(program("convert.py")).arg(function), texts)
+    convert(
+        Command::new(tools::installed("readers").join("bin/python")).arg(program("convert.py")).arg(function),
+        texts,
+    )
 }
 
 pub(super) fn node(texts: &[String]) -> Vec<Values> {
-    let modules = tool("node-dotenv/node_modules");
-    convert(Command::new("node").env("NODE_PATH", modules).arg(program("read-env.js")), texts)
+    let modules = tools::installed("node-dotenv").join("node_modules");
+    convert(prerequisite::command("node").env("NODE_PATH", modules).arg(program("read-env.js")), texts)
 }
 
 /// Reads each text as the `env_file` of a service. Returns `None` if the test is skipped.
@@ -96,7 +93,10 @@ pub(super) fn java(files: &[Vec<u8>]) -> Option<Vec<Option<Values>>> {
     }
     let input = file(&files.iter().map(|bytes| STANDARD.encode(bytes) + "\n").collect::<String>());
     let printed = output(
-        Command::new("java").arg("-XX:TieredStopAtLevel=1").arg(program("Read.java")).arg(input.path()),
+        prerequisite::command("java")
+            .arg("-XX:TieredStopAtLevel=1")
+            .arg(program("Read.java"))
+            .arg(input.path()),
     );
     assert_eq!(printed.lines().count(), files.len());
     Some(printed.lines().map(|line| serde_json::from_str(line).ok()).collect())
