@@ -94,6 +94,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "cluster::rolling_upgrade"],
     },
     Soak {
+        name: "snapshot",
+        description: "a follower that missed 5,500 writes installs a snapshot and can then lead",
+        needs: &[],
+        step: TESTS,
+        args: &["--package", "hyperion-vault", "--run-ignored", "only", "lead_after_snapshot_install"],
+    },
+    Soak {
         name: "crawl",
         description: "no control of the web UI fails in 400 random clicks by each of three users",
         needs: NEEDS,
@@ -140,7 +147,14 @@ const SOAKS: &[Soak] = &[
         description: "a million secrets are backed up and restored in bounded memory",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--release", "--package", "hyperion-vault", "--no-capture", "backup::volume"],
+        args: &[
+            "--release",
+            "--package",
+            "hyperion-vault",
+            "--run-ignored=all",
+            "--no-capture",
+            "backup::volume",
+        ],
     },
     Soak {
         name: "load",
@@ -151,6 +165,7 @@ const SOAKS: &[Soak] = &[
             "--release",
             "--package",
             "hyperion-vault",
+            "--run-ignored=all",
             "--no-capture",
             "-E",
             "test(/^load::|the_longest_history/)",

@@ -124,6 +124,7 @@ fn growth_of_second_half(samples: &[Sample]) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: cargo xtask soak load"]
 async fn disk_and_memory_overhead_is_bounded() {
     let mut vault = Vault::start(&[("VAULT_LOG", "warn,hyperion_vault=info")]);
     let (http, url) = (vault.http.clone(), format!("http://{}", vault.address()));

@@ -42,6 +42,7 @@ async fn growth<T>(vault: &Vault, work: impl Future<Output = T>) -> (u64, T) {
 
 /// Uses a million secrets with `VAULT_TEST_LONG=1`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: cargo xtask soak volume"]
 async fn backup_and_restore_use_bounded_memory() {
     let count = if test_env::long() { SECRETS_LONG } else { SECRETS };
     let vault = Vault::start(&[]);

@@ -23,6 +23,7 @@ async fn replicates_concurrent_large_writes() {
 
 /// The missed entries have been purged, so the follower must install a snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: cargo xtask soak snapshot"]
 async fn follower_can_lead_after_snapshot_install() {
     /// Enough entries to trigger a snapshot and a purge.
     const MISSED: usize = 5_500;

@@ -70,6 +70,7 @@ async fn log_in(vault: &Vault, logins: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long: cargo xtask soak load"]
 async fn expired_logins_leave_no_state() {
     let logins = if test_env::long() { LOGINS_LONG } else { LOGINS };
     let mut rows = Vec::new();
