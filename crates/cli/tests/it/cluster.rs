@@ -404,6 +404,7 @@ fn last_lines(log: &str) -> String {
 fn http_client(network: &Network, keep_alive: bool) -> reqwest::Client {
     let mut builder = reqwest::Client::builder()
         .no_proxy()
+        .tls_certs_only([])
         .timeout(REQUEST_MAX)
         .redirect(reqwest::redirect::Policy::none());
     if let Some(interface) = network.clients_interface() {

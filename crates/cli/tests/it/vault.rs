@@ -60,7 +60,9 @@ impl Vault {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let settings = defaults.iter().chain(settings).map(owned).collect();
         let dir = TempDir::new().unwrap();
-        Vault { dir, launcher: Vec::new(), settings, running: None, http: Client::new() }
+        // Plain HTTP needs no CA certificates, and the system's are slow to load.
+        let http = Client::builder().tls_certs_only([]).build().unwrap();
+        Vault { dir, launcher: Vec::new(), settings, running: None, http }
     }
 
     /// Sets a wrapper command, which must `exec` the server.

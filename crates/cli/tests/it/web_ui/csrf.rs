@@ -10,7 +10,7 @@ use crate::vault::{ADMIN, Vault};
 
 /// Signs in as the admin. Returns the client, the session cookie and the CSRF token.
 pub(super) async fn session(vault: &Vault) -> (Client, String, String) {
-    let client = Client::builder().redirect(redirect::Policy::none()).build().unwrap();
+    let client = Client::builder().redirect(redirect::Policy::none()).tls_certs_only([]).build().unwrap();
     let base = format!("http://{}", vault.address());
     let request = client.post(format!("{base}/ui/sign-in")).header("origin", &base);
     let response = form(request, &format!("with=token&token={ADMIN}")).send().await.unwrap();

@@ -82,7 +82,7 @@ pub(super) struct UserAgent {
 
 impl UserAgent {
     pub(super) fn new() -> UserAgent {
-        let http = Client::builder().redirect(redirect::Policy::none()).build().unwrap();
+        let http = Client::builder().redirect(redirect::Policy::none()).tls_certs_only([]).build().unwrap();
         UserAgent { http, cookies: BTreeMap::new() }
     }
 
