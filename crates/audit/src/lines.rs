@@ -134,7 +134,7 @@ pub(super) fn end_of_last_line(file: &File, len: u64, within: u64) -> io::Result
 
 /// Returns the offset just past the last newline.
 fn last_line_end(bytes: &[u8]) -> Option<usize> {
-    bytes.iter().rposition(|byte| *byte == b'\n').map(|at| at + 1)
+    memchr::memrchr(b'\n', bytes).map(|at| at + 1)
 }
 
 #[cfg(test)]
