@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hyperion_vault_api::backup::BACKUP_MEDIA_TYPE;
+use hyperion_vault_core::limits::STAGED_BYTES_MAX;
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
@@ -225,8 +226,9 @@ async fn restore_survives_follower_crash() {
 async fn restore_with_peer_crash(kill_leader: bool) {
     let mut cluster = Cluster::start(3).await;
     // Use several chunks, so that the node can be killed between them.
-    let secrets = if test_env::long() { 5_000 } else { 1_500 };
-    super::writers::create_many(&cluster.client(), "many", secrets, 16, 0).await;
+    let (secrets, value_bytes) =
+        if test_env::long() { (5_000, 0) } else { (200, 4 * STAGED_BYTES_MAX / 200) };
+    super::writers::create_many(&cluster.client(), "many", secrets, 16, value_bytes).await;
     let leader = cluster.leader().await;
     let [follower, other] = cluster.others(&[leader])[..] else { unreachable!() };
     let victim = if kill_leader { leader } else { other };

@@ -1,7 +1,5 @@
 //! Membership changes in a running cluster.
 
-use std::time::Duration;
-
 use hyperion_vault_core::state::FEATURE_LEVEL;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -13,7 +11,6 @@ use crate::vault::expect;
 
 const LARGE_BYTES: usize = 65_000;
 const MIB: usize = 1_024 * 1_024;
-const WRITE_PAUSE: Duration = Duration::from_millis(20);
 
 impl Cluster {
     /// Adds a node as a learner.
@@ -38,8 +35,8 @@ impl Cluster {
     }
 }
 
-/// `VAULT_TEST_LONG=1` uses 100 MiB of state and enough entries that the new node needs a snapshot. The `volume` tests
-/// cover snapshot transfer on every run.
+/// `VAULT_TEST_LONG=1` uses 100 MiB of state and enough entries that the new node needs a snapshot. The tests of
+/// `raft` cover snapshot transfer on every run.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replaces_node_under_load() {
     let (state_bytes, small) = if test_env::long() { (100 * MIB, 4_500) } else { (4 * MIB, 100) };
@@ -47,7 +44,7 @@ async fn replaces_node_under_load() {
     let client = cluster.client();
     let mut written = create_many(&client, "large", state_bytes / LARGE_BYTES, 8, LARGE_BYTES).await;
     written = written.merge(create_many(&client, "small", small, 32, 0).await);
-    let writers = Writers::start_paced(&client, "load", 2, WRITE_PAUSE);
+    let writers = Writers::start_light(&client, "load", 2);
 
     cluster.prepare_node(4, &[1, 2, 3, 4]);
     cluster.spawn(4);

@@ -14,8 +14,6 @@ use crate::vault::expect;
 const WRITERS: usize = 3;
 /// The duration of a partition: several election timeouts.
 const CUT: Duration = Duration::from_millis(1_500);
-/// The pause between writes, which keeps the final state comparison fast.
-const WRITE_PAUSE: Duration = Duration::from_millis(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn isolated_leader_acknowledges_nothing() {
@@ -23,7 +21,7 @@ async fn isolated_leader_acknowledges_nothing() {
     create_many(&cluster.client(), "before", 3, 3, 0).await;
     let cut_off = cluster.leader().await;
     let rest = cluster.others(&[cut_off]);
-    let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, WRITE_PAUSE);
+    let writers = Writers::start_light(&cluster.client(), "load", WRITERS);
     cluster.cut(cut_off);
     let new = cluster.leader_among(&rest).await;
     let path = "/v1/secrets/before/0";
@@ -58,7 +56,7 @@ async fn isolated_leader_acknowledges_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn majority_survives_leader_partition() {
     let Some(cluster) = Cluster::start_partitionable(3).await else { return };
-    let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, WRITE_PAUSE);
+    let writers = Writers::start_light(&cluster.client(), "load", WRITERS);
     let mut written = WriteResults::default();
     for cut in [Cluster::drop_outbound, Cluster::drop_inbound, Cluster::unplug] {
         let cut_off = cluster.leader().await;
@@ -83,7 +81,7 @@ async fn partitioned_follower_causes_no_election() {
     let leader = cluster.leader().await;
     let term = cluster.status(leader).await.unwrap().term();
     let [cut_off, other] = cluster.others(&[leader])[..] else { unreachable!() };
-    let writers = Writers::start_paced(&cluster.client_for(&[leader, other]), "load", WRITERS, WRITE_PAUSE);
+    let writers = Writers::start_light(&cluster.client_for(&[leader, other]), "load", WRITERS);
     for cut in [Cluster::drop_outbound, Cluster::drop_inbound, Cluster::cut, Cluster::unplug] {
         cut(&cluster, cut_off);
         sleep(CUT).await;
@@ -105,7 +103,7 @@ async fn tolerates_one_way_link_failure() {
     let Some(cluster) = Cluster::start_partitionable(3).await else { return };
     let leader = cluster.leader().await;
     let [partitioned, other] = cluster.others(&[leader])[..] else { unreachable!() };
-    let writers = Writers::start_paced(&cluster.client_for(&[leader, other]), "load", WRITERS, WRITE_PAUSE);
+    let writers = Writers::start_light(&cluster.client_for(&[leader, other]), "load", WRITERS);
     cluster.network.silence(leader, partitioned);
     sleep(2 * CUT).await;
     cluster.heal();

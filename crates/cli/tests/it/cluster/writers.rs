@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::client::{Client, ClientStats, Reply};
+use crate::test_env;
 
 /// Long enough that no version expires during a test.
 const GRACE_SECS: u64 = 86_400;
@@ -67,6 +68,13 @@ impl Writers {
     /// Starts `count` writers. Each uses its own names under `prefix`, and they are spread across the nodes.
     pub(super) fn start(client: &Client, prefix: &str, count: usize) -> Writers {
         Writers::start_paced(client, prefix, count, Duration::ZERO)
+    }
+
+    /// Like [`Writers::start`], for tests that spend seconds waiting for timeouts. Several writes still fall within each
+    /// election timeout. `VAULT_TEST_LONG=1` raises the rate.
+    pub(super) fn start_light(client: &Client, prefix: &str, count: usize) -> Writers {
+        let pause = Duration::from_millis(if test_env::long() { 10 } else { 150 });
+        Writers::start_paced(client, prefix, count, pause)
     }
 
     /// Like [`Writers::start`], with a pause between writes.

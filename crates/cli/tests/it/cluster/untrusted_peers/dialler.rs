@@ -81,6 +81,8 @@ impl Dialler {
 /// Opens a TCP connection from [`SOURCE_ADDRESS`].
 pub(super) async fn connect_tcp(to: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
+    // Otherwise each RPC waits 40 ms for a delayed acknowledgement.
+    socket.set_nodelay(true)?;
     socket.bind((SOURCE_ADDRESS, 0).into())?;
     timeout(IO_TIMEOUT, socket.connect(to)).await.expect("TCP connect timed out")
 }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hyperion_vault_core::state::FEATURE_LEVEL;
+use reqwest::Method;
 
-use super::super::Cluster;
 use super::super::writers::{Writers, create_many};
+use super::super::{Cluster, until};
+use crate::test_env;
 use crate::vault::resident_bytes;
 
 const WRITERS: usize = 2;
-const WRITE_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum write latency during a test.
 const WRITE_MAX: Duration = Duration::from_secs(2);
 /// Maximum growth of a node's resident memory, regardless of the number of attempts.
@@ -41,11 +42,11 @@ impl LoadedCluster {
     /// Starts three nodes with initial data and background writers.
     pub(super) async fn begin() -> LoadedCluster {
         let cluster = Cluster::start_on_loopback(3).await;
-        create_many(&cluster.client(), "before", 200, 4, 1_000).await;
+        create_many(&cluster.client(), "before", if test_env::long() { 200 } else { 20 }, 4, 1_000).await;
         cluster
             .wait_status("the level is raised", |status| status.feature_level() == Some(FEATURE_LEVEL.into()))
             .await;
-        let writers = Writers::start_paced(&cluster.client(), "load", WRITERS, WRITE_PAUSE);
+        let writers = Writers::start_light(&cluster.client(), "load", WRITERS);
         let before = topologies(&cluster).await;
         let log_bytes = log_bytes(&cluster);
         LoadedCluster { cluster, writers, before, log_bytes }
@@ -71,7 +72,21 @@ impl LoadedCluster {
         for number in 0..tries {
             attempt(number).await;
         }
+        self.repeat_until_loaded(async || attempt(0).await).await;
         self.expect_no_growth(description, &before);
+    }
+
+    /// Repeats `attempt` until each writer has created three secrets, so that even quick attempts overlap with writes.
+    pub(super) async fn repeat_until_loaded(&self, attempt: impl AsyncFn()) {
+        until("the writers have made progress", async || {
+            attempt().await;
+            for writer in 0..WRITERS {
+                let third = self.cluster.request(1, Method::GET, &format!("/v1/secrets/load/{writer}/2"));
+                third.send().await.unwrap().error_for_status().ok()?;
+            }
+            Some(())
+        })
+        .await;
     }
 
     /// Resident memory of each node, in bytes.

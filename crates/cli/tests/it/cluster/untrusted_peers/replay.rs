@@ -94,13 +94,16 @@ async fn rejects_misaddressed_rpc() {
         Caller { lineage: None, ..caller.clone() },
         Caller { lineage: Some(hyperion_vault_raft::LineageId([7; 16])), ..caller.clone() },
     ];
-    for caller in misaddressed {
-        for call in frames::hostile_calls(&caller, &callee, &create_role(ROLE)) {
-            let response = member.call(fixture.port(leader), &call).await.unwrap();
-            let rejected = matches!(frames::read::<Anything>(&response), RpcResult::Rejected(_));
-            assert!(rejected, "{}: {response:02x?}", call.name);
+    let attempt = async || {
+        for caller in &misaddressed {
+            for call in frames::hostile_calls(caller, &callee, &create_role(ROLE)) {
+                let response = member.call(fixture.port(leader), &call).await.unwrap();
+                let rejected = matches!(frames::read::<Anything>(&response), RpcResult::Rejected(_));
+                assert!(rejected, "{}: {response:02x?}", call.name);
+            }
         }
-    }
+    };
+    fixture.repeat_until_loaded(attempt).await;
     let harmless = Call::new("ChangeMembers", &caller, MemberChange::Promote { node_id: 99 });
     record_call(&fixture, &member, leader, &harmless).await;
     fixture.end().await;
