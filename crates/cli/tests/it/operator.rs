@@ -110,6 +110,16 @@ async fn stopped_vault() -> Vault {
     vault
 }
 
+/// Copies the audit log's files to a new directory, and returns its path.
+fn copy_audit_log(vault: &Vault) -> std::path::PathBuf {
+    let copy = tempfile::tempdir_in(vault.home()).unwrap().keep();
+    for file in fs::read_dir(vault.audit_path().parent().unwrap()).unwrap() {
+        let file = file.unwrap();
+        fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    copy
+}
+
 /// A tampered copy of an audit log, and a server that runs on the original and supplies the anchored heads.
 struct Tampered {
     vault: Vault,
@@ -120,12 +130,7 @@ impl Tampered {
     /// Applies `tamper` to a copy of the log and restarts the server on the original.
     async fn with(tamper: impl FnOnce(&Path)) -> Tampered {
         let mut vault = stopped_vault().await;
-        let copy = vault.home().join("copy");
-        fs::create_dir(&copy).unwrap();
-        for file in fs::read_dir(vault.audit_path().parent().unwrap()).unwrap() {
-            let file = file.unwrap();
-            fs::copy(file.path(), copy.join(file.file_name())).unwrap();
-        }
+        let copy = copy_audit_log(&vault);
         tamper(&copy);
         vault.set("VAULT_AUDIT_ANCHOR_SECS", "86400");
         vault.resume();
@@ -187,9 +192,11 @@ async fn detects_tampering_offline() {
             "the segment was replaced",
         ),
     ];
+    let vault = stopped_vault().await;
     for (tamper, label) in tamperings {
-        let tampered = Tampered::with(tamper).await;
-        let output = tampered.offline();
+        let copy = copy_audit_log(&vault);
+        tamper(&copy);
+        let output = run(&vault, &["audit", "verify", "--path", copy.join("audit.jsonl").to_str().unwrap()]);
         expect_code(&output, 1, "FAILED");
         expect_code(&output, 1, label);
     }
