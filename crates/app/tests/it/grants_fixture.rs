@@ -19,6 +19,8 @@ use hyperion_vault_audit::{AuditConfig, AuditContext, AuditLog, Record};
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::name::{RoleName, SecretName, TokenName};
 use hyperion_vault_core::policy::{Action as Right, AdminPermit, PathPattern, Principal, Role, Rule};
+use hyperion_vault_core::state::command::RaiseFeatureLevel;
+use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, MasterKey};
@@ -119,8 +121,11 @@ impl TestEnv {
     pub(crate) fn new() -> TestEnv {
         let dir = TempDir::new().unwrap();
         let audit_path = log_path(dir.path());
+        let disk = Arc::new(Disk::default());
+        // A real leader does this, and the first start waits for it.
+        disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
         TestEnv {
-            disk: Arc::new(Disk::default()),
+            disk,
             kms: FakeKms::with_master_key(1),
             audit: Arc::new(open(&AuditConfig::at(&audit_path))),
             audit_path,

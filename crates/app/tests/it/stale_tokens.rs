@@ -1,11 +1,8 @@
 //! Revoked and expired tokens are evicted but remain distinguishable from guesses.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_core::limits::TOKENS_MAX;
-use hyperion_vault_core::state::command::RaiseFeatureLevel;
 use hyperion_vault_core::state::table::meta::Counts;
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 
 use crate::disk_fixture::edit;
 use crate::grants_fixture::{Node, TestEnv, permit, token};
@@ -24,8 +21,6 @@ fn rejection_detail(node: &Node, token: &str) -> &'static str {
 async fn evicts_revoked_token_but_still_recognizes_it() {
     let env = TestEnv::new();
     let node = env.started().await;
-    let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL });
-    env.disk.propose(raise).await.unwrap();
     let old = node.issue("old", "admin").await;
     assert_eq!(old.len(), 47);
     node.tokens.revoke(permit(), token("old"), &mut node.audit_context()).await.unwrap();
