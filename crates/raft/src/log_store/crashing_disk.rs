@@ -63,7 +63,7 @@ impl CrashingDisk {
     pub(super) fn after_power_cut(&self, mut is_lost: impl FnMut() -> bool) -> CrashingDisk {
         let files = self.0.lock().unwrap();
         let mut log = files.synced.clone();
-        log.resize(files.log.len().max(log.len()), 0);
+        resize(&mut log, files.log.len().max(files.synced.len()));
         for (offset, data) in &files.unsynced {
             let mut from = 0;
             while from < data.len() {
@@ -118,6 +118,12 @@ impl CrashingDisk {
         let files = Files { synced: log.clone(), log, log_1, mark, ..Files::default() };
         CrashingDisk(Arc::new(Mutex::new(files)))
     }
+}
+
+/// Like [`Vec::resize`], which writes one byte at a time in an unoptimized build.
+fn resize(bytes: &mut Vec<u8>, length: usize) {
+    bytes.truncate(length);
+    bytes.extend_from_slice(&vec![0; length - bytes.len()]);
 }
 
 impl Files {
@@ -183,7 +189,7 @@ impl StorageBackend for CrashingDisk {
         let mut files = self.0.lock().unwrap();
         files.change()?;
         let length = usize::try_from(length).unwrap();
-        files.log.resize(length, 0);
+        resize(&mut files.log, length);
         // The file system orders a truncation before subsequent writes.
         if files.synced.len() > length {
             files.synced.truncate(length);
@@ -195,8 +201,9 @@ impl StorageBackend for CrashingDisk {
     fn sync_data(&self) -> io::Result<()> {
         let mut files = self.0.lock().unwrap();
         files.change()?;
-        files.synced = files.log.clone();
-        files.unsynced.clear();
+        let Files { synced, log, unsynced, .. } = &mut *files;
+        synced.clone_from(log);
+        unsynced.clear();
         Ok(())
     }
 
@@ -205,7 +212,7 @@ impl StorageBackend for CrashingDisk {
         files.change()?;
         let offset = usize::try_from(offset).unwrap();
         if files.log.len() < offset + data.len() {
-            files.log.resize(offset + data.len(), 0);
+            resize(&mut files.log, offset + data.len());
         }
         files.log[offset..offset + data.len()].copy_from_slice(data);
         files.unsynced.push((offset, data.to_vec()));

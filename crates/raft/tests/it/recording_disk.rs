@@ -209,6 +209,12 @@ impl StorageBackend for RecordedFile {
     }
 }
 
+/// Like [`Vec::resize`], which writes one byte at a time in an unoptimized build.
+fn resize(bytes: &mut Vec<u8>, length: usize) {
+    bytes.truncate(length);
+    bytes.extend_from_slice(&vec![0; length - bytes.len()]);
+}
+
 impl Image {
     fn file(&mut self, file: DatabaseFile) -> &mut Vec<u8> {
         match file {
@@ -220,7 +226,7 @@ impl Image {
     pub(crate) fn perform(&mut self, event: &Event) {
         match event {
             Event::Write { file, offset, data } => self.write(*file, *offset, data),
-            Event::SetLen { file, length } => self.file(*file).resize(*length, 0),
+            Event::SetLen { file, length } => resize(self.file(*file), *length),
             Event::Sync { .. } | Event::Acknowledged { .. } => {}
         }
     }
@@ -228,7 +234,7 @@ impl Image {
     fn write(&mut self, file: DatabaseFile, offset: usize, data: &[u8]) {
         let bytes = self.file(file);
         if bytes.len() < offset + data.len() {
-            bytes.resize(offset + data.len(), 0);
+            resize(bytes, offset + data.len());
         }
         bytes[offset..offset + data.len()].copy_from_slice(data);
     }
