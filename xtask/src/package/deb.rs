@@ -44,7 +44,7 @@ pub(super) fn make(release: &Release, program: &Program) -> anyhow::Result<PathB
 
 fn build(release: &Release, staging: &Staging) -> anyhow::Result<PathBuf> {
     let file = release.file(&format!("hyperion-vault_{}_{}.deb", Release::VERSION, architecture()?));
-    let compression = if release.is_quick { ["-Zgzip", "-z1"] } else { ["-Zxz", "-z6"] };
+    let compression = if release.is_quick { ["-Znone", "-z0"] } else { ["-Zxz", "-z6"] };
     let mut build = Command::new("dpkg-deb");
     build.env("SOURCE_DATE_EPOCH", &release.time_secs);
     // Single-threaded and multi-threaded compression produce different bytes.
