@@ -9,6 +9,7 @@ use std::time::Duration;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -50,13 +51,15 @@ struct FaultLabels {
 }
 
 /// The value of a metric that is maintained by another component.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetricValue {
     /// A monotonic count. Exported with the `_total` suffix.
     Counter(u64),
     /// A cumulative duration. Exported in seconds with the `_total` suffix.
     Seconds(Duration),
     Gauge(i64),
+    /// A gauge for each member of the cluster. Its node ID is exported as the label `member`.
+    PerMember(Vec<(u64, i64)>),
     /// The time of an event that will never occur. Exported as an infinite gauge.
     Never,
 }
@@ -240,6 +243,13 @@ impl Collector for ObservedMetrics {
                 }
                 Some(MetricValue::Gauge(size)) => {
                     encode_reading(&mut encoder, reading, &ConstGauge::new(size))?
+                }
+                Some(MetricValue::PerMember(values)) => {
+                    let mut family =
+                        encoder.encode_descriptor(reading.name, reading.help, None, MetricType::Gauge)?;
+                    for (member, value) in values {
+                        ConstGauge::new(value).encode(family.encode_family(&[("member", member)])?)?;
+                    }
                 }
                 Some(MetricValue::Never) => {
                     encode_reading(&mut encoder, reading, &ConstGauge::new(f64::INFINITY))?
