@@ -129,8 +129,12 @@ impl Workload {
 
     /// Writes a secret that no check reads. Returns whether the write was acknowledged.
     pub(crate) async fn write(&self, machine: &Machine, name: &str) -> bool {
+        self.write_value(machine, name, "b").await
+    }
+
+    pub(crate) async fn write_value(&self, machine: &Machine, name: &str, value: &str) -> bool {
         let write = Request::new("kv write", format!("POST /v1/secret/data/{name}"), &[200]);
-        self.client.send_to(machine, &write.json(json!({"data": {"a": "b"}}))).await.is_some()
+        self.client.send_to(machine, &write.json(json!({"data": {"a": value}}))).await.is_some()
     }
 
     /// Observes the final state of every secret, credential and ciphertext, and checks all histories.
