@@ -15,6 +15,9 @@ pub struct ClusterStatus {
     pub term: u64,
     /// Whether a leader is known and a majority of the voters responded within the last two seconds.
     pub quorum: bool,
+    /// Whether a quorum confirms the leader to this node, and the leader commits the entries that it appends. A failure
+    /// shows within five seconds.
+    pub committing: bool,
     /// Sorted by node ID.
     pub members: Vec<MemberStatus>,
 }
@@ -42,6 +45,8 @@ pub struct MemberStatus {
     pub lag: Option<u64>,
     /// Time since the last heartbeat response.
     pub last_contact: Option<Duration>,
+    /// The median duration of this node's latest heartbeat requests to it. `None` while it is unreachable.
+    pub round_trip: Option<Duration>,
     /// How far its clock is ahead of the cluster's, in milliseconds.
     pub clock_skew_ms: Option<i64>,
     /// The highest supported feature level.

@@ -63,7 +63,7 @@ pub use fault::{Fault, OnFault};
 pub use identity::{Boot, LineageId};
 pub use limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
 pub use message::{MemberChange, MembershipError, Role};
-pub use network::{CallHandler, CallNetwork, Frames};
+pub use network::{CallHandler, CallNetwork, Frames, TrafficClass};
 pub use node::{CatchUpStatus, Node, NodeStatus, NotReadyError, PeerRequestHandler, StartError};
 pub use peers::{ClusterStatus, MemberStatus};
 pub use proposal::ProposeError;

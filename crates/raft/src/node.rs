@@ -209,7 +209,8 @@ impl Node {
     pub fn cluster(&self) -> ClusterStatus {
         let (membership, leadership) = (self.consensus.membership(), self.consensus.known_leadership());
         let own = self.peer_service.local_heartbeat();
-        self.peer_service.peers.cluster_status(membership.membership(), leadership, own)
+        let is_cut_off = *self.consensus.progress.is_cut_off.borrow();
+        self.peer_service.peers.cluster_status(membership.membership(), leadership, own, is_cut_off)
     }
 
     /// Changes the membership through the leader.

@@ -78,6 +78,10 @@ pub struct StorageStats {
     pub checkpoints: Counter,
     /// Snapshots built.
     pub snapshots: Counter,
+    /// Completed passes of the scrubber.
+    pub scrubs: Counter,
+    /// Passes that found the snapshot damaged or could not verify it.
+    pub snapshot_scrub_failures: Counter,
     /// Length of the log file, in bytes.
     pub log_file_bytes: Gauge,
     /// Length of the state file, in bytes.

@@ -24,6 +24,7 @@ struct Times {
     current_at: Option<Instant>,
     replicated_at: Option<Instant>,
     sync_pending_since: Option<Instant>,
+    commits_blocked_since: Option<Instant>,
 }
 
 impl Progress {
@@ -51,6 +52,17 @@ impl Progress {
         let mut times = self.times();
         let since = times.sync_pending_since.filter(|_| !has_advanced);
         times.sync_pending_since = is_pending.then(|| since.unwrap_or_else(Instant::now));
+    }
+
+    /// `are_blocked`: whether this node leads, and has refused writes or left them uncommitted since the previous call.
+    pub(crate) fn note_commits(&self, are_blocked: bool) {
+        let mut times = self.times();
+        times.commits_blocked_since =
+            are_blocked.then(|| times.commits_blocked_since.unwrap_or_else(Instant::now));
+    }
+
+    pub(crate) fn has_stalled_commits(&self) -> bool {
+        self.times().commits_blocked_since.is_some_and(|since| since.elapsed() > STALL_MAX)
     }
 
     /// An upper bound on the age of the oldest change that this node has not applied.

@@ -18,6 +18,8 @@ use crate::types::{Entry, TypeConfig, Vote, entry_bytes};
 /// Limits on each batch that a stream reads.
 const STREAM_ENTRIES_MAX: u64 = 256;
 const STREAM_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// The size of an append, unless its only entry is larger. A follower on a slow link then acknowledges often.
+const APPEND_BATCH_BYTES_MAX: usize = 256 * 1024;
 
 /// A cloneable read handle for the log.
 #[derive(Clone)]
@@ -89,7 +91,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let read = self.try_read(first_chunk(start..end), Some(STREAM_BYTES_MAX)).await;
+        let read = self.try_read(first_chunk(start..end), Some(APPEND_BATCH_BYTES_MAX)).await;
         // A purge can overtake a replication stream, even during the read. Later entries would reach the follower with a
         // gap before them, whereas an empty result is sent as a heartbeat.
         if start < after(self.memory.log_state().last_purged_log_id) {

@@ -241,17 +241,17 @@ async fn reads_across_file_and_cache() {
 /// The size limit applies to both cached and stored entries.
 #[tokio::test]
 async fn limited_reads_are_bounded_and_non_empty() {
-    const ENTRY_BYTES: usize = 600 * 1024;
+    const ENTRY_BYTES: usize = 80 * 1024;
     let mut log = open(0);
-    log.append((1..=20).map(|index| entry(index, ENTRY_BYTES))).await.await.unwrap().unwrap();
+    log.append((1..=150).map(|index| entry(index, ENTRY_BYTES))).await.await.unwrap().unwrap();
     let mut reader = log.store.reader.clone();
-    for start in 1..=20 {
-        let read = reader.limited_get_log_entries(start, 21).await.unwrap();
-        let expected = start..(start + 3).min(21);
+    for start in 1..=150 {
+        let read = reader.limited_get_log_entries(start, 151).await.unwrap();
+        let expected = start..(start + 3).min(151);
         assert_eq!(indices(&read), expected.collect::<Vec<_>>());
     }
-    log.append([entry(21, 3 * 1024 * 1024)]).await.await.unwrap().unwrap();
-    assert_eq!(indices(&reader.limited_get_log_entries(21, 22).await.unwrap()), [21]);
+    log.append([entry(151, 3 * 1024 * 1024)]).await.await.unwrap().unwrap();
+    assert_eq!(indices(&reader.limited_get_log_entries(151, 152).await.unwrap()), [151]);
 }
 
 #[tokio::test]

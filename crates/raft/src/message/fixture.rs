@@ -49,6 +49,7 @@ pub(crate) fn heartbeat(node_id: u64) -> HeartbeatResponse {
         version: "1.0.0".to_owned(),
         is_full: false,
         has_leader_exited: false,
+        has_stalled_commits: false,
     }
 }
 

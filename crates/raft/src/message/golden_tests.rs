@@ -65,6 +65,7 @@ fn heartbeat() -> HeartbeatResponse {
         version: "0.1.0".to_owned(),
         is_full: false,
         has_leader_exited: false,
+        has_stalled_commits: false,
     }
 }
 
@@ -105,15 +106,15 @@ fn heartbeat_encoding() {
     assert_golden_response(heartbeat(), golden!("beat_1"));
 }
 
-/// Older releases rely on the same decoder to skip `has_leader_exited`.
+/// Older releases rely on the same decoder to skip `has_leader_exited` and `has_stalled_commits`.
 #[test]
 fn heartbeat_decoder_skips_later_fields() {
-    let exited = HeartbeatResponse { has_leader_exited: true, ..heartbeat() };
+    let exited = HeartbeatResponse { has_leader_exited: true, has_stalled_commits: true, ..heartbeat() };
     let mut record = minicbor::to_vec(exited.clone().into_record()).unwrap();
     assert_eq!(
-        (record[0], &record[record.len() - 2..]),
-        (0x8d, &[0xf6, 0xf5][..]),
-        "13 fields: .., null, true"
+        (record[0], &record[record.len() - 3..]),
+        (0x8e, &[0xf6, 0xf5, 0xf5][..]),
+        "14 fields: .., null, true, true"
     );
     record[0] += 1;
     record.push(0xf5);

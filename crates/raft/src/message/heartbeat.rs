@@ -44,6 +44,8 @@ pub(crate) struct HeartbeatResponse {
     pub(crate) is_full: bool,
     /// Whether the node has evidence that the process of the leader in `vote` has exited.
     pub(crate) has_leader_exited: bool,
+    /// Whether the node leads, but has been unable to commit for several seconds.
+    pub(crate) has_stalled_commits: bool,
 }
 
 const VERSION_BYTES_MAX: usize = 64;
@@ -78,6 +80,9 @@ pub(crate) struct HeartbeatRecord {
     /// Omitted when false, and by older releases.
     #[n(12)]
     has_leader_exited: Option<bool>,
+    /// Omitted when false, and by older releases.
+    #[n(13)]
+    has_stalled_commits: Option<bool>,
 }
 
 #[derive(Encode, Decode)]
@@ -137,6 +142,7 @@ impl WireMessage for HeartbeatResponse {
             version: self.version,
             is_full: self.is_full.then_some(true),
             has_leader_exited: self.has_leader_exited.then_some(true),
+            has_stalled_commits: self.has_stalled_commits.then_some(true),
         }
     }
 
@@ -158,6 +164,7 @@ impl WireMessage for HeartbeatResponse {
             version: record.version,
             is_full: record.is_full == Some(true),
             has_leader_exited: record.has_leader_exited == Some(true),
+            has_stalled_commits: record.has_stalled_commits == Some(true),
         })
     }
 }

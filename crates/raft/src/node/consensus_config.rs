@@ -4,7 +4,7 @@ use openraft::SnapshotPolicy;
 
 use super::error::StartError;
 use crate::config::NodeConfig;
-use crate::limits::MESSAGE_ENTRIES_MAX;
+use crate::limits::{LEADER_LEASE_MS, MESSAGE_ENTRIES_MAX};
 
 /// openraft's default of 50 ms is too short for a busy machine.
 const HEARTBEAT_INTERVAL_MS: u64 = 75;
@@ -12,7 +12,7 @@ const HEARTBEAT_INTERVAL_MS: u64 = 75;
 /// leader is replaced within a second, and a pause under 500 ms causes no election. `membership::failover` replaces a
 /// leader sooner if its process has exited.
 const ELECTION_TIMEOUT_MIN_MS: u64 = 225;
-const ELECTION_TIMEOUT_MAX_MS: u64 = 500;
+const ELECTION_TIMEOUT_MAX_MS: u64 = LEADER_LEASE_MS;
 /// openraft's default of 200 ms is too short to install a large snapshot.
 const INSTALL_SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
 /// Capacity of the proposal queue. Callers wait when it is full.

@@ -137,7 +137,8 @@ impl Core {
         let (snapshots, waiting) = (Arc::clone(&storage.snapshots), Arc::clone(&pending));
         let machine =
             StateMachine::new(state.clone(), snapshots, Arc::clone(stats), Arc::clone(latch), waiting);
-        let scrubber = Scrubber::new(config, storage.verifier, health, machine.snapshot_builder());
+        let scrubber =
+            Scrubber::new(config, storage.verifier, health, machine.snapshot_builder(), Arc::clone(stats));
         let network = Network::new(Arc::clone(&peers) as Arc<_>);
         let raft = Raft::new(config.node_id, consensus_config, network, log, machine)
             .await
@@ -191,9 +192,17 @@ fn watch_membership(consensus: &Consensus, peers: &Arc<PeerTable>, tasks: &mut T
     let membership = Arc::clone(&members.borrow_watched().membership_config);
     apply(membership);
     tasks.spawn(async move {
+        let mut known = None;
         while members.changed().await.is_ok() {
-            let membership = Arc::clone(&members.borrow_and_update().membership_config);
-            apply(membership);
+            let (vote, membership) = {
+                let metrics = members.borrow_and_update();
+                (metrics.vote, Arc::clone(&metrics.membership_config))
+            };
+            // On a follower, the metrics also change with every append.
+            let current = (vote, *membership.log_id());
+            if known.replace(current) != Some(current) {
+                apply(membership);
+            }
         }
     });
 }

@@ -3,6 +3,7 @@
 //! Silence alone is no evidence, because the leader may be paused or busy. Neither is a refused connection alone: a
 //! leader behind a firewall or a restarting proxy still replicates over its own connections.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -11,6 +12,8 @@ use crate::identity::Boot;
 
 /// Two of Raft's heartbeat intervals.
 pub(crate) const SILENCE_MIN: Duration = Duration::from_millis(150);
+/// Enough that a new connection or a short pause does not move the median.
+const ROUND_TRIP_SAMPLES: usize = 7;
 
 /// The latest contacts with one peer.
 #[derive(Default)]
@@ -18,6 +21,8 @@ pub(super) struct Liveness {
     last_append: Option<(Boot, Instant)>,
     /// The outcome of the latest heartbeat request, and when it was sent.
     last_poll: Option<(PollOutcome, Instant)>,
+    /// The durations of the latest answered heartbeat requests, newest first.
+    round_trips: VecDeque<Duration>,
 }
 
 /// The outcome of a heartbeat request.
@@ -39,6 +44,18 @@ impl Liveness {
         self.last_poll = Some((outcome, sent_at));
     }
 
+    pub(super) fn note_round_trip(&mut self, duration: Duration) {
+        self.round_trips.truncate(ROUND_TRIP_SAMPLES - 1);
+        self.round_trips.push_front(duration);
+    }
+
+    /// The median of the latest round trips.
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        let mut sorted = Vec::from(self.round_trips.clone());
+        sorted.sort_unstable();
+        sorted.get(sorted.len().checked_sub(1)? / 2).copied()
+    }
+
     pub(super) fn last_append_at(&self) -> Option<Instant> {
         self.last_append.map(|(_, at)| at)
     }
@@ -53,7 +70,9 @@ impl Liveness {
             PollOutcome::Refused => true,
             PollOutcome::Failed => false,
         };
-        is_absent && polled_at > appended_at && now.saturating_duration_since(appended_at) >= SILENCE_MIN
+        // A leader sends its next heartbeat only after the response to the last.
+        let silence_min = SILENCE_MIN + self.round_trips.iter().copied().min().unwrap_or_default();
+        is_absent && polled_at > appended_at && now.saturating_duration_since(appended_at) >= silence_min
     }
 }
 
@@ -70,6 +89,16 @@ mod tests {
         liveness.note_append(boot(1, 1), at(100));
         liveness.note_poll(outcome, at(polled_ms));
         liveness.has_exited(at(now_ms))
+    }
+
+    #[test]
+    fn distant_leader_may_be_silent_for_longer() {
+        let (mut liveness, start, ms) = (Liveness::default(), Instant::now(), Duration::from_millis);
+        [600, 200, 210].into_iter().for_each(|sample| liveness.note_round_trip(ms(sample)));
+        assert_eq!(liveness.round_trip(), Some(ms(210)));
+        liveness.note_append(boot(1, 1), start);
+        liveness.note_poll(Refused, start + ms(10));
+        assert_eq!([349, 350].map(|now| liveness.has_exited(start + ms(now))), [false, true]);
     }
 
     #[test]

@@ -16,12 +16,14 @@ use crate::types::{MemberNode, Membership};
 const QUORUM_WITHIN: Duration = Duration::from_secs(2);
 
 impl PeerTable {
-    /// Builds the cluster status. `own` is the local node's current heartbeat response.
+    /// Builds the cluster status. `own` is the local node's current heartbeat response, and `is_cut_off` says that
+    /// its read barriers fail.
     pub(crate) fn cluster_status(
         &self,
         members: &Membership,
         leadership: Leadership,
         own: HeartbeatResponse,
+        is_cut_off: bool,
     ) -> ClusterStatus {
         let observed = self.observed_within(Duration::MAX).into_iter();
         let mut heartbeats: BTreeMap<u64, (HeartbeatResponse, Duration)> =
@@ -29,20 +31,24 @@ impl PeerTable {
         heartbeats.insert(self.local.node_id, (own, Duration::ZERO));
         let leader = leadership.leader.and_then(|leader| heartbeats.get(&leader));
         let leader_log_index = leader.and_then(|(heartbeat, _)| last_log_index(heartbeat));
+        let leader_commits = leader.is_some_and(|(heartbeat, _)| !heartbeat.has_stalled_commits);
+        let quorum = leadership.leader.is_some() && has_quorum(members, &self.verified_within(QUORUM_WITHIN));
         let member_status = |(id, member): (&u64, &MemberNode)| {
             let (heartbeat, last_contact) = heartbeats.remove(id).unzip();
             let heartbeat: Option<&HeartbeatResponse> = heartbeat.as_ref();
+            let reachable = last_contact.is_some_and(|ago| ago <= REACHABLE_WITHIN);
             MemberStatus {
                 node_id: *id,
                 address: member.address.clone(),
                 voter: is_voter(members, *id),
-                reachable: last_contact.is_some_and(|ago| ago <= REACHABLE_WITHIN),
+                reachable,
                 role: heartbeat.map(|heartbeat| heartbeat.role),
                 term: heartbeat.map(|heartbeat| heartbeat.vote.leader_id.term),
                 last_log_index: heartbeat.and_then(last_log_index),
                 applied_index: heartbeat.and_then(|heartbeat| heartbeat.applied_index),
                 lag: heartbeat.and_then(|heartbeat| lag(last_log_index(heartbeat), leader_log_index)),
                 last_contact,
+                round_trip: self.round_trip(*id).filter(|_| reachable),
                 clock_skew_ms: self.clock.skew_ms(*id),
                 feature_level: heartbeat.map(|heartbeat| heartbeat.feature_level),
                 version: heartbeat.map(|heartbeat| heartbeat.version.clone()),
@@ -52,7 +58,8 @@ impl PeerTable {
             lineage_id: self.lineage_id(),
             leader: leadership.leader,
             term: leadership.term,
-            quorum: leadership.leader.is_some() && has_quorum(members, &self.verified_within(QUORUM_WITHIN)),
+            quorum,
+            committing: quorum && leader_commits && !is_cut_off,
             members: members.nodes().map(member_status).collect(),
         }
     }

@@ -191,6 +191,14 @@ impl PeerTable {
         }
     }
 
+    /// The typical duration of a heartbeat request. Zero for this node.
+    pub(super) fn round_trip(&self, id: u64) -> Option<Duration> {
+        if id == self.local.node_id {
+            return Some(Duration::ZERO);
+        }
+        self.table().peers.get(&id)?.liveness.round_trip()
+    }
+
     /// When the last append from `leader` arrived.
     pub(crate) fn last_append_at(&self, leader: u64) -> Option<Instant> {
         self.table().peers.get(&leader)?.liveness.last_append_at()
@@ -254,6 +262,7 @@ impl PeerTable {
         let mut table = self.table();
         let Table { membership, peers, .. } = &mut *table;
         let Some(peer) = peers.get_mut(&id).filter(|_| heartbeat.node_id == id) else { return };
+        peer.liveness.note_round_trip(received_at.saturating_duration_since(sent_at));
         let identity = peer.observe(heartbeat, received_at, record(membership, id), self.lineage_id());
         drop(table);
         if identity.is_verified() {

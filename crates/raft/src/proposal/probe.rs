@@ -1,13 +1,16 @@
 //! Measures this node's progress with a periodic read barrier.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::ReadIndex;
 use crate::consensus::Consensus;
+use crate::limits::LEADER_LEASE;
+use crate::quorum::has_quorum;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -57,6 +60,25 @@ pub(super) async fn watch_log_syncs(consensus: Consensus) {
         let synced = syncs.get().and_then(|point| point.last_log_id);
         consensus.progress.note_sync(synced.is_some() && synced < appended, synced != previous);
         previous = synced;
+        sleep(PROBE_INTERVAL).await;
+    }
+}
+
+/// Detects a leader that refuses writes or fails to commit them. Barriers don't show this, because followers answer
+/// heartbeats even if entries don't reach their disks.
+pub(super) async fn watch_own_commits(consensus: Consensus) {
+    let (metrics, alone) = (consensus.raft.data_metrics(), BTreeSet::from([consensus.node_id()]));
+    let mut previous = None;
+    loop {
+        let (appended, applied, acknowledged_at) = {
+            let metrics = metrics.borrow_watched();
+            (metrics.last_log, metrics.last_applied, metrics.last_quorum_acked)
+        };
+        let accepts_writes = acknowledged_at.is_some_and(|at| at.elapsed() < LEADER_LEASE)
+            || has_quorum(consensus.membership().membership(), &alone);
+        let is_healthy = applied != previous || (accepts_writes && applied >= appended);
+        consensus.progress.note_commits(consensus.is_leader() && !is_healthy);
+        previous = applied;
         sleep(PROBE_INTERVAL).await;
     }
 }

@@ -1,12 +1,13 @@
 //! Linearizable reads with Raft's ReadIndex protocol. A node obtains an index from a leader that a quorum has just
 //! confirmed, and applies the log up to it. Reads that arrive during a round are batched into the next one.
+//! Rounds overlap on a slow link, so that a read does not wait for the round trips of earlier ones.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::LinearizerOption;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE, probe};
 use crate::consensus::Consensus;
@@ -19,6 +20,10 @@ use crate::peers::PeerTable;
 const WAITING_READS_MAX: usize = 4_096;
 /// How long the leader waits for quorum confirmation. Spans several heartbeats.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+/// The next round starts when the previous one ends, or after this time.
+const ROUND_SPACING: Duration = Duration::from_millis(25);
+/// Maximum concurrent rounds.
+const ROUNDS_MAX: usize = 32;
 
 type IndexResult = Result<u64, ProposeError>;
 
@@ -35,6 +40,7 @@ impl ReadIndex {
         tasks.spawn(serve(consensus.clone(), peers, waiting));
         let read_index = ReadIndex { requests };
         tasks.spawn(probe::watch_log_syncs(consensus.clone()));
+        tasks.spawn(probe::watch_own_commits(consensus.clone()));
         tasks.spawn(probe::watch_commits(consensus, read_index.clone()));
         read_index
     }
@@ -53,18 +59,27 @@ async fn serve(
     peers: Arc<PeerTable>,
     mut waiting: mpsc::Receiver<oneshot::Sender<IndexResult>>,
 ) {
+    let (mut rounds, slots) = (TaskSet::default(), Arc::new(Semaphore::new(ROUNDS_MAX)));
     while let Some(first) = waiting.recv().await {
+        let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
         // Let other runnable readers join this batch.
         tokio::task::yield_now().await;
         let mut reads = vec![first];
         while let Ok(read) = waiting.try_recv() {
             reads.push(read);
         }
-        let index = next_index(&consensus, &peers).await;
-        for read in reads {
-            // The read may have been cancelled.
-            let _ = read.send(index.clone());
-        }
+        let (consensus, peers) = (consensus.clone(), Arc::clone(&peers));
+        let (running, ended) = oneshot::channel::<()>();
+        rounds.spawn(async move {
+            let index = next_index(&consensus, &peers).await;
+            for read in reads {
+                // The read may have been cancelled.
+                let _ = read.send(index.clone());
+            }
+            drop((slot, running));
+        });
+        let _ = timeout(ROUND_SPACING, ended).await;
+        rounds.remove_finished();
     }
 }
 

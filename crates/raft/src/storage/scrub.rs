@@ -14,6 +14,7 @@ use crate::executor::blocking;
 use crate::fault::{Fault, FaultLatch, OnFault};
 use crate::snapshot::SnapshotFile;
 use crate::state::{SnapshotBuilder, StateHealth, StateVerifier};
+use crate::stats::StorageStats;
 
 /// Together these limit scrubbing to 8 MiB/s. A step delays a checkpoint, but not the log.
 const STEP_BYTES: usize = 2 * 1024 * 1024;
@@ -25,6 +26,7 @@ pub(crate) struct Scrubber {
     verifier: StateVerifier,
     health: Arc<StateHealth>,
     snapshots: SnapshotBuilder,
+    stats: Arc<StorageStats>,
     interval: Duration,
     page_check_bytes_max: u64,
 }
@@ -35,9 +37,10 @@ impl Scrubber {
         verifier: StateVerifier,
         health: Arc<StateHealth>,
         snapshots: SnapshotBuilder,
+        stats: Arc<StorageStats>,
     ) -> Scrubber {
         let (interval, page_check_bytes_max) = (config.scrub_interval, config.page_check_bytes_max);
-        Scrubber { verifier, health, snapshots, interval, page_check_bytes_max }
+        Scrubber { verifier, health, snapshots, stats, interval, page_check_bytes_max }
     }
 
     /// Runs until a pass or a reader finds damage in the state, then halts the node.
@@ -61,7 +64,9 @@ impl Scrubber {
             }
             if let Err(error) = self.scrub_snapshot().await {
                 tracing::warn!(%error, "could not scrub the snapshot");
+                self.stats.snapshot_scrub_failures.increment();
             }
+            self.stats.scrubs.increment();
             pause = self.interval.max(started.elapsed().saturating_mul(IDLE_FACTOR));
         }
     }
@@ -99,6 +104,7 @@ impl Scrubber {
         }
         let Some(current) = self.snapshots.current().await? else { return Ok(()) };
         if let Some(damage) = find_damage(current.snapshot.clone()).await? {
+            self.stats.snapshot_scrub_failures.increment();
             blocking(move || current.snapshot.discard(&damage)).await??;
             self.snapshots.current().await?;
         }

@@ -17,14 +17,14 @@ use tonic::codec::{EncodeBody, Streaming};
 
 use super::codec::{FrameCodec, into_frames};
 use super::dial::{self, DialError, Dialler};
-use super::limits::frame_bytes_max;
+use super::limits::{CONTROL_BYTES_MAX, frame_bytes_max};
 use crate::config::NodeConfig;
 use crate::message::frame::{self, ResponseError, WireMessage};
 use crate::message::{
     AppRequest, AppResponse, Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
     MemberChangeResponse, Rejection,
 };
-use crate::network::{CallNetwork, Frames};
+use crate::network::{CallNetwork, Frames, TrafficClass};
 use crate::tls::{TransportSecurity, node_name};
 use crate::types::TypeConfig;
 
@@ -177,9 +177,10 @@ impl Connection {
     /// Opens an append stream, whose first frame must be the caller header. Responses arrive in request order.
     pub(super) async fn append(
         &self,
+        class: TrafficClass,
         appends: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Result<Frames, CallError> {
-        self.open(Call::Append, appends).await
+        self.open(Call::Append, class, appends).await
     }
 
     /// Sends a snapshot header followed by its chunks. The caller enforces the timeout.
@@ -187,7 +188,7 @@ impl Connection {
         &self,
         chunks: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Result<SnapshotResponse<TypeConfig>, CallError> {
-        single_response(self.open(Call::Snapshot, chunks).await?).await
+        single_response(self.open(Call::Snapshot, TrafficClass::Bulk, chunks).await?).await
     }
 
     /// Makes a unary call.
@@ -199,19 +200,23 @@ impl Connection {
         limit: Duration,
     ) -> Result<A, CallError> {
         let frame = frame::call(caller, request).map_err(|error| Rejection::Malformed(error.0))?;
-        let response = async { single_response(self.open(call, stream::iter([frame])).await?).await };
+        // The response to an application request can be large.
+        let is_large = frame.len() > CONTROL_BYTES_MAX || call == Call::App;
+        let class = if is_large { TrafficClass::Bulk } else { TrafficClass::Control };
+        let response = async { single_response(self.open(call, class, stream::iter([frame])).await?).await };
         timeout(limit, response).await.unwrap_or(Err(CallError::TimedOut))
     }
 
     async fn open(
         &self,
         call: Call,
+        class: TrafficClass,
         frames: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Result<Frames, CallError> {
         match &self.0 {
-            Carrier::Grpc(dialler) => open_grpc(dialler, call, frames).await,
+            Carrier::Grpc(dialler) => open_grpc(dialler, call, class, frames).await,
             Carrier::Port { network, address } => {
-                Ok(network.call(address, call.path(), frames.map(Ok).boxed()))
+                Ok(network.call(address, call.path(), class, frames.map(Ok).boxed()))
             }
         }
     }
@@ -220,10 +225,11 @@ impl Connection {
 async fn open_grpc(
     dialler: &Dialler,
     call: Call,
+    class: TrafficClass,
     frames: impl Stream<Item = Bytes> + Send + 'static,
 ) -> Result<Frames, CallError> {
     let unreachable = |error: &dyn fmt::Display| CallError::Unreachable(error.to_string());
-    let link = dialler.link().await?;
+    let link = dialler.link(class).await?;
     let body = Body::new(EncodeBody::new_client(FrameCodec, frames.map(Ok), None, None));
     let request = http::Request::post(format!("http://{}{}", node_name(dialler.peer()), call.path()))
         .version(http::Version::HTTP_2)

@@ -1,4 +1,4 @@
-//! Maintains one shared HTTP/2 connection per peer, established on demand.
+//! Maintains one shared HTTP/2 connection per peer and traffic class, established on demand.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,9 +15,10 @@ use tokio_rustls::TlsConnector;
 use tonic::body::Body;
 
 use super::limits::{
-    CONNECT_TIMEOUT, CONNECTION_WINDOW_BYTES, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, PING_INTERVAL,
-    PING_TIMEOUT, REDIAL_PAUSE, STREAM_WINDOW_BYTES, UNSENT_BYTES_MAX,
+    BULK_PING_TIMEOUT, CONNECT_TIMEOUT, CONNECTION_WINDOW_BYTES, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX,
+    PING_INTERVAL, PING_TIMEOUT, REDIAL_PAUSE, STREAM_WINDOW_BYTES, UNSENT_BYTES_MAX,
 };
+use crate::network::TrafficClass;
 use crate::tls::{NodeTls, TransportSecurity};
 
 /// An open connection.
@@ -27,8 +28,14 @@ pub(super) struct Dialler {
     peer: u64,
     address: String,
     security: TransportSecurity,
-    /// The latest connection attempt, pending or complete.
-    attempt: Mutex<Option<Attempt>>,
+    attempts: Mutex<Attempts>,
+}
+
+/// The latest connection attempts, pending or complete.
+#[derive(Default)]
+struct Attempts {
+    control: Option<Attempt>,
+    bulk: Option<Attempt>,
 }
 
 /// Shared by all waiting calls. It runs to completion even if they time out.
@@ -52,7 +59,7 @@ impl DialError {
 
 impl Dialler {
     pub(super) fn new(peer: u64, address: String, security: TransportSecurity) -> Dialler {
-        Dialler { peer, address, security, attempt: Mutex::new(None) }
+        Dialler { peer, address, security, attempts: Mutex::default() }
     }
 
     pub(super) fn peer(&self) -> u64 {
@@ -60,39 +67,55 @@ impl Dialler {
     }
 
     /// Returns the open connection or creates one. Fails immediately after a recent failed attempt.
-    pub(super) async fn link(&self) -> Result<Link, DialError> {
+    pub(super) async fn link(&self, class: TrafficClass) -> Result<Link, DialError> {
         let attempt = {
-            let mut attempt = self.attempt.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            let attempt = match class {
+                TrafficClass::Control => &mut attempts.control,
+                TrafficClass::Bulk => &mut attempts.bulk,
+            };
             match attempt.as_ref().map(|last| (last, last.peek())) {
                 Some((_, Some(Ok(link)))) if !link.is_closed() => return Ok(link.clone()),
                 Some((_, Some(Err(failure)))) if failure.at.elapsed() < REDIAL_PAUSE => {
                     return Err(failure.clone());
                 }
                 Some((pending, None)) => pending.clone(),
-                _ => attempt.insert(self.dial()).clone(),
+                _ => {
+                    let started = attempt.insert(self.dial(class)).clone();
+                    // The control connection detects a broken path first. The bulk one would stay in TCP's backoff.
+                    if class == TrafficClass::Control {
+                        attempts.bulk = None;
+                    }
+                    started
+                }
             }
         };
         attempt.await
     }
 
-    fn dial(&self) -> Attempt {
-        let dialled = dial(self.peer, self.address.clone(), self.security.clone());
+    fn dial(&self, class: TrafficClass) -> Attempt {
+        let dialled = dial(self.peer, self.address.clone(), self.security.clone(), class);
         let dialled = tokio::spawn(dialled.map(|link| link.map_err(|error| DialError::now(&error))));
         dialled.map(|ended| ended.unwrap_or_else(|error| Err(DialError::now(&error.into())))).boxed().shared()
     }
 }
 
-async fn dial(peer: u64, address: String, security: TransportSecurity) -> io::Result<Link> {
+async fn dial(
+    peer: u64,
+    address: String,
+    security: TransportSecurity,
+    class: TrafficClass,
+) -> io::Result<Link> {
     let stream = with_timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?;
     // Requests are small, so Nagle's algorithm would only delay them.
     stream.set_nodelay(true)?;
     SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
     match security {
-        TransportSecurity::Plain => open(stream).await,
+        TransportSecurity::Plain => open(stream, class).await,
         TransportSecurity::Tls(tls) => {
             let connector = TlsConnector::from(tls.client_config());
             let connected = connector.connect(NodeTls::server_name(peer), stream);
-            open(with_timeout(HANDSHAKE_TIMEOUT, connected).await?).await
+            open(with_timeout(HANDSHAKE_TIMEOUT, connected).await?, class).await
         }
     }
 }
@@ -105,7 +128,7 @@ async fn with_timeout<T>(
 }
 
 /// Performs the HTTP/2 handshake. The connection closes when all links are dropped or a keep-alive fails.
-async fn open<S>(stream: S) -> io::Result<Link>
+async fn open<S>(stream: S, class: TrafficClass) -> io::Result<Link>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -113,7 +136,10 @@ where
     builder
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_timeout(match class {
+            TrafficClass::Control => PING_TIMEOUT,
+            TrafficClass::Bulk => BULK_PING_TIMEOUT,
+        })
         .keep_alive_while_idle(true)
         // A late response to a cancelled call counts as an error, and the default limit closes the connection after
         // 1,024 of them. A forwarded proposal is cancelled whenever its entry is applied first.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::limits::PROPOSAL_BYTES_MAX;
 use crate::message::Call;
 
-/// Maximum append size: one log read of 2 MiB, doubled to allow for encoding overhead.
+/// Maximum append size: the 2 MiB that older releases send, doubled to allow for encoding overhead.
 pub(super) const APPEND_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Maximum unary message size: a forwarded command plus overhead.
 pub(super) const CALL_BYTES_MAX: usize = PROPOSAL_BYTES_MAX + 64 * 1024;
@@ -22,10 +22,21 @@ pub(super) const fn frame_bytes_max(call: Call) -> usize {
     }
 }
 
-/// Maximum unacknowledged appends per stream.
-pub(super) const APPENDS_IN_FLIGHT_MAX: usize = 8;
+/// A larger unary request uses the bulk connection.
+pub(super) const CONTROL_BYTES_MAX: usize = 8 * 1024;
 
-/// Maximum concurrent connections, including handshakes. Each member needs one or two.
+/// Maximum unacknowledged appends per stream.
+pub(super) const APPENDS_IN_FLIGHT_MAX: usize = 64;
+/// With this many in flight, further appends are [`APPEND_SPACING`] apart. Entries then accumulate into batches for a
+/// busy follower, and the window lasts for the whole round trip to a distant one.
+pub(super) const APPEND_BURST_MAX: usize = 8;
+pub(super) const APPEND_SPACING: Duration = Duration::from_millis(5);
+/// The slowest link on which an append does not time out: 1 Mbit/s.
+pub(super) const LINK_BYTES_PER_MS_MIN: u64 = 125;
+/// A stream ends if the follower's backlog has grown over this period.
+pub(super) const BACKLOG_PERIOD: Duration = Duration::from_secs(30);
+
+/// Maximum concurrent connections, including handshakes. Each member needs two.
 pub(super) const CONNECTIONS_MAX: usize = 256;
 /// Stops one unauthenticated peer from using all connection slots.
 pub(super) const HANDSHAKES_PER_ADDRESS_MAX: usize = 32;
@@ -48,13 +59,16 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const REDIAL_PAUSE: Duration = Duration::from_millis(100);
 /// openraft's backoff for an unreachable peer.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// Minimum timeout for an append response. openraft's default is the heartbeat interval, which a sync on a busy disk
-/// can exceed.
-pub(super) const APPEND_STALL_MIN: Duration = Duration::from_secs(1);
+/// Minimum timeout for a response to a Raft request. openraft suggests a fraction of the heartbeat interval or election
+/// timeout, which a distant peer or a sync on a busy disk exceeds.
+pub(super) const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// HTTP/2 keep-alive interval and timeout.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(2);
+/// A ping on a bulk connection can wait behind a whole stream window on the slowest link. The listener uses this timeout
+/// too, because it can't tell the connections apart.
+pub(super) const BULK_PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum concurrent calls per connection. Each forwarded proposal uses one.
 pub(super) const STREAMS_MAX: u32 = 256;
 /// Limits streams that are reset before being accepted (CVE-2023-44487, "rapid reset"). Heartbeats to a paused node
@@ -63,7 +77,7 @@ pub(super) const RESETS_PENDING_MAX: usize = 128;
 /// Flow control windows, sized for a snapshot at 100 MB/s with a 20 ms round trip, plus concurrent appends.
 pub(super) const STREAM_WINDOW_BYTES: u32 = 2 * 1024 * 1024;
 pub(super) const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
-/// `TCP_NOTSENT_LOWAT`. A larger kernel queue would delay heartbeats behind large entries.
+/// `TCP_NOTSENT_LOWAT`. A larger kernel queue would delay each call behind the others on its connection.
 pub(super) const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 /// Maximum total header size per call.
 pub(super) const HEADER_BYTES_MAX: u32 = 16 * 1024;

@@ -9,6 +9,8 @@
 //! [`Caller`](crate::message::Caller). With TLS, unauthenticated peers reach only `server.rs`, subject to
 //! `limits.rs`.
 
+mod append_window;
+mod backlog;
 mod codec;
 pub(crate) mod connection;
 mod dial;

@@ -18,11 +18,12 @@ use openraft::raft::{
 use openraft::type_config::alias::SnapshotOf;
 
 use super::connection::{CallError, Connection};
-use super::limits::{APPEND_STALL_MIN, RETRY_PAUSE};
+use super::limits::{RESPONSE_TIMEOUT_MIN, RETRY_PAUSE};
 use super::replication::Replication;
 use super::snapshot_transfer;
 use crate::identity::Boot;
 use crate::message::{Caller, Rejection};
+use crate::network::TrafficClass;
 use crate::snapshot::SnapshotFile;
 use crate::types::{LogId, MemberNode, TypeConfig, Vote};
 
@@ -76,7 +77,11 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     /// Ignores the node's address, because it can change and is resolved for each route.
     async fn new_client(&mut self, peer: u64, _node: &MemberNode) -> PeerNetwork {
-        PeerNetwork { peer, routes: Arc::clone(&self.routes) }
+        PeerNetwork { peer, routes: Arc::clone(&self.routes), append_class: TrafficClass::Bulk }
+    }
+
+    async fn new_heartbeat_client(&mut self, peer: u64, _node: &MemberNode) -> PeerNetwork {
+        PeerNetwork { peer, routes: Arc::clone(&self.routes), append_class: TrafficClass::Control }
     }
 }
 
@@ -85,6 +90,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub(crate) struct PeerNetwork {
     peer: u64,
     routes: Arc<dyn PeerRoutes>,
+    append_class: TrafficClass,
 }
 
 impl PeerNetwork {
@@ -168,8 +174,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     {
         Box::pin(async move {
             let Some(first) = appends.next().await else { return Ok(stream::empty().boxed()) };
-            let stall_max = option.soft_ttl().max(APPEND_STALL_MIN);
-            let replication = Replication::begin(self.open()?, first, stall_max).await?;
+            let replication =
+                Replication::begin(self.open()?, self.append_class, first, response_timeout(&option)).await?;
             Ok(replication.replicate(appends).boxed())
         })
     }
@@ -179,7 +185,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let (exchange, limit) = (self.open()?, option.soft_ttl());
+        let (exchange, limit) = (self.open()?, response_timeout(&option));
         let response = exchange.connection().vote(exchange.caller(), request, limit).await;
         let response = response.map_err(|error| exchange.failed(error, RPCTypes::Vote, limit))?;
         if response.vote_granted {
@@ -194,7 +200,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
-        let (exchange, limit) = (self.open()?, option.soft_ttl());
+        let (exchange, limit) = (self.open()?, response_timeout(&option));
         let response = exchange.connection().pre_vote(exchange.caller(), request, limit).await;
         response.map_err(|error| exchange.failed(error, RPCTypes::Vote, limit))
     }
@@ -224,7 +230,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        let (exchange, limit) = (self.open()?, option.soft_ttl());
+        let (exchange, limit) = (self.open()?, response_timeout(&option));
         let response = exchange.connection().transfer_leader(exchange.caller(), request, limit).await;
         response.map_err(|error| exchange.failed(error, RPCTypes::TransferLeader, limit))
     }
@@ -232,4 +238,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     fn backoff(&self) -> Option<Backoff> {
         Some(Backoff::new(std::iter::repeat(RETRY_PAUSE)))
     }
+}
+
+fn response_timeout(option: &RPCOption) -> Duration {
+    option.soft_ttl().max(RESPONSE_TIMEOUT_MIN)
 }

@@ -25,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 use super::grpc_service::{GrpcService, PeerAuthentication, RemotePeer};
 use super::handshake_limiter::{HandshakeLimiter, HandshakePermit};
 use super::limits::{
-    CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, IDLE_TIMEOUT,
-    PING_INTERVAL, PING_TIMEOUT, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX,
+    BULK_PING_TIMEOUT, CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX,
+    IDLE_TIMEOUT, PING_INTERVAL, PING_TIMEOUT, RESETS_PENDING_MAX, STREAM_WINDOW_BYTES, STREAMS_MAX,
 };
 use super::peer_service::PeerService;
 use super::refusal_log::RefusalLog;
@@ -124,7 +124,7 @@ fn http_builder(tasks: Tasks) -> Builder<Tasks> {
     builder
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_timeout(BULK_PING_TIMEOUT)
         .max_concurrent_streams(STREAMS_MAX)
         .max_pending_accept_reset_streams(RESETS_PENDING_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_raft::{DataDir, Node, NodeConfig, SalvageError, salvage};
+use tokio::time::Instant;
 
 use crate::files::*;
 use crate::fixture::*;
@@ -74,6 +75,7 @@ async fn scrubber_rebuilds_a_damaged_or_deleted_snapshot() {
     let node = start(NodeConfig { scrub_interval: SHORT_INTERVAL, ..config() }, copy.path()).await;
     flip_secret(&snapshot_path(copy.path()), 3);
     until("a rebuild", async || (node.stats().snapshots.get() == 1).then_some(())).await;
+    assert_eq!(node.stats().snapshot_scrub_failures.get(), 1);
     fs::rename(copy.path().join(SNAPSHOTS), copy.path().join("elsewhere")).unwrap();
     until("a rebuild", async || (node.stats().snapshots.get() == 2).then_some(())).await;
     node.shutdown().await.unwrap();
@@ -84,10 +86,24 @@ async fn scrubber_rebuilds_a_damaged_or_deleted_snapshot() {
 async fn scrubber_reports_no_false_positives_under_load() {
     let directory = tempfile::tempdir().unwrap();
     let node = start(NodeConfig { scrub_interval: Duration::ZERO, ..busy_config() }, directory.path()).await;
-    for number in 0..500 {
-        node.propose(if number % 3 == 2 { delete(number - 1) } else { create(number, 500) }).await.unwrap();
+    let stats = node.stats();
+    // Counts passes that end during a write, once there is a snapshot to verify.
+    let (mut passes, mut number, started) = (0, 0, Instant::now());
+    while number < 500 || passes < 5 {
+        assert!(started.elapsed() < Duration::from_secs(60), "only {passes} passes during {number} writes");
+        let (before, has_snapshot) = (stats.scrubs.get(), stats.snapshots.get() > 0);
+        node.propose(create(number, 500)).await.unwrap();
+        // A small state keeps the passes short and reuses the pages of the file.
+        if number >= 20 {
+            node.propose(delete(number - 20)).await.unwrap();
+        }
+        passes += u64::from(has_snapshot && stats.scrubs.get() > before);
+        number += 1;
     }
+    assert!(stats.checkpoints.get() >= 5 && stats.snapshots.get() >= 5, "the files must change: {stats:?}");
+    assert_eq!((node.status().fault, stats.snapshot_scrub_failures.get()), (None, 0));
     node.shutdown().await.unwrap();
+    assert!(!directory.path().join("vault.suspect").exists());
 }
 
 /// Earlier releases copied a damaged row into the snapshot, so both copies can have it.

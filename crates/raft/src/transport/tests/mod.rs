@@ -253,6 +253,7 @@ fn heartbeat_response() -> HeartbeatResponse {
         version: "0.1.0".to_owned(),
         is_full: false,
         has_leader_exited: false,
+        has_stalled_commits: false,
     }
 }
 

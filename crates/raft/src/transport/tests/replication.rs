@@ -70,7 +70,7 @@ async fn continues_after_commit_notification() {
 async fn accepts_largest_append() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    // The log reads at most 2 MiB at once. The largest entry is slightly over 1 MiB.
+    // Older releases send up to 2 MiB at once. The largest entry is slightly over 1 MiB.
     let mut longest = append(0, 1024 * 1024);
     longest.entries.push(entry(1, 1024 * 1024));
     let encoded = crate::message::frame::message(longest.clone()).unwrap().len();
