@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::Cluster;
 use crate::run::with_cluster;
 use crate::world::network::LinkFault;
 
@@ -17,7 +16,7 @@ const FAULT_DURATION: Duration = Duration::from_millis(1_500);
 fn exited_leader_is_replaced_in_one_quick_election() {
     for (seed, size) in [(1, 3), (2, 3), (3, 5)] {
         with_cluster(seed, size, |cluster| async move {
-            let (leader, before, killed_at) = (cluster.likely_leader(), term(&cluster), Instant::now());
+            let (leader, before, killed_at) = (cluster.likely_leader(), cluster.term(), Instant::now());
             leader.process().kill();
             let mut servers = cluster.machines.iter().filter_map(|machine| machine.server());
             let follower = servers.next().unwrap();
@@ -26,7 +25,7 @@ fn exited_leader_is_replaced_in_one_quick_election() {
             let barrier = process.run(async move { follower.node.barrier().await }).await;
             let elapsed = killed_at.elapsed();
             sleep(FAULT_DURATION).await;
-            let elections = term(&cluster) - before;
+            let elections = cluster.term() - before;
             let is_quick = matches!(barrier, Some(Ok(_))) && elapsed <= FAILOVER_MAX && elections == 1;
             is_quick.then_some(()).ok_or(format!("{barrier:?} after {elapsed:?} and {elections} elections"))
         });
@@ -36,12 +35,12 @@ fn exited_leader_is_replaced_in_one_quick_election() {
 #[test]
 fn running_leader_is_not_replaced() {
     with_cluster(4, 3, |cluster| async move {
-        let (leader, before) = (cluster.likely_leader(), term(&cluster));
+        let (leader, before) = (cluster.likely_leader(), cluster.term());
         let followers: Vec<u64> = (1..=3).filter(|id| *id != leader.id).collect();
         let refuse = |from, to| cluster.network.inject(from, to, LinkFault::Refusal, FAULT_DURATION);
         let expect_same_term = async |fault: &str| {
             sleep(FAULT_DURATION + FAILOVER_MAX).await;
-            (term(&cluster) == before).then_some(()).ok_or(format!("an election after {fault}"))
+            (cluster.term() == before).then_some(()).ok_or(format!("an election after {fault}"))
         };
         // In turn, so that the first follower's evidence would count if it were kept.
         for &follower in &followers {
@@ -56,10 +55,4 @@ fn running_leader_is_not_replaced() {
         leader.process().set_paused(false);
         expect_same_term("a pause").await
     });
-}
-
-/// The highest term of any running node.
-fn term(cluster: &Cluster) -> u64 {
-    let servers = cluster.machines.iter().filter_map(|machine| machine.server());
-    servers.map(|server| server.node.status().term).max().unwrap()
 }

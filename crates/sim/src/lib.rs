@@ -5,6 +5,7 @@
 //! tests      the CI sample, the soak and the replay of one seed
 //! failover   scenarios that time elections, or expect none
 //! disk_loss  a scenario in which a follower is readmitted under write load
+//! slow_links scenarios that time writes and catch-up under lasting latency and limited bandwidth
 //! run        the phases of one run
 //! faults     which faults are injected, and when
 //! workload   clients, and the history of their requests
@@ -20,6 +21,7 @@ mod disk_loss;
 mod failover;
 mod faults;
 mod run;
+mod slow_links;
 mod tests;
 mod workload;
 mod world;

@@ -14,11 +14,14 @@ use crate::cluster::machine::Machine;
 use crate::faults::{self, Fault};
 use crate::workload::Workload;
 use crate::world::World;
+use crate::world::link::LinkSpeed;
 use crate::world::process::Process;
 use crate::world::trace::Report;
 
 const CLIENTS: usize = 5;
 const ENGINE_CLIENTS: usize = 2;
+/// These runs have slow links in every phase, so all checks of progress apply to them.
+const SLOW_RUNS_PERCENT: u64 = 20;
 const FAULT_PHASE: Duration = Duration::from_secs(10);
 /// The limit for each phase without faults.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,8 +40,19 @@ pub(crate) fn with_cluster<F>(seed: u64, size: u64, scenario: impl FnOnce(Arc<Cl
 where
     F: Future<Output = Result<(), String>> + Send,
 {
+    with_custom_cluster(seed, move |main| Cluster::start(main, size), scenario);
+}
+
+/// Like [`with_cluster`], for the cluster that `start` returns.
+pub(crate) fn with_custom_cluster<F>(
+    seed: u64,
+    start: impl FnOnce(&Arc<Process>) -> Arc<Cluster> + Send + 'static,
+    scenario: impl FnOnce(Arc<Cluster>) -> F + Send + 'static,
+) where
+    F: Future<Output = Result<(), String>> + Send,
+{
     let report = simulate(seed, |main| async move {
-        let cluster = Cluster::start(&main, size);
+        let cluster = start(&main);
         in_time(&cluster, "forming the cluster", all_serve(&cluster, &Workload::new(&cluster))).await?;
         scenario(cluster).await
     });
@@ -73,6 +87,9 @@ async fn phases(main: &Arc<Process>) -> Result<(), String> {
     let size = main.world.random.pick(&[3, 3, 5]);
     main.world.trace.event(&format!("cluster: {size} nodes"), "starting");
     let cluster = Cluster::start(main, size);
+    if main.world.random.percent(SLOW_RUNS_PERCENT) {
+        slow_down(&cluster);
+    }
     let workload = Workload::new(&cluster);
     in_time(&cluster, "forming the cluster", all_serve(&cluster, &workload)).await?;
     in_time(&cluster, "mounting the engines", workload.mount_engines()).await?;
@@ -102,6 +119,16 @@ async fn phases(main: &Arc<Process>) -> Result<(), String> {
     in_time(&cluster, "reading the final state", workload.verify()).await??;
     in_time(&cluster, "expiring the leases", workload.verify_leases()).await??;
     in_time(&cluster, "converging", converge(&cluster)).await
+}
+
+fn slow_down(cluster: &Cluster) {
+    let (random, trace) = (&cluster.world.random, &cluster.world.trace);
+    cluster.set_speeds(|one, other| {
+        let round_trip = Duration::from_millis(random.pick(&[0, 40, 80, 200, 200]));
+        let speed = LinkSpeed { round_trip, megabits_per_second: random.pick(&[10, 100]) };
+        trace.event("cluster: slow link", format_args!("{one} to {other}: {speed:?}"));
+        speed
+    });
 }
 
 pub(crate) async fn in_time<T>(

@@ -77,6 +77,6 @@ fn run_seeds(seeds: Range<u64>) {
 }
 
 #[expect(clippy::disallowed_methods, reason = "test settings")]
-fn variable(name: &str) -> Option<u64> {
+pub(crate) fn variable(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }

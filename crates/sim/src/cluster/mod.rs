@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use self::machine::Machine;
 use crate::world::World;
 use crate::world::database::DatabaseServer;
+use crate::world::link::LinkSpeed;
 use crate::world::network::{Network, address};
 use crate::world::process::Process;
 
@@ -31,12 +32,35 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn start(main: &Arc<Process>, size: u64) -> Arc<Cluster> {
+        Cluster::start_with(main, size, |defaults| with_small_limits(&main.world, defaults))
+    }
+
+    /// `configure` receives each node's default settings.
+    pub(crate) fn start_with(
+        main: &Arc<Process>,
+        size: u64,
+        configure: impl Fn(NodeConfig) -> NodeConfig,
+    ) -> Arc<Cluster> {
         let (world, network) = (Arc::clone(&main.world), Network::new(&main.world));
         let database = DatabaseServer::new(main);
-        let machine = |id| Machine::new(&world, &database, config(&world, id, size));
+        let machine = |id| Machine::new(&world, &database, configure(default_config(id, size)));
         let machines: Vec<_> = (1..=size).map(machine).collect();
         machines.iter().for_each(|machine| main.spawn(Arc::clone(machine).supervise(Arc::clone(&network))));
         Arc::new(Cluster { world, network, database, machines })
+    }
+
+    /// Sets the speed of the link between each pair of nodes.
+    pub(crate) fn set_speeds(&self, speed: impl Fn(u64, u64) -> LinkSpeed) {
+        for machine in &self.machines {
+            (1..machine.id)
+                .for_each(|other| self.network.set_speed(other, machine.id, speed(other, machine.id)));
+        }
+    }
+
+    /// The highest term of any running node.
+    pub(crate) fn term(&self) -> u64 {
+        let servers = self.machines.iter().filter_map(|machine| machine.server());
+        servers.map(|server| server.node.status().term).max().unwrap()
     }
 
     pub(crate) fn any(&self) -> Arc<Machine> {
@@ -64,12 +88,15 @@ impl Cluster {
     }
 }
 
+fn default_config(node_id: u64, size: u64) -> NodeConfig {
+    let peers = (1..=size).map(|id| (id, address(id))).collect();
+    NodeConfig { address: address(node_id), peers, ..NodeConfig::new(node_id, [0; RANDOM_ID_BYTES]) }
+}
+
 /// Small limits, so that a run of seconds includes checkpoints, snapshots, purges and scrubs.
-fn config(world: &World, node_id: u64, size: u64) -> NodeConfig {
+fn with_small_limits(world: &World, defaults: NodeConfig) -> NodeConfig {
     let random = &world.random;
     NodeConfig {
-        address: address(node_id),
-        peers: (1..=size).map(|id| (id, address(id))).collect(),
         checkpoint_interval: random.millis(700..6_000),
         checkpoint_bytes_max: random.pick(&[8 << 10, 8 << 20]),
         snapshot_every_entries: random.pick(&[10, 25, 60, 4_000]),
@@ -78,6 +105,6 @@ fn config(world: &World, node_id: u64, size: u64) -> NodeConfig {
         log_entries_kept: random.pick(&[0, 3, 9]),
         scrub_interval: random.millis(3_000..20_000),
         state_cache_bytes: random.pick(&[0, 1 << 20]),
-        ..NodeConfig::new(node_id, [0; RANDOM_ID_BYTES])
+        ..defaults
     }
 }

@@ -16,6 +16,8 @@ use crate::cluster::server::ADMIN_TOKEN;
 use crate::world::blocking_pool::synchronous;
 
 const TIMEOUT: Duration = Duration::from_millis(1_200);
+/// On slow links, a client also waits for this many round trips.
+const TIMEOUT_ROUND_TRIPS: u32 = 12;
 
 pub(super) struct Request {
     /// Names the operation in the counts.
@@ -141,7 +143,8 @@ impl Client {
 
     pub(super) async fn send_to(&self, machine: &Machine, request: &Request) -> Option<Response> {
         let (trace, Request { name, line, .. }) = (&self.cluster.world.trace, request);
-        let Some(response) = exchange(machine, request).await else {
+        let limit = TIMEOUT + self.cluster.network.longest_round_trip() * TIMEOUT_ROUND_TRIPS;
+        let Some(response) = exchange(machine, request, limit).await else {
             trace.event("request: no response", format_args!("{line} at node {}", machine.id));
             return None;
         };
@@ -162,7 +165,7 @@ impl Client {
     }
 }
 
-async fn exchange(machine: &Machine, request: &Request) -> Option<Response> {
+async fn exchange(machine: &Machine, request: &Request, limit: Duration) -> Option<Response> {
     let (server, http, uses_blocking_pool) =
         (machine.server()?, request.to_http(), request.uses_blocking_pool);
     let handle = Box::pin(async move {
@@ -172,5 +175,5 @@ async fn exchange(machine: &Machine, request: &Request) -> Option<Response> {
     let world = Arc::clone(&machine.process().world);
     let task =
         async move { if uses_blocking_pool { synchronous(&world, handle).await } else { handle.await } };
-    timeout(TIMEOUT, machine.process().run(task)).await.ok()??
+    timeout(limit, machine.process().run(task)).await.ok()??
 }

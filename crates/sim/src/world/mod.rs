@@ -4,6 +4,7 @@ pub(crate) mod blocking_pool;
 pub(crate) mod clock;
 pub(crate) mod database;
 pub(crate) mod disk;
+pub(crate) mod link;
 pub(crate) mod network;
 pub(crate) mod process;
 pub(crate) mod random;

@@ -9,16 +9,19 @@ use std::{fmt, io};
 use bytes::Bytes;
 use futures::future::{BoxFuture, pending};
 use futures::{StreamExt, stream};
-use hyperion_vault_raft::{CallHandler, CallNetwork, Frames};
+use hyperion_vault_raft::{CallHandler, CallNetwork, Frames, TrafficClass};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, UnboundedSender};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::World;
+use super::link::{Link, LinkSpeed};
 use super::process::Process;
 
 /// Stands for the HTTP/2 keep-alive: a call breaks if a frame is held back for longer.
 const HOLD_MAX: Duration = Duration::from_secs(2);
+/// Stands for flow control: a sender waits while it has more than this queued.
+const SEND_AHEAD_MAX: Duration = Duration::from_millis(1_700);
 
 /// A fault on the link from one node to another.
 #[derive(Clone, Copy)]
@@ -45,6 +48,8 @@ pub(crate) struct Network {
     world: Arc<World>,
     listeners: Mutex<BTreeMap<u64, Weak<Listener>>>,
     faults: Mutex<BTreeMap<(u64, u64), (LinkFault, Instant)>>,
+    /// Any other link takes a few milliseconds for a frame of any size.
+    slow_links: Mutex<BTreeMap<(u64, u64), Link>>,
 }
 
 struct Listener {
@@ -70,7 +75,12 @@ pub(crate) fn address(node_id: u64) -> String {
 
 impl Network {
     pub(crate) fn new(world: &Arc<World>) -> Arc<Network> {
-        Arc::new(Network { world: Arc::clone(world), listeners: Mutex::default(), faults: Mutex::default() })
+        Arc::new(Network {
+            world: Arc::clone(world),
+            listeners: Mutex::default(),
+            faults: Mutex::default(),
+            slow_links: Mutex::default(),
+        })
     }
 
     pub(crate) fn endpoint(self: &Arc<Self>, process: &Arc<Process>) -> Arc<dyn CallNetwork> {
@@ -79,6 +89,23 @@ impl Network {
 
     pub(crate) fn inject(&self, from: u64, to: u64, fault: LinkFault, duration: Duration) {
         self.faults.lock().insert((from, to), (fault, Instant::now() + duration));
+    }
+
+    /// Slows both directions for the rest of the run. Faults add to it.
+    pub(crate) fn set_speed(&self, one: u64, other: u64, speed: LinkSpeed) {
+        self.slow_links.lock().extend([((one, other), Link::new(speed)), ((other, one), Link::new(speed))]);
+    }
+
+    pub(crate) fn longest_round_trip(&self) -> Duration {
+        self.slow_links.lock().values().map(|link| link.speed.round_trip).max().unwrap_or_default()
+    }
+
+    /// Returns the time until the frame has left the sender.
+    fn transmit(&self, flow: Flow, class: TrafficClass, bytes: usize) -> Duration {
+        self.slow_links
+            .lock()
+            .get_mut(&(flow.from, flow.to))
+            .map_or(Duration::ZERO, |link| link.transmit(class, bytes))
     }
 
     /// Returns `None` if a call is refused.
@@ -93,7 +120,8 @@ impl Network {
     /// Returns when a frame that is sent now arrives, or else when the receiver sees the call break.
     fn arrival(&self, flow: Flow) -> Result<Instant, Instant> {
         let (random, now) = (&self.world.random, Instant::now());
-        let normal = now + random.millis(1..4);
+        let latency = self.slow_links.lock().get(&(flow.from, flow.to)).map(|link| link.speed.round_trip / 2);
+        let normal = now + latency.unwrap_or_default() + random.millis(1..4);
         let fault = self.faults.lock().get(&(flow.from, flow.to)).copied();
         let Some((fault, until)) = fault.filter(|(_, until)| *until > normal) else { return Ok(normal) };
         let held = if until > now + HOLD_MAX { Err(now + HOLD_MAX) } else { Ok(until) };
@@ -113,14 +141,18 @@ impl Network {
     }
 
     /// Sends `frames` until they end, or until the sender learns that the receiver is gone.
-    async fn send(&self, flow: Flow, mut frames: Frames, wire: UnboundedSender<Packet>) {
+    async fn send(&self, flow: Flow, class: TrafficClass, mut frames: Frames, wire: UnboundedSender<Packet>) {
         let forward = async {
             loop {
                 let frame = frames.next().await;
                 let packet = self.arrival(flow).map_or_else(|at| (at, reset()), |at| (at, frame));
                 let Some(Ok(bytes)) = &packet.1 else { return drop(wire.send(packet)) };
                 self.world.trace.digest(bytes);
-                drop(wire.send(packet));
+                let queued = self.transmit(flow, class, bytes.len());
+                drop(wire.send((packet.0 + queued, packet.1)));
+                if let Some(excess) = queued.checked_sub(SEND_AHEAD_MAX) {
+                    sleep(excess).await;
+                }
             }
         };
         let cancelled = async {
@@ -159,7 +191,7 @@ struct Endpoint {
 }
 
 impl CallNetwork for Endpoint {
-    fn call(&self, address: &str, method: &'static str, request: Frames) -> Frames {
+    fn call(&self, address: &str, method: &'static str, class: TrafficClass, request: Frames) -> Frames {
         let (from, to) = (self.process.node_id, address.trim_start_matches("node:").parse().unwrap());
         let (response_wire, response) = wire();
         let Some(listener) = self.network.listener(from, to) else {
@@ -173,7 +205,7 @@ impl CallNetwork for Endpoint {
         }
         let ((request_wire, received), network) = (wire(), Arc::clone(&self.network));
         self.process.spawn(async move {
-            network.send(Flow { from, to, method: Some(method) }, request, request_wire).await
+            network.send(Flow { from, to, method: Some(method) }, class, request, request_wire).await
         });
         let (network, handler) = (Arc::clone(&self.network), Arc::clone(&listener.handler));
         listener.process.spawn(async move {
@@ -181,7 +213,7 @@ impl CallNetwork for Endpoint {
             let mut received = received.peekable();
             if matches!(Pin::new(&mut received).peek().await, Some(Ok(_))) {
                 let frames = handler(method, received.boxed());
-                network.send(Flow { from: to, to: from, method: None }, frames, response_wire).await;
+                network.send(Flow { from: to, to: from, method: None }, class, frames, response_wire).await;
             }
         });
         response
