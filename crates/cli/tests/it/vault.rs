@@ -27,6 +27,8 @@ pub(crate) struct Vault {
     dir: TempDir,
     /// Command prefix that wraps the server, for example to enter a network namespace.
     launcher: Vec<String>,
+    /// The binary for the next start.
+    pub(crate) program: String,
     settings: BTreeMap<String, String>,
     running: Option<Running>,
     pub(crate) http: Client,
@@ -62,7 +64,8 @@ impl Vault {
         let dir = TempDir::new().unwrap();
         // Plain HTTP needs no CA certificates, and the system's are slow to load.
         let http = Client::builder().tls_certs_only([]).build().unwrap();
-        Vault { dir, launcher: Vec::new(), settings, running: None, http }
+        let program = env!("CARGO_BIN_EXE_hyperion-vault").to_owned();
+        Vault { dir, launcher: Vec::new(), program, settings, running: None, http }
     }
 
     /// Sets a wrapper command, which must `exec` the server.
@@ -109,7 +112,7 @@ impl Vault {
 
     /// Builds the server command, redirecting its output to freshly truncated log files.
     pub(crate) fn command(&self) -> Command {
-        let own = [env!("CARGO_BIN_EXE_hyperion-vault").to_owned(), "server".to_owned()];
+        let own = [self.program.clone(), "server".to_owned()];
         let words: Vec<_> = self.launcher.iter().chain(&own).collect();
         let mut command = Command::new(words[0]);
         command

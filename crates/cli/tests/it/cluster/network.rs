@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
+use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 
 use hyperion_vault_fixtures::{prerequisite, signal};
@@ -129,6 +130,24 @@ impl Network {
 
     pub(super) fn unblock_raft_port(&self, id: u64) {
         nft(&self.namespace(id), "flush set inet cuts blocked");
+    }
+
+    /// The test's own IP address on the client network.
+    pub(super) fn test_host(&self) -> String {
+        format!("198.19.{}.{CLIENTS_HOST}", self.slot.number)
+    }
+
+    /// Sends new Raft connections from `from` to `to` through `proxy`, which reaches `to` on the client network.
+    pub(super) fn divert(&self, from: u64, to: u64, proxy: SocketAddr) {
+        let translate = |node, hook: &str, host: String, target: String| {
+            let rule = format!("ip daddr {host} tcp dport {} dnat to {target}", super::RAFT_PORT);
+            let chain = format!("chain {hook} {{ type nat hook {hook} priority -100; {rule}; }}");
+            nft(&self.namespace(node), &format!("table ip proxies {{ {chain}; }}"));
+        };
+        translate(from, "output", self.node_host(to), proxy.to_string());
+        translate(to, "prerouting", self.api_host(to), self.node_host(to));
+        // The proxy has no route to the peer network, so the connections must come from the client network.
+        ip(&format!("-n {} route add {} dev api", self.namespace(from), self.node_host(to)));
     }
 
     /// Takes the node's peer link down.

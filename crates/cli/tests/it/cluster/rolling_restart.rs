@@ -13,7 +13,7 @@ const WRITERS: usize = 4;
 const LOAD: Duration = Duration::from_millis(500);
 
 /// Asserts that a client that retries only on 503 and refused connections would see no failure.
-fn expect_nothing_lost(written: &WriteResults) {
+pub(super) fn expect_nothing_lost(written: &WriteResults) {
     written.expect_no_failure();
     assert_eq!(written.stats.broken, Vec::<String>::new());
     assert!(written.count() > WRITERS, "too little load: {}", written.count());

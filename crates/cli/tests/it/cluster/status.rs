@@ -35,6 +35,10 @@ impl Status {
         self.0["quorum"] == true
     }
 
+    pub(super) fn committing(&self) -> Option<bool> {
+        self.0["committing"].as_bool()
+    }
+
     pub(super) fn feature_level(&self) -> Option<u64> {
         self.0["feature_level"].as_u64()
     }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{Cluster, until};
 use crate::vault::{ADMIN, expect};
 
-fn run(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String) {
+pub(super) fn run(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String) {
     let addresses: Vec<_> = (1..=3).map(|id| cluster.url(id)).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
     command.args(args).env_clear().env("VAULT_ADDR", addresses.join(",")).env("VAULT_TOKEN", ADMIN);
