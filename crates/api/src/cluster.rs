@@ -8,6 +8,45 @@ pub const WARNING_HEADER: &str = "x-vault-warning";
 pub const TOKENLESS_READS_HEADER: &str = "x-vault-tokenless-reads";
 
 /// `GET /v1/admin/cluster`: the responding node's view of the cluster.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = ClusterInfo))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterReport {
+    /// 32 hexadecimal digits, generated when the cluster is formed or recovered.
+    pub cluster_id: Option<String>,
+    pub leader: Option<u64>,
+    pub term: u64,
+    pub feature_level: u32,
+    /// Whether there is a leader and a majority of voters responded recently.
+    pub quorum: bool,
+    /// Whether a quorum confirms the leader, and the leader commits its entries. Older releases omit it.
+    pub committing: Option<bool>,
+    pub nodes: Vec<NodeReport>,
+}
+
+/// A cluster member. Fields are `null` if the member has not reported them.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = NodeInfo))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeReport {
+    pub id: u64,
+    /// `host:port`, or empty if the node has no cluster address.
+    pub address: String,
+    pub role: NodeRole,
+    pub voter: bool,
+    pub term: Option<u64>,
+    pub log_index: Option<u64>,
+    pub applied_index: Option<u64>,
+    /// Number of log entries by which the node trails the leader.
+    pub lag: Option<u64>,
+    pub last_contact_ms: Option<u64>,
+    /// Round trip from the responding node, or `null` while the member is unreachable.
+    pub round_trip_ms: Option<u64>,
+    /// Offset of the node's clock from cluster time. Positive means ahead.
+    pub clock_skew_ms: Option<i64>,
+    pub feature_level: Option<u32>,
+    pub version: Option<String>,
+}
+
+/// A subset of [`ClusterReport`]. Programs match its fields exhaustively, so it can't gain any.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
@@ -21,7 +60,7 @@ pub struct ClusterInfo {
     pub nodes: Vec<NodeInfo>,
 }
 
-/// A cluster member. Fields are `null` if the member has not reported them.
+/// A subset of [`NodeReport`].
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {

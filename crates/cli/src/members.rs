@@ -2,7 +2,7 @@
 
 use clap::Args;
 use hyperion_vault_api::client::ClientError;
-use hyperion_vault_api::cluster::{ClusterInfo, NodeRole};
+use hyperion_vault_api::cluster::{ClusterInfo, ClusterReport, NodeRole};
 use serde::Serialize;
 
 use crate::confirm::confirm;
@@ -82,11 +82,11 @@ pub(crate) struct StepDownArgs {
 
 pub(crate) fn status(args: &StatusArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
-    let cluster = block_on(async { client.cluster().await.map_err(with_hint) })?;
+    let cluster = block_on(async { client.cluster_report().await.map_err(with_hint) })?;
     output::print(&args.format, &cluster, members_table)
 }
 
-fn members_table(cluster: &ClusterInfo) -> String {
+fn members_table(cluster: &ClusterReport) -> String {
     let rows = cluster.nodes.iter().map(|node| {
         let role = serde_json::to_value(node.role).ok().and_then(|role| role.as_str().map(str::to_owned));
         [
@@ -97,11 +97,22 @@ fn members_table(cluster: &ClusterInfo) -> String {
             or_dash(node.lag),
             or_dash(node.last_contact_ms.map(|ms| format!("{ms} ms ago"))),
             or_dash(node.version.as_ref()),
+            or_dash(node.round_trip_ms.map(|ms| format!("{ms} ms"))),
         ]
     });
-    let members = table(["ID", "ADDRESS", "ROLE", "VOTER", "LAG", "LAST CONTACT", "VERSION"], rows);
+    let members =
+        table(["ID", "ADDRESS", "ROLE", "VOTER", "LAG", "LAST CONTACT", "VERSION", "ROUND TRIP"], rows);
     let quorum = if cluster.quorum { "quorum available" } else { "NO QUORUM" };
-    format!("{members}\ncluster {}, term {}, {quorum}", or_dash(cluster.cluster_id.as_ref()), cluster.term)
+    let commits = match cluster.committing {
+        Some(true) => ", commits succeed",
+        Some(false) => ", COMMITS FAIL",
+        None => "",
+    };
+    format!(
+        "{members}\ncluster {}, term {}, {quorum}{commits}",
+        or_dash(cluster.cluster_id.as_ref()),
+        cluster.term
+    )
 }
 
 pub(crate) fn add(args: &AddArgs) -> anyhow::Result<()> {

@@ -1,9 +1,11 @@
 //! Handlers for cluster status and membership.
 
+use std::time::Duration;
+
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::cluster::{
-    AddNodeRequest, ClusterInfo, MemberAnswer, NodeInfo, NodeRole, StepDownAnswer, TOKENLESS_READS_HEADER,
-    WARNING_HEADER,
+    AddNodeRequest, ClusterReport, MemberAnswer, NodeReport, NodeRole, StepDownAnswer,
+    TOKENLESS_READS_HEADER, WARNING_HEADER,
 };
 use hyperion_vault_app::cluster::{Cluster, ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::error::AppError;
@@ -63,20 +65,21 @@ fn parse_parameter(call: &mut Call) -> Result<NodeId, AppError> {
     NodeId::new(id.ok_or_else(|| AppError::Invalid("the node ID in the path must be a number".to_owned()))?)
 }
 
-fn info(overview: ClusterOverview) -> ClusterInfo {
+fn info(overview: ClusterOverview) -> ClusterReport {
     let status = overview.status;
-    ClusterInfo {
+    ClusterReport {
         cluster_id: status.lineage_id.map(|lineage| lineage.to_string()),
         leader: status.leader,
         term: status.term,
         feature_level: overview.feature_level,
         quorum: status.quorum,
+        committing: Some(status.committing),
         nodes: status.members.into_iter().map(node_info).collect(),
     }
 }
 
-fn node_info(member: MemberStatus) -> NodeInfo {
-    NodeInfo {
+fn node_info(member: MemberStatus) -> NodeReport {
+    NodeReport {
         id: member.node_id,
         address: member.address,
         role: member.role.filter(|_| member.reachable).map_or(NodeRole::Unreachable, node_role),
@@ -85,13 +88,16 @@ fn node_info(member: MemberStatus) -> NodeInfo {
         log_index: member.last_log_index,
         applied_index: member.applied_index,
         lag: member.lag,
-        last_contact_ms: member
-            .last_contact
-            .map(|contact| u64::try_from(contact.as_millis()).unwrap_or(u64::MAX)),
+        last_contact_ms: member.last_contact.map(millis),
+        round_trip_ms: member.round_trip.map(millis),
         clock_skew_ms: member.clock_skew_ms,
         feature_level: member.feature_level,
         version: member.version,
     }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn node_role(role: Role) -> NodeRole {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditPage};
-use crate::cluster::{ClusterInfo, MemberAnswer, StepDownAnswer, WARNING_HEADER};
+use crate::cluster::{ClusterInfo, ClusterReport, MemberAnswer, StepDownAnswer, WARNING_HEADER};
 use crate::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
 use crate::lockouts::LockoutInfo;
 use crate::roles::{Permission, RoleInfo};
@@ -212,6 +212,11 @@ impl Client {
     /// `GET /v1/admin/cluster`.
     pub async fn cluster(&self) -> Result<ClusterInfo, ClientError> {
         Ok(self.cluster_with_warnings().await?.0)
+    }
+
+    /// `GET /v1/admin/cluster`, with whether commits succeed and the round trip to each member.
+    pub async fn cluster_report(&self) -> Result<ClusterReport, ClientError> {
+        read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/cluster"))).await?).await
     }
 
     /// `GET /v1/admin/cluster`, with the warnings about the responding node's configuration.

@@ -32,7 +32,7 @@ pub(super) fn all(
         tls_metric(tls),
         log_metric(),
     ]);
-    metrics.collect()
+    metrics.chain(replication_metrics(node)).collect()
 }
 
 fn log_metric() -> ObservedMetric {
@@ -150,6 +150,36 @@ fn consensus_metrics(node: &Arc<Node>) -> [ObservedMetric; 12] {
             meta::feature_level(&*node.view()).ok().map(i64::from)
         }),
     ]
+}
+
+fn replication_metrics(node: &Arc<Node>) -> [ObservedMetric; 3] {
+    [
+        gauge("cluster_committing", "1 if this node sees the leader commit, else 0", node, |node| {
+            Some(i64::from(node.cluster().committing))
+        }),
+        member_gauge("member_round_trip_ms", "Round trip from this node to a member", node, |member| {
+            i64::try_from(member.round_trip?.as_millis()).ok()
+        }),
+        member_gauge("member_lag_entries", "Entries by which a member trails the leader", node, |member| {
+            member.lag.map(signed)
+        }),
+    ]
+}
+
+fn member_gauge(
+    name: &'static str,
+    help: &'static str,
+    node: &Arc<Node>,
+    read: fn(&MemberStatus) -> Option<i64>,
+) -> ObservedMetric {
+    let node = Arc::clone(node);
+    let read = move || {
+        let members = node.cluster().members.into_iter();
+        Some(MetricValue::PerMember(
+            members.filter_map(|member| Some((member.node_id, read(&member)?))).collect(),
+        ))
+    };
+    ObservedMetric { name, help, read: Box::new(read) }
 }
 
 fn rewrap_metrics(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {

@@ -9,7 +9,7 @@ use futures::stream;
 use hyperion_vault_app::cluster::{ClusterOverview, NewNode, NodeId};
 use hyperion_vault_app::engines::LeaseStatus;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::ports::{MemberStatus, Role};
+use hyperion_vault_app::ports::{ClusterStatus, MemberStatus, Role};
 use hyperion_vault_app::recovery_key::Coverage;
 use hyperion_vault_app::rewrap::RewrapProgress;
 use hyperion_vault_audit::{Action as AuditAction, Outcome, Query};
@@ -39,6 +39,10 @@ const SEE_OTHER: u16 = 303;
 const HEALTH_PATH: &str = "/ui/health";
 /// Clock skew above this threshold raises an alert.
 const SKEW_MS_MAX: u64 = 1_000;
+/// A longer round trip raises an alert. It is the supported 200 ms plus a margin for load.
+const ROUND_TRIP_MS_MAX: u64 = 300;
+/// A larger lag raises an alert. Members report four times a second, so a busy cluster always shows some.
+const LAG_ENTRIES_MAX: u64 = 5_000;
 /// A token that expires within this period raises an alert.
 const EXPIRY_WARNING_PERIOD: Seconds = Seconds::new(7 * 86_400);
 /// An older backup raises an alert. This applies to clusters too, because deletions replicate to every node.
@@ -187,12 +191,7 @@ impl WebUi {
         alerts.extend(failures);
         let leases = self.engines.status()?;
         alerts.extend(lease_alerts(&leases, user));
-        alerts.extend(status.members.iter().filter_map(|member| node_alert(member, user.now)));
-        let voters = status.members.iter().filter(|member| member.voter);
-        let reachable = voters.clone().filter(|member| member.reachable).count();
-        if voters.clone().count() > 1 && reachable <= voters.count() / 2 + 1 && reachable < nodes.len() {
-            alerts.push(Alert::QuorumAtRisk);
-        }
+        alerts.extend(cluster_alerts(&status, user.now));
         if has_policies && call.reads_without_token() {
             alerts.push(Alert::TokenlessReads);
         }
@@ -283,14 +282,36 @@ fn last_contact_at(member: &MemberStatus, now: Timestamp) -> Option<Timestamp> {
     Some(Timestamp::from_unix_ms(now.as_unix_ms().saturating_sub(ago_ms)))
 }
 
-fn node_alert(member: &MemberStatus, now: Timestamp) -> Option<Alert> {
+fn round_trip_ms(member: &MemberStatus) -> Option<u64> {
+    member.round_trip.map(|round_trip| u64::try_from(round_trip.as_millis()).unwrap_or(u64::MAX))
+}
+
+fn cluster_alerts(status: &ClusterStatus, now: Timestamp) -> Vec<Alert> {
+    let mut alerts = Vec::from_iter((!status.committing).then_some(Alert::CommitsFailing));
+    alerts.extend(status.members.iter().flat_map(|member| node_alerts(member, now)));
+    let voters = status.members.iter().filter(|member| member.voter);
+    let reachable = voters.clone().filter(|member| member.reachable).count();
+    if voters.clone().count() > 1 && reachable <= voters.count() / 2 + 1 && reachable < status.members.len() {
+        alerts.push(Alert::QuorumAtRisk);
+    }
+    alerts
+}
+
+fn node_alerts(member: &MemberStatus, now: Timestamp) -> Vec<Alert> {
     let node = member.node_id;
     if !member.reachable {
         let since = last_contact_at(member, now);
-        return Some(Alert::NodeUnreachable { node, address: member.address.clone(), since });
+        return vec![Alert::NodeUnreachable { node, address: member.address.clone(), since }];
     }
-    let skew_ms = member.clock_skew_ms.filter(|skew| skew.unsigned_abs() > SKEW_MS_MAX)?;
-    Some(Alert::ClockSkew { node, skew_ms })
+    let skew = member.clock_skew_ms.filter(|skew| skew.unsigned_abs() > SKEW_MS_MAX);
+    let round_trip = round_trip_ms(member).filter(|ms| *ms > ROUND_TRIP_MS_MAX);
+    let lag = member.lag.filter(|entries| *entries > LAG_ENTRIES_MAX);
+    let alerts = [
+        skew.map(|skew_ms| Alert::ClockSkew { node, skew_ms }),
+        round_trip.map(|round_trip_ms| Alert::SlowLink { node, round_trip_ms }),
+        lag.map(|entries| Alert::NodeLagging { node, entries }),
+    ];
+    alerts.into_iter().flatten().collect()
 }
 
 fn node(member: &MemberStatus, now: Timestamp) -> Node {
@@ -304,6 +325,7 @@ fn node(member: &MemberStatus, now: Timestamp) -> Node {
             _ => NodeState::Follower,
         },
         behind: member.lag,
+        round_trip_ms: round_trip_ms(member),
         clock_skew_ms: member.clock_skew_ms,
         version: member.version.clone(),
         last_contact_at: last_contact_at(member, now),

@@ -52,6 +52,15 @@ pub enum Alert {
     },
     /// The cluster cannot lose another voter and still have a quorum.
     QuorumAtRisk,
+    CommitsFailing,
+    SlowLink {
+        node: u64,
+        round_trip_ms: u64,
+    },
+    NodeLagging {
+        node: u64,
+        entries: u64,
+    },
     /// Policies exist, but the native API serves reads without a token.
     TokenlessReads,
     ClockSkew {
@@ -77,6 +86,8 @@ impl Alert {
             self,
             Alert::TokenExpiring { .. }
                 | Alert::QuorumAtRisk
+                | Alert::SlowLink { .. }
+                | Alert::NodeLagging { .. }
                 | Alert::TokenlessReads
                 | Alert::ClockSkew { .. }
                 | Alert::BackupStale { .. }

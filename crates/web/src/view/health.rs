@@ -44,6 +44,8 @@ pub struct Node {
     pub state: NodeState,
     /// Replication lag in log entries.
     pub behind: Option<u64>,
+    /// Measured from the node that serves the page.
+    pub round_trip_ms: Option<u64>,
     pub clock_skew_ms: Option<i64>,
     pub version: Option<String>,
     pub last_contact_at: Option<Timestamp>,
@@ -146,6 +148,10 @@ impl Health {
     /// Whether leadership can be transferred.
     fn has_follower(&self) -> bool {
         self.nodes.iter().any(|node| node.state == NodeState::Follower)
+    }
+
+    fn is_committing(&self) -> bool {
+        !self.alerts.contains(&Alert::CommitsFailing)
     }
 
     fn may_resume(&self) -> bool {

@@ -29,7 +29,7 @@ const CURL: &str = r#"curl() {
 "#;
 
 /// Numeric fields that differ between runs or builds. Any number matches.
-const VARYING_NUMBERS: [&str; 10] = [
+const VARYING_NUMBERS: [&str; 11] = [
     "seq",
     "next_before",
     "leader",
@@ -38,6 +38,7 @@ const VARYING_NUMBERS: [&str; 10] = [
     "applied_index",
     "lag",
     "last_contact_ms",
+    "round_trip_ms",
     "clock_skew_ms",
     "feature_level",
 ];
