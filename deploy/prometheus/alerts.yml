@@ -29,6 +29,31 @@ groups:
         annotations:
           summary: No leader has a quorum, so writes fail
           action: Restore a majority of the nodes. See docs/recovery.md for quorum loss.
+      - alert: VaultCommitsFailing
+        expr: avg_over_time(hyperion_vault_cluster_committing[1m]) < 0.5
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Writes through a node are not being committed
+          action: Run `hyperion-vault cluster status`, and check the disks and links. See docs/regions.md.
+      - alert: VaultSlowLink
+        expr: hyperion_vault_member_round_trip_ms > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The round trip to a member is well above the supported 200 ms
+          action: Check the link and the load on both nodes. See docs/regions.md.
+      # A busy cluster always shows some lag, so it is compared with the rate of writes.
+      - alert: VaultMemberLagging
+        expr: |
+          hyperion_vault_member_lag_entries
+            > ignoring (member) group_left increase(hyperion_vault_raft_entries_applied_total[2m])
+          and ignoring (member) hyperion_vault_raft_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A member is more than two minutes behind the leader
+          action: Check its disk and the bandwidth of its link. See docs/regions.md.
       - alert: VaultUnrecordedRequests
         expr: increase(hyperion_vault_unrecorded_requests_total[5m]) > 0
         labels: {severity: critical}

@@ -28,6 +28,39 @@ tests:
         alertname: VaultWithoutLeader
         exp_alerts:
           - {exp_labels: {severity: critical, job: hyperion-vault}, exp_annotations: *without_leader}
+  - name: reports failing commits, and only the slow and lagging member
+    interval: 1m
+    input_series:
+      - {series: 'hyperion_vault_cluster_committing', values: '1x10 0x20'}
+      - {series: 'hyperion_vault_raft_is_leader', values: '1x30'}
+      - {series: 'hyperion_vault_raft_entries_applied_total', values: '0+6000x30'}
+      - {series: 'hyperion_vault_member_round_trip_ms{member="2"}', values: '210x30'}
+      - {series: 'hyperion_vault_member_round_trip_ms{member="3"}', values: '450x30'}
+      - {series: 'hyperion_vault_member_lag_entries{member="2"}', values: '50x30'}
+      - {series: 'hyperion_vault_member_lag_entries{member="3"}', values: '0+3000x30'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: VaultCommitsFailing, exp_alerts: []}
+      - eval_time: 20m
+        alertname: VaultCommitsFailing
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Writes through a node are not being committed
+              action: Run `hyperion-vault cluster status`, and check the disks and links. See docs/regions.md.
+      - eval_time: 20m
+        alertname: VaultSlowLink
+        exp_alerts:
+          - exp_labels: {severity: warning, member: "3"}
+            exp_annotations:
+              summary: The round trip to a member is well above the supported 200 ms
+              action: Check the link and the load on both nodes. See docs/regions.md.
+      - eval_time: 20m
+        alertname: VaultMemberLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, member: "3"}
+            exp_annotations:
+              summary: A member is more than two minutes behind the leader
+              action: Check its disk and the bandwidth of its link. See docs/regions.md.
   - name: ignores 503 responses to probes
     interval: 15s
     input_series:
