@@ -146,6 +146,71 @@ groups:
         annotations:
           summary: A node's disk is too full to accept writes
           action: Free disk space. See docs/recovery.md.
+      - alert: VaultDiskSpaceLow
+        expr: hyperion_vault_disk_free_bytes < 512 * 2^20
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A data disk has less than 512 MiB free
+          action: Add disk space or delete data. See docs/limits.md.
+      - alert: VaultAuditDiskSpaceLow
+        expr: hyperion_vault_audit_disk_free_bytes < 256 * 2^20
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An audit log's disk has less than 256 MiB free
+          action: Add disk space or keep fewer segments. See docs/audit.md.
+      - alert: VaultTokensNearLimit
+        expr: max by (job) (hyperion_vault_service_tokens / hyperion_vault_service_tokens_limit) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster is near its limit of service tokens
+          action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - alert: VaultOneTimeValuesNearLimit
+        expr: max by (job) (hyperion_vault_one_time_values / hyperion_vault_one_time_values_limit) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster is near its limit on the number of wrapped responses and shares
+          action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - alert: VaultOneTimeBytesNearLimit
+        expr: max by (job) (hyperion_vault_one_time_bytes / hyperion_vault_one_time_bytes_limit) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster is near its limit on the size of wrapped responses and shares
+          action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - alert: VaultOwnerNearTokenQuota
+        expr: max by (job) (hyperion_vault_owner_tokens / hyperion_vault_owner_tokens_limit) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An owner is near its quota of service tokens
+          action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - alert: VaultOwnerNearOneTimeQuota
+        expr: max by (job) (hyperion_vault_owner_one_time_bytes / hyperion_vault_owner_one_time_bytes_limit) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An owner is near its quota of wrapped responses and shares
+          action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - alert: VaultOwnerNearCubbyholeQuota
+        expr: max by (job) (hyperion_vault_owner_cubbyhole_bytes / hyperion_vault_owner_cubbyhole_bytes_limit) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An owner is near its quota of cubbyhole space
+          action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - alert: VaultBackupOld
+        expr: |
+          time() - max by (job) (hyperion_vault_last_backup_seconds)
+          > 2 * max by (job) (hyperion_vault_backup_interval_seconds > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The newest scheduled backup is more than two intervals old
+          action: Check the leader's log and the backup store. See docs/backup.md.
       - alert: VaultCertificateExpires
         expr: hyperion_vault_tls_certificate_expires_seconds - time() < 14 * 86400
         labels: {severity: warning}

@@ -18,6 +18,98 @@ tests:
             exp_annotations: &without_leader
               summary: No leader has a quorum, so writes fail
               action: Restore a majority of the nodes. See docs/recovery.md for quorum loss.
+  - name: fires near each shared limit and for an old backup
+    interval: 1m
+    input_series:
+      - {series: 'hyperion_vault_disk_free_bytes{job="hyperion-vault"}', values: '900000000x10 500000000x40'}
+      - {series: 'hyperion_vault_audit_disk_free_bytes{job="hyperion-vault"}', values: '900000000x10 200000000x40'}
+      - {series: 'hyperion_vault_service_tokens{job="hyperion-vault"}', values: '70x10 90x40'}
+      - {series: 'hyperion_vault_service_tokens_limit{job="hyperion-vault"}', values: '100x50'}
+      - {series: 'hyperion_vault_one_time_values{job="hyperion-vault"}', values: '70x10 90x40'}
+      - {series: 'hyperion_vault_one_time_values_limit{job="hyperion-vault"}', values: '100x50'}
+      - {series: 'hyperion_vault_one_time_bytes{job="hyperion-vault"}', values: '70x10 90x40'}
+      - {series: 'hyperion_vault_one_time_bytes_limit{job="hyperion-vault"}', values: '100x50'}
+      - {series: 'hyperion_vault_owner_tokens{job="hyperion-vault"}', values: '70x10 90x40'}
+      - {series: 'hyperion_vault_owner_tokens_limit{job="hyperion-vault"}', values: '100x50'}
+      - {series: 'hyperion_vault_owner_one_time_bytes{job="hyperion-vault"}', values: '70x10 90x40'}
+      - {series: 'hyperion_vault_owner_one_time_bytes_limit{job="hyperion-vault"}', values: '100x50'}
+      - {series: 'hyperion_vault_owner_cubbyhole_bytes{job="hyperion-vault"}', values: '70x10 90x40'}
+      - {series: 'hyperion_vault_owner_cubbyhole_bytes_limit{job="hyperion-vault"}', values: '100x50'}
+      - {series: 'hyperion_vault_last_backup_seconds{job="hyperion-vault"}', values: '0+60x10 600x40'}
+      - {series: 'hyperion_vault_backup_interval_seconds{job="hyperion-vault"}', values: '120x50'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: VaultDiskSpaceLow, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultDiskSpaceLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: A data disk has less than 512 MiB free
+              action: Add disk space or delete data. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultAuditDiskSpaceLow, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultAuditDiskSpaceLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: An audit log's disk has less than 256 MiB free
+              action: Add disk space or keep fewer segments. See docs/audit.md.
+      - {eval_time: 9m, alertname: VaultTokensNearLimit, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultTokensNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: The cluster is near its limit of service tokens
+              action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultOneTimeValuesNearLimit, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultOneTimeValuesNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: The cluster is near its limit on the number of wrapped responses and shares
+              action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultOneTimeBytesNearLimit, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultOneTimeBytesNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: The cluster is near its limit on the size of wrapped responses and shares
+              action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultOwnerNearTokenQuota, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultOwnerNearTokenQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: An owner is near its quota of service tokens
+              action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultOwnerNearOneTimeQuota, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultOwnerNearOneTimeQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: An owner is near its quota of wrapped responses and shares
+              action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultOwnerNearCubbyholeQuota, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultOwnerNearCubbyholeQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: An owner is near its quota of cubbyhole space
+              action: Find the owner with `hyperion-vault usage list`. See docs/limits.md.
+      - {eval_time: 9m, alertname: VaultBackupOld, exp_alerts: []}
+      - eval_time: 30m
+        alertname: VaultBackupOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: hyperion-vault}
+            exp_annotations:
+              summary: The newest scheduled backup is more than two intervals old
+              action: Check the leader's log and the backup store. See docs/backup.md.
   - name: fires when all nodes are down
     interval: 1m
     input_series:

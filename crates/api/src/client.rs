@@ -24,6 +24,7 @@ mod refusal;
 mod retry;
 mod session;
 mod stream;
+mod usage;
 mod vault_path;
 mod watch;
 mod write;

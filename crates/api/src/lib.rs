@@ -23,5 +23,6 @@ pub mod secrets;
 pub mod text;
 pub mod time;
 pub mod tokens;
+pub mod usage;
 pub mod watch;
 pub mod wiped;

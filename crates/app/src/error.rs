@@ -106,6 +106,11 @@ impl AppError {
         )
     }
 
+    /// Returns whether the leader's disk had no room for the change. A smaller one may fit.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        matches!(self, AppError::Unavailable { message, .. } if message == DISK_FULL)
+    }
+
     /// Returns whether this error counts towards a lockout. Only possible guesses do, because a lockout affects every
     /// client at the address.
     #[must_use]
@@ -213,7 +218,13 @@ impl From<MembershipError> for AppError {
 
 impl From<AuditError> for AppError {
     fn from(unavailable: AuditError) -> AppError {
-        AppError::unavailable("request rejected: the audit log cannot be written", unavailable)
+        let message = match unavailable {
+            AuditError::Reserved => {
+                "request rejected: the audit log's disk is nearly full; add disk space or permanently delete secrets"
+            }
+            _ => "request rejected: the audit log cannot be written",
+        };
+        AppError::unavailable(message, unavailable)
     }
 }
 

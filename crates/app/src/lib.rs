@@ -40,6 +40,7 @@ pub mod setup;
 pub mod shares;
 pub mod tokenless_reads;
 pub mod tokens;
+pub mod usage;
 pub mod watch;
 mod weak_view;
 pub mod worker;

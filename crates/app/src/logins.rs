@@ -42,6 +42,7 @@ pub(crate) use renewal::{current_login_limits, current_login_source};
 pub(crate) use sealed_text::reencrypt_credentials;
 
 use crate::auth_settings::AuthSettings;
+use crate::authentication::ServiceAcls;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
@@ -51,6 +52,7 @@ use passwords::Passwords;
 
 /// Configures auth methods and handles logins.
 pub struct Logins {
+    acls: ServiceAcls,
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     settings: Arc<AuthSettings>,
@@ -119,6 +121,7 @@ impl Logins {
         provider: Arc<dyn IdentityProvider>,
     ) -> Logins {
         Logins {
+            acls: ServiceAcls::default(),
             issuer_keys: IssuerKeys::new(Arc::clone(&provider)),
             passwords: Passwords::default(),
             reviews: Semaphore::new(kubernetes::CONCURRENT_REVIEWS_MAX),

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::service_token::{Accessor, TokenText};
+use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenText};
 use hyperion_vault_core::state::command::{PutOneTime, TakeOneTime};
 use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
-use hyperion_vault_core::state::{Command, Outcome, Refusal, SERVICE_TOKENS_SINCE};
+use hyperion_vault_core::state::table::service_tokens;
+use hyperion_vault_core::state::{Bearer, Command, Outcome, Refusal, SERVICE_TOKENS_SINCE, owners};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::usage::Owner;
 use hyperion_vault_crypto::{KEY_BYTES, NONCE_BYTES, OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
 
@@ -42,8 +44,19 @@ pub struct NewOneTime<'a> {
     /// The path of the request that produced the value.
     pub path: &'a str,
     pub created_by: &'a str,
+    pub creator: Creator<'a>,
     /// The accessor of the token or secret ID inside, if any.
     pub wrapped_accessor: Option<Accessor>,
+}
+
+/// Decides whose quota a value counts towards.
+pub enum Creator<'a> {
+    /// The request's token. A wrapped login may have none, and counts like the token inside.
+    Token(Option<TokenFingerprint>),
+    /// A use-limited token, whose row is gone after its last use.
+    UsedToken(&'a ServiceToken),
+    /// A rewrapped value keeps its owner.
+    Unchanged(Option<&'a Owner>),
 }
 
 /// The metadata of a stored value.
@@ -100,7 +113,14 @@ impl OneTimeStore {
         let code = OneTimeCode::init_with(|bytes| self.entropy.fill(bytes));
         let response = self.seal(&code, &new)?;
         let info = OneTimeInfo { path: new.path.to_owned(), ..OneTimeInfo::of(&response) };
-        let command = Command::PutOneTime(PutOneTime { response, replaces });
+        let put = PutOneTime { response, replaces };
+        if replaces.is_none() {
+            // Keeps the values of a client that is over its quota out of the log.
+            self.replica
+                .check_state(|view| put.limit_refusal(&**view)?.map_or(Ok(()), |refusal| Err(refusal.into())))
+                .await?;
+        }
+        let command = Command::PutOneTime(put);
         if let Some(audit) = audit {
             audit.set_name(&info.accessor.to_string());
             self.replica.change(command, audit).await?;
@@ -152,6 +172,22 @@ impl OneTimeStore {
         Ok(none_if_missing(self.replica.change(command, audit).await)?.is_some())
     }
 
+    fn owner(&self, new: &NewOneTime<'_>) -> Result<Option<Owner>, AppError> {
+        let view = self.replica.view();
+        let of_token = |token| owners::for_creator(&*view, &Bearer::Service(Box::new(token)));
+        let mut owner = match new.creator {
+            Creator::Unchanged(owner) => return Ok(owner.cloned()),
+            Creator::UsedToken(token) => Some(of_token(token.clone())?),
+            Creator::Token(token) => {
+                token.map_or(Ok(None), |token| owners::for_fingerprint(&*view, &token))?
+            }
+        };
+        if let (None, Some(accessor)) = (&owner, new.wrapped_accessor) {
+            owner = service_tokens::get(&*view, &accessor)?.map(of_token).transpose()?;
+        }
+        Ok(Some(owner.unwrap_or_else(Owner::anonymous)))
+    }
+
     fn seal(&self, code: &OneTimeCode, new: &NewOneTime<'_>) -> Result<OneTimeResponse, AppError> {
         let created_at = self.replica.now(&self.replica.view())?;
         let (mut nonce, mut accessor) = ([0; NONCE_BYTES], [0; 16]);
@@ -166,6 +202,7 @@ impl OneTimeStore {
             path: truncated(new.path)?,
             created_by: truncated(new.created_by)?,
             wrapped_accessor: new.wrapped_accessor,
+            owner: self.owner(new)?,
         })
     }
 }

@@ -270,6 +270,7 @@ impl Replica {
         self.wait_for_level(command.level()).await?;
         let previewed = self.check_state(|view| self.preview_effect(&command, view)).await?;
         audit_effect(&previewed, audit);
+        audit.set_reserve_use(command.reserve_use(&*self.view())?);
         audit.record_before_change().await?;
         let schedules = schedules(command.inner());
         let outcome = self.propose(command).await?;

@@ -6,7 +6,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::limits::CREDENTIAL_BYTES_MAX;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 pub use crate::one_time::{FoundOneTime, OneTimeInfo, parse_code};
 
 use crate::error::AppError;
-use crate::one_time::{IssuedOneTime, Kind, NewOneTime, OneTimeStore, SHARE_PATH};
+use crate::one_time::{Creator, IssuedOneTime, Kind, NewOneTime, OneTimeStore, SHARE_PATH};
 use crate::replica::Replica;
 
 const LIFETIME_MAX: Seconds = Seconds::new(7 * 86_400);
@@ -54,13 +54,15 @@ impl Shares {
         Shares(OneTimeStore { replica, entropy, kind: Kind::Share })
     }
 
-    /// Encrypts a value and returns the only copy of its code. Any valid token may create a share.
+    /// Encrypts a value and returns the only copy of its code. Any valid token may create a share. `used_token`
+    /// is that token if it has a use limit.
     ///
     /// # Errors
     /// [`AppError::Conflict`] if the storage limit for unopened values is reached.
     pub async fn create(
         &self,
         maker: &Principal,
+        used_token: Option<ServiceToken>,
         new: NewShare,
         audit: &mut AuditContext,
     ) -> Result<Share, AppError> {
@@ -69,6 +71,7 @@ impl Shares {
             ttl: new.lifetime,
             path: SHARE_PATH,
             created_by: creator_name(maker),
+            creator: used_token.as_ref().map_or(Creator::Token(Some(maker.fingerprint)), Creator::UsedToken),
             wrapped_accessor: None,
         };
         let IssuedOneTime { code, info } = self.0.put(new, None, Some(audit)).await?;

@@ -16,6 +16,7 @@ mod rotation;
 mod stale_tokens;
 mod supervisor;
 mod token_use;
+mod usage_upkeep;
 mod watch_keep;
 
 pub use access_sweep::AccessSweep;
@@ -32,4 +33,5 @@ pub use rotation::{Rotation, RotationAttempts};
 pub use stale_tokens::StaleTokens;
 pub use supervisor::{Job, RunsOn, Supervisor};
 pub use token_use::TokenUsage;
+pub use usage_upkeep::UsageUpkeep;
 pub use watch_keep::WatchKeep;

@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::one_time::OneTimeResponse;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 
-pub use crate::one_time::{IssuedOneTime, NewOneTime, OneTimeInfo};
+pub use crate::one_time::{Creator, IssuedOneTime, NewOneTime, OneTimeInfo};
 
 use crate::error::AppError;
 use crate::one_time::{FoundOneTime, Kind, OneTimeStore, none_if_missing, parse_code};
@@ -107,7 +107,8 @@ impl Wrapping {
         audit: &mut AuditContext,
     ) -> Result<IssuedOneTime, AppError> {
         let (created_by, wrapped_accessor) = (row.created_by.as_str(), row.wrapped_accessor);
-        let new = NewOneTime { content: &content, ttl, path, created_by, wrapped_accessor };
+        let creator = Creator::Unchanged(row.owner.as_ref());
+        let new = NewOneTime { content: &content, ttl, path, created_by, creator, wrapped_accessor };
         none_if_missing(self.0.put(new, Some(row.fingerprint), Some(audit)).await)?.ok_or_else(invalid_error)
     }
 

@@ -187,6 +187,8 @@ string_enum! {
     ShareOpen = "share.open",
     ShareList = "share.list",
     ShareRevoke = "share.revoke",
+    UsageRead = "usage.read",
+    UsageFree = "usage.free",
     RoleCreate = "role.create",
     RoleList = "role.list",
     RoleRead = "role.read",

@@ -10,8 +10,10 @@ use std::sync::Arc;
 use hyperion_vault_core::identity::CallerEntity;
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::state::ReserveUse;
 use hyperion_vault_core::state::table::rewrap::Pass;
 
+use crate::reserve::Claim;
 use crate::{Action, Actor, AuditError, AuditLog, BatchSecret, Event, Outcome, PassRecord};
 
 /// The outcome of an operation and, for a request, its HTTP status.
@@ -25,6 +27,7 @@ pub struct Completion {
 pub struct AuditContext {
     log: Arc<AuditLog>,
     event: Event,
+    claim: Claim,
     success_status: Option<u16>,
     /// The outcome and secret version in the last record written.
     recorded: Option<(Completion, Option<u64>)>,
@@ -68,7 +71,14 @@ impl AuditContext {
             outcome: Outcome::Ok,
             detail: None,
         };
-        AuditContext { log, event, success_status: None, recorded: None, is_restarted: false }
+        AuditContext {
+            log,
+            event,
+            claim: Claim::default(),
+            success_status: None,
+            recorded: None,
+            is_restarted: false,
+        }
     }
 
     /// Sets the requested action and the HTTP status to record on success.
@@ -96,6 +106,7 @@ impl AuditContext {
     pub fn caller(&mut self, caller: &Principal) {
         self.actor(caller.token.as_str());
         self.entity(caller.entity.clone());
+        self.claim.is_admin = caller.acl.is_admin();
     }
 
     /// Sets the person or machine behind the actor.
@@ -171,6 +182,11 @@ impl AuditContext {
         &self.event.request_id
     }
 
+    /// Lets the operation's records use as much of a nearly full disk as its next change may.
+    pub fn set_reserve_use(&mut self, class: ReserveUse) {
+        self.claim.change = Some(class);
+    }
+
     /// Records a change as successful before it is made.
     ///
     /// # Errors
@@ -209,7 +225,8 @@ impl AuditContext {
 
     async fn record(&mut self, end: Completion) -> Result<(), AuditError> {
         let event = Event { status: end.status, outcome: end.outcome, ..self.event.clone() };
-        self.log.append(event).await?;
+        let floor_bytes = self.claim.floor_bytes(&event, self.recorded.is_some());
+        self.log.append_above(event, floor_bytes).await?;
         self.recorded = Some((end, self.event.version));
         Ok(())
     }

@@ -20,6 +20,18 @@ pub(super) trait Disk: Send + Sync + 'static {
     fn sync(&self, file: &File) -> io::Result<()>;
     /// Durably renames a file without overwriting `to`. Safe to retry after a partial failure.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Measures the file system that holds `directory`.
+    fn space(&self, directory: &Path) -> io::Result<Space> {
+        let found = rustix::fs::statvfs(directory)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
+        Ok(Space { total_bytes: bytes(found.f_blocks), free_bytes: bytes(found.f_bavail) })
+    }
+}
+
+pub(super) struct Space {
+    /// Zero if the file system reports no size.
+    pub(super) total_bytes: u64,
+    pub(super) free_bytes: u64,
 }
 
 /// The real file system.

@@ -38,6 +38,8 @@ pub enum AuditError {
     /// The write timed out. The record may still be written later.
     #[error("audit log: write timed out")]
     Stalled,
+    #[error("audit log: the disk is nearly full; the rest is reserved for revocations and deletions")]
+    Reserved,
     #[error("audit log: closed")]
     Closed,
 }

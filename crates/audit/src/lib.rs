@@ -38,6 +38,7 @@ mod query;
 mod queue;
 mod record;
 mod recovery;
+mod reserve;
 mod retention;
 mod rfc3339;
 mod seek;

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
@@ -12,13 +13,14 @@ use tracing::Instrument;
 
 use super::chain::Head;
 use super::config::AuditConfig;
-use super::disk::{Disk, OsDisk};
+use super::disk::{Disk, OsDisk, directory};
 use super::error::{AuditError, AuditOpenError};
 use super::journal::{Active, Journal};
 use super::query::{Page, Query, query};
 use super::queue::{Job, PendingRecord, Queue, queue};
 use super::record::Event;
 use super::recovery::recover;
+use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
 use super::retention::{Retention, RetentionMark};
 use super::shared::Shared;
 use super::stdout_copy::StdoutCopy;
@@ -112,6 +114,7 @@ impl AuditLog {
         let syncer = Syncer::start(Arc::clone(&disk), Arc::clone(&shared.syncs))
             .map_err(AuditOpenError::io(&path, "cannot start the sync thread"))?;
         let mut writer = Writer {
+            reserve: Reserve::new(Arc::clone(&disk), directory(&path).to_owned()),
             journal: Journal::new(config, disk, syncer, retention, recovered.active),
             head: recovered.head,
             clock: Arc::clone(&clock),
@@ -144,17 +147,22 @@ impl AuditLog {
     /// Dropping the future does not cancel a queued write. On error the record was not written, although after
     /// [`AuditError::Stalled`] it may still be written later.
     pub async fn append(&self, event: Event) -> Result<Appended, AuditError> {
+        self.append_above(event, ORDINARY_FLOOR_BYTES).await
+    }
+
+    /// Like [`append`](Self::append), for a record that may use the disk until `floor_bytes` are left.
+    pub(super) async fn append_above(&self, event: Event, floor_bytes: u64) -> Result<Appended, AuditError> {
         #[cfg(feature = "simulation")]
         if self.discards {
             return Ok(Appended { seq: 0 });
         }
         let wait = Duration::from_millis(APPEND_WAIT_MS_MAX);
-        let submitted = tokio::time::timeout(wait, self.submit(event));
+        let submitted = tokio::time::timeout(wait, self.submit(event, floor_bytes));
         let submitted = submitted.instrument(tracing::debug_span!("audit")).await;
         submitted.unwrap_or(Err(AuditError::Stalled))
     }
 
-    async fn submit(&self, event: Event) -> Result<Appended, AuditError> {
+    async fn submit(&self, event: Event, floor_bytes: u64) -> Result<Appended, AuditError> {
         let closed = || AuditError::Closed;
         // Try the synchronous path first, because tokio's cooperative scheduling could yield and reorder callers. It
         // fails when the queue is full, so it cannot overtake waiters.
@@ -163,7 +171,7 @@ impl AuditLog {
             Err(_) => Arc::clone(&self.queue_slot).acquire_owned().await.map_err(|_| closed())?,
         };
         let (reply, receiver) = oneshot::channel();
-        let wake = self.queue.put(Job::Append(PendingRecord { event, reply, queue_slot }))?;
+        let wake = self.queue.put(Job::Append(PendingRecord { event, floor_bytes, reply, queue_slot }))?;
         // Let other tasks on this thread add their records to the batch.
         tokio::task::yield_now().await;
         drop(wake);
@@ -180,6 +188,12 @@ impl AuditLog {
     #[must_use]
     pub fn head(&self) -> Head {
         self.shared.head()
+    }
+
+    /// Returns the free space on the log's disk. It is close to `u64::MAX` if unknown.
+    #[must_use]
+    pub fn free_bytes(&self) -> u64 {
+        self.shared.free_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the number of queued records.

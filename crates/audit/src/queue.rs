@@ -20,6 +20,8 @@ const GROUP_RECORDS_MAX: usize = 512;
 /// A queued event and the channel for its result.
 pub(super) struct PendingRecord {
     pub(super) event: Event,
+    /// The record is refused if the disk has less free space.
+    pub(super) floor_bytes: u64,
     pub(super) reply: oneshot::Sender<Result<Appended, AuditError>>,
     /// Holds queue capacity until the record has been processed.
     pub(super) queue_slot: OwnedSemaphorePermit,

@@ -1,6 +1,6 @@
 //! State shared between the writer thread and the log handle.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -24,6 +24,9 @@ pub(super) struct Shared {
     groups: AtomicU64,
     failures: AtomicU64,
     breaks: AtomicU64,
+    pub(super) free_bytes: AtomicU64,
+    /// Whether ordinary records are refused for lack of space.
+    pub(super) is_reserved: AtomicBool,
     pub(super) syncs: Arc<Syncs>,
     pub(super) retention_mark: Arc<RetentionMark>,
     /// Set if records are also written to stdout.
@@ -57,6 +60,8 @@ impl Shared {
             groups: AtomicU64::new(0),
             failures: AtomicU64::new(0),
             breaks: AtomicU64::new(0),
+            free_bytes: AtomicU64::new(u64::MAX),
+            is_reserved: AtomicBool::new(false),
             syncs: Arc::default(),
             retention_mark: Arc::new(retention_mark),
             stdout_copy,
@@ -95,6 +100,9 @@ impl Shared {
     pub(super) fn health(&self, now: Timestamp) -> Result<(), AuditError> {
         if let Some(failure) = *lock(&self.failure) {
             return Err(failure);
+        }
+        if self.is_reserved.load(Ordering::Relaxed) {
+            return Err(AuditError::Reserved);
         }
         let busy_since = Timestamp::from_unix_ms(self.busy_since_ms.load(Ordering::Relaxed));
         if now.ms_since(busy_since) > APPEND_WAIT_MS_MAX {

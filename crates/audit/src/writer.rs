@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::fs::File;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Clock;
@@ -15,6 +16,7 @@ use super::journal::Journal;
 use super::log::Appended;
 use super::queue::{Jobs, PendingRecord, Work};
 use super::record::{Event, Record};
+use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
 use super::shared::Shared;
 
 /// How often an idle writer retries after a failure and checks for external modification.
@@ -27,6 +29,7 @@ const MODIFIED_EXTERNALLY: &str =
 
 pub(super) struct Writer {
     pub(super) journal: Journal,
+    pub(super) reserve: Reserve,
     pub(super) head: Head,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) node: u64,
@@ -46,7 +49,7 @@ impl Writer {
                 Work::Close(reply) => return self.close(Some(reply)),
                 Work::Abandoned => return self.close(None),
                 Work::Idle if self.note.is_some() || self.journal.needs_maintenance() => self.maintain(),
-                Work::Idle => {}
+                Work::Idle => self.measure(),
             }
         }
     }
@@ -56,8 +59,17 @@ impl Writer {
         self.commit(Vec::new());
     }
 
-    fn commit(&mut self, group: Vec<PendingRecord>) {
+    fn measure(&mut self) {
+        self.shared.free_bytes.store(self.reserve.measure(self.clock.now()), Ordering::Relaxed);
+        self.shared.is_reserved.store(self.reserve.is_below(ORDINARY_FLOOR_BYTES), Ordering::Relaxed);
+    }
+
+    fn commit(&mut self, mut group: Vec<PendingRecord>) {
         self.shared.begin(self.clock.now());
+        self.measure();
+        for refused in group.extract_if(.., |record| !self.reserve.take(&record.event, record.floor_bytes)) {
+            let _ = refused.reply.send(Err(AuditError::Reserved));
+        }
         let (events, waiting): (Vec<_>, Vec<_>) =
             group.into_iter().map(|record| (record.event, (record.reply, record.queue_slot))).unzip();
         let committed = self.write(events);

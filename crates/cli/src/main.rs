@@ -35,6 +35,7 @@ mod secret;
 mod server;
 mod signals;
 mod sources;
+mod usage;
 mod value_input;
 mod vaults;
 mod watch;
@@ -81,6 +82,7 @@ enum Command {
     Migrate(migrate::MigrateArgs),
     Audit(audit::AuditArgs),
     Lockout(lockout::LockoutArgs),
+    Usage(usage::UsageArgs),
     Compose(compose::ComposeArgs),
     Credential(credential::CredentialArgs),
     Completions(generate::CompletionsArgs),
@@ -163,6 +165,7 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Restore(args) => restore::run(&args)?,
         Command::Migrate(args) => return migrate::run(&args),
         Command::Audit(args) => return audit::run(args),
+        Command::Usage(args) => usage::run(&args)?,
         Command::Lockout(args) => lockout::run(&args)?,
         Command::Compose(args) => return compose::run(&args),
         Command::Credential(args) => credential::run(&args)?,

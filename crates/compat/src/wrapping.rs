@@ -3,10 +3,11 @@
 use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::wrapping::{IssuedOneTime, NewOneTime, invalid_error};
+use hyperion_vault_app::wrapping::{Creator, IssuedOneTime, NewOneTime, invalid_error};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::policy::call::{Rewrap, TokenSelector};
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
@@ -62,6 +63,9 @@ pub(crate) async fn wrap_reply(
         ttl,
         path: &path,
         created_by: &created_by,
+        creator: call
+            .used_token()
+            .map_or(Creator::Token(call.token().map(TokenFingerprint::of)), Creator::UsedToken),
         wrapped_accessor: accessor,
     };
     Ok(info(&api.wrapping.wrap(new).await?))

@@ -28,5 +28,6 @@ pub mod text_file;
 pub mod time;
 pub mod token;
 pub mod token_limits;
+pub mod usage;
 pub mod watch;
 pub mod wrap;

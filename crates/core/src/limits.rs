@@ -106,6 +106,12 @@ pub const POLICIES_BYTES_MAX: u64 = 64 * 1024 * 1024;
 pub const TOKEN_POLICIES_MAX: usize = 256;
 /// Maximum number of service tokens per cluster, including login tokens.
 pub const SERVICE_TOKENS_MAX: u64 = 1_000_000;
+/// The part of [`SERVICE_TOKENS_MAX`] that only the logins of admins may use.
+pub const ADMIN_RESERVE_TOKENS: u64 = 10_000;
+/// How far the logins of admins may exceed their owner's quota, which other clients may have used up.
+pub const ADMIN_EXTRA_TOKENS: u64 = 1_000;
+/// The least that a stored value counts towards a quota. It covers the rows around the value, and bounds their number.
+pub const CHARGED_BYTES_MIN: u64 = 2_048;
 /// Maximum encoded size of a service token's grant.
 pub const SERVICE_TOKEN_BYTES_MAX: usize = 16 * 1024;
 /// Maximum length of a token's parent chain.

@@ -24,6 +24,7 @@ use crate::state::{EncodeError, encode_after};
 use crate::time::{Seconds, Timestamp};
 use crate::token::{TokenFingerprint, TokenRefusal, allows};
 use crate::token_limits::TokenLimits;
+use crate::usage::Ownership;
 
 /// The feature level from which every node checks a token's source at renewal.
 pub const RENEWAL_CHECKS_SINCE: u32 = 10;
@@ -267,6 +268,9 @@ pub struct ServiceToken {
     /// The latest previous expiry time, if a renewal shortened the lifetime. An older backup may still contain it.
     #[n(4)]
     pub latest_previous_expiry: Option<Timestamp>,
+    /// Stored from feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE) on.
+    #[n(5)]
+    pub ownership: Option<Ownership>,
 }
 
 impl ServiceToken {
@@ -326,6 +330,7 @@ mod tests {
             uses: 0,
             renewed_at: None,
             latest_previous_expiry: None,
+            ownership: None,
         }
     }
 

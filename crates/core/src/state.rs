@@ -10,9 +10,11 @@ pub mod command;
 pub mod content;
 mod encode;
 mod feature_level;
+pub mod held;
 mod login_source;
 mod outcome;
 mod overlay;
+pub mod owners;
 mod row;
 mod rows;
 mod salvage;
@@ -25,14 +27,14 @@ pub use bearer::{
     Authenticated, Bearer, BearerRefusal, ancestors, authenticate, find as find_bearer,
     find_live as find_live_bearer, service_token_live,
 };
-pub use command::{Command, Origin, Proposal, UnreadableProposal};
+pub use command::{Command, Origin, Proposal, ReserveUse, UnreadableProposal};
 pub use encode::EncodeError;
 pub(crate) use encode::encode_after;
 pub use feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, ENGINES_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE,
-    IDENTITY_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, ORIGINS_SINCE, PASSWORD_VERIFICATION_SINCE,
-    RECOVERY_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
-    SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel, WATCH_SINCE,
+    IDENTITY_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, ORIGINS_SINCE, OWNERS_SINCE,
+    PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE,
+    SERVICE_TOKENS_SINCE, SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel, WATCH_SINCE,
 };
 pub use login_source::{
     has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,

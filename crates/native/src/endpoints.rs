@@ -6,7 +6,7 @@ use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::{
     HandlerResult, NativeApi, access, audit, backup, cluster, deletion, description, import, kms, lockouts,
-    move_copy, people, probes, roles, secrets, setup, shares, tokens, watch,
+    move_copy, people, probes, roles, secrets, setup, shares, tokens, usage, watch,
 };
 
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
@@ -91,6 +91,8 @@ endpoints! {
     DisablePerson     POST   "/v1/admin/people/disable"               204 Applied      Token   PersonDisable       people::disable(people),
     EnablePerson      POST   "/v1/admin/people/enable"                204 Applied      Token   PersonEnable        people::enable(people),
     OffboardPerson    POST   "/v1/admin/people/offboard"              200 Applied      Token   PersonOffboard      people::offboard(people),
+    ReadUsage         GET    "/v1/admin/usage"                        200 Applied      Token   UsageRead           usage::read(usage),
+    FreeUsage         POST   "/v1/admin/usage/free"                   200 Applied      Token   UsageFree           usage::free(usage),
     SetUpLogin        POST   "/v1/admin/setup/{name}"                 200 Applied      Token   LoginSetUp          setup::run(setup),
     ListLockouts      GET    "/v1/admin/lockouts"                     200 Applied      Token   LockoutList         lockouts::list(lockouts),
     LiftLockout       DELETE "/v1/admin/lockouts/{name}"              204 Applied      Token   LockoutLift         lockouts::lift(lockouts),

@@ -27,6 +27,7 @@ mod secrets;
 mod setup;
 mod shares;
 mod tokens;
+mod usage;
 mod watch;
 
 use std::sync::Arc;
@@ -52,6 +53,7 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::usage::Usage;
 use hyperion_vault_app::watch::Watches;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError};
@@ -70,6 +72,7 @@ pub struct NativeApi {
     pub service_tokens: ServiceTokens,
     pub logins: Arc<Logins>,
     pub access_review: AccessReview,
+    pub usage: Usage,
     pub people: People,
     pub setup: Setup,
     pub cluster: Cluster,

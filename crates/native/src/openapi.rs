@@ -23,6 +23,7 @@ use hyperion_vault_api::material::{
 use hyperion_vault_api::roles::{CreateRoleRequest, RoleInfo, SetPermissionsRequest};
 use hyperion_vault_api::secrets::{BatchReadRequest, SecretValue, VerifyAnswer, VerifyRequest, VersionInfo};
 use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
 use hyperion_vault_api::watch::{EVENT_STREAM_MEDIA_TYPE, JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
 use utoipa::ToSchema;
 use utoipa::openapi::content::ContentBuilder;
@@ -210,6 +211,8 @@ impl EndpointDoc {
             Endpoint::RevokeToken => new("Revoke a token", Token),
             Endpoint::TakeBackup => EndpointDoc { response: Some((BACKUP_MEDIA_TYPE, text_schema())), ..new("Stream a backup", Token) },
             Endpoint::Restore => EndpointDoc { request: Some((BACKUP_MEDIA_TYPE, text_schema())), ..new("Restore a backup, or preview the changes with dry_run=true", Token) }.with_schema::<RestorePlan>(schemas).with_schema::<RestorePreview>(schemas).with_schema::<RestoreEffects>(schemas),
+            Endpoint::ReadUsage => new("List who holds the most tokens, one-time values and cubbyhole space", Token).list_response::<UsageInfo>(schemas),
+            Endpoint::FreeUsage => new("Revoke or delete all that an owner holds of a resource", Token).request::<FreeUsageRequest>(schemas).response::<FreedUsage>(schemas),
             Endpoint::ReadAudit => new("Query this node's audit log", Token).response::<AuditPage>(schemas),
             Endpoint::ReadAuditHeads => new("List the anchored audit log heads of all nodes", Token).response::<AuditHeads>(schemas),
             Endpoint::ListLockouts => new("List the addresses locked out on this node", Token).list_response::<LockoutInfo>(schemas),

@@ -19,7 +19,7 @@ pub(crate) async fn create(shares: &Shares, call: &mut Call) -> HandlerResult {
     let (principal, body) = call.principal_with::<ShareRequest>().await?;
     let value = Plaintext::from(body.value.expose().as_bytes());
     let new = NewShare::parse(value, body.expires_in_secs.map(Seconds::new))?;
-    let share = shares.create(&principal, new, &mut call.audit).await?;
+    let share = shares.create(&principal, call.used_token().cloned(), new, &mut call.audit).await?;
     let response = ShareAnswer { code: share.code.to_string(), expires_at: rfc3339(share.expires_at) };
     Ok(respond::secret_json(StatusCode::CREATED, response.into_json()))
 }

@@ -289,7 +289,13 @@ impl Node {
         self.consensus.is_running() && leader_known && *self.catch_up.borrow() == CatchUpStatus::Ready
     }
 
-    /// Whether this node's disk is nearly full. As the leader, it then accepts only deletions.
+    /// The free space on this node's disk, or `u64::MAX` if it is unknown.
+    #[must_use]
+    pub fn free_bytes(&self) -> u64 {
+        self.proposer.free_space.free_bytes()
+    }
+
+    /// Whether this node's disk is nearly full. As the leader, it then refuses writes that add data.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.proposer.free_space.is_full()

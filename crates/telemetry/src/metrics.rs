@@ -1,5 +1,6 @@
 //! Metrics in the OpenMetrics text format. Labels never contain secret, role or token names.
 
+mod backup_age;
 mod process;
 
 use std::fmt;
@@ -15,6 +16,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+
+pub use self::backup_age::BackupAge;
 
 /// Upper bounds of the buckets of request times, in seconds.
 const REQUEST_SECONDS: [f64; 11] = [0.000_1, 0.000_3, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5, 10.0];
@@ -89,6 +92,7 @@ pub struct Metrics {
     rotation_faults: Family<FaultLabels, Counter>,
     expired: Counter,
     rewrap_passes: Family<ResultLabel, Counter>,
+    pub backup_age: BackupAge,
     backups: Family<ResultLabel, Counter>,
     lockouts: Counter,
 }
@@ -107,6 +111,7 @@ impl Metrics {
             rotation_faults: Family::default(),
             expired: Counter::default(),
             rewrap_passes: Family::default(),
+            backup_age: BackupAge::default(),
             backups: Family::default(),
             lockouts: Counter::default(),
         };
@@ -130,6 +135,7 @@ impl Metrics {
             metrics.expired.clone(),
         );
         registry.register("rewrap_passes", "Finished rewrap passes by result", metrics.rewrap_passes.clone());
+        metrics.backup_age.register(registry);
         registry.register("scheduled_backups", "Scheduled backups by result", metrics.backups.clone());
         registry.register("lockouts", "Clients locked out after too many failures", metrics.lockouts.clone());
         registry.register_collector(Box::new(ObservedMetrics(readings)));

@@ -8,7 +8,7 @@ use crate::failure::HandlerResult;
 use crate::frontend::WebUi;
 use crate::handler::admin::engine::leases;
 use crate::handler::admin::{
-    auth_entry, auth_method, engine, group, kv_mount, password, person, setup, shares,
+    auth_entry, auth_method, engine, group, kv_mount, password, person, setup, shares, usage,
 };
 use crate::handler::{
     access, audit, compare, edit, folder, health, policy, reads, relocate, role, secret, secrets, share,
@@ -109,6 +109,8 @@ endpoints! {
     PageKvMountDo       POST "/ui/kv-mount"            303 Applied      Token   MountUpdate         kv_mount::submit,
     PageSetup           GET  "/ui/setup"               200 Applied      Token   LoginSettingRead    setup::show,
     PageSetupDo         POST "/ui/setup"               200 Applied      Token   LoginSetUp          setup::submit,
+    PageUsage           GET  "/ui/usage"               200 Applied      Token   UsageRead           usage::show,
+    PageFreeUsage       POST "/ui/usage"               303 Applied      Token   UsageFree           usage::free,
     PageShares          GET  "/ui/shares"              200 Applied      Token   ShareList           shares::show,
     PageRevokeShare     POST "/ui/shares"              303 Applied      Token   ShareRevoke         shares::revoke,
     PagePassword        GET  "/ui/password"            200 Applied      Token   TokenRead           password::show,

@@ -30,6 +30,7 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::usage::Usage;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError};
@@ -50,6 +51,7 @@ pub struct WebUi {
     pub kv_mounts: Arc<KvMounts>,
     pub engines: Arc<Engines>,
     pub shares: Shares,
+    pub usage: Usage,
     pub roles: Roles,
     pub policies: Policies,
     pub tokens: Tokens,

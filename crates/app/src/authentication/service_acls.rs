@@ -7,6 +7,8 @@ use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, Policy, Role, TemplateValues};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_core::state::command::TokenPurpose;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::roles;
 
@@ -71,6 +73,17 @@ impl ServiceAcls {
             (Some(templated), Some(entity)) => self.templated.of(templated, entity, view, grants).map(Some),
             _ => Ok(Some(Arc::clone(&compiled.acl))),
         }
+    }
+
+    /// Classifies a login. Its entity is irrelevant, because inherited policies never make a token an admin.
+    pub(crate) fn login_purpose(
+        &self,
+        grant: &TokenGrant,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<TokenPurpose, AppError> {
+        let acl = self.of((&grant.policies, &grant.roles), None, view, grants)?;
+        Ok(if acl.is_some_and(|acl| acl.is_admin()) { TokenPurpose::AdminLogin } else { TokenPurpose::Login })
     }
 
     fn compiled(

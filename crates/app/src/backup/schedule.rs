@@ -82,6 +82,11 @@ impl BackupName {
         self.at
     }
 
+    /// Returns the time of the newest backup of this one's cluster.
+    pub(crate) fn newest_among(&self, names: &[String]) -> Option<Timestamp> {
+        cluster_backups(self, names).pop().map(|newest| newest.at)
+    }
+
     #[must_use]
     pub fn is_same_cluster(&self, other: &BackupName) -> bool {
         self.cluster == other.cluster
@@ -108,8 +113,7 @@ impl Schedule {
     /// Returns the milliseconds until the next backup is due. `names` lists the store, and `now` is the name that a
     /// backup taken now would have.
     pub(crate) fn due_in_ms(&self, names: &[String], now: &BackupName) -> u64 {
-        let newest = cluster_backups(now, names).pop();
-        newest.map_or(0, |newest| newest.at.plus(self.interval).ms_since(now.at))
+        now.newest_among(names).map_or(0, |newest| newest.plus(self.interval).ms_since(now.at))
     }
 
     /// Returns the backups that exceed the retention limit, never including the new backup `taken`.

@@ -10,8 +10,8 @@ use hyperion_vault_core::identity::{CallerEntity, IdentityConflict};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenMetadata, TokenText};
-use hyperion_vault_core::state::command::IssueServiceToken;
-use hyperion_vault_core::state::{Command, Effect, Refusal};
+use hyperion_vault_core::state::command::{IssueServiceToken, TokenCharge};
+use hyperion_vault_core::state::{Command, Effect, Refusal, owners};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{
@@ -77,7 +77,7 @@ impl Logins {
         audit.set_name(&accessor.to_string());
         let mapped = identity.groups.as_ref().map_or(&[][..], |groups| &groups.mapped);
         let login = EntityLogin::new(&identity.alias, mounted.mount(), &grant.metadata, mapped)?;
-        match self.commit_login(login, &grant, audit, command).await {
+        match self.commit_login(mounted, login, &grant, audit, command).await {
             Ok(Effect::ServiceToken(row)) => {
                 Ok(IssuedServiceToken { token, row: *row, warnings: Vec::new() })
             }
@@ -97,11 +97,13 @@ impl Logins {
     /// Commits the token together with any change to its entity, in one log entry.
     async fn commit_login(
         &self,
+        mounted: &MountedAuthMethod,
         mut login: EntityLogin<'_>,
         grant: &TokenGrant,
         audit: &mut AuditContext,
         command: impl Fn(IssueServiceToken) -> Command,
     ) -> Result<Effect, ChangeError> {
+        let purpose = self.acls.login_purpose(grant, &self.replica.view(), &self.grants)?;
         for _ in 0..LOGIN_TRIES_MAX {
             let (entity, entity_change) = login.plan(&self.replica, &self.grants, &*self.entropy)?;
             if let Some(entity) = &entity {
@@ -112,8 +114,14 @@ impl Logins {
                 }
             }
             let grant = TokenGrant { entity: entity.map(|entity| entity.id), ..grant.clone() };
-            let issue =
-                IssueServiceToken { entity_change, ..signed_issue(&self.replica, &self.grants, grant)? };
+            let charge = TokenCharge {
+                ownership: owners::of_login(&grant, mounted.name(), mounted.method()),
+                purpose,
+            };
+            let issue = IssueServiceToken {
+                entity_change,
+                ..signed_issue(&self.replica, &self.grants, grant, charge)?
+            };
             match self.replica.change(command(issue), audit).await {
                 Err(ChangeError::Refused(Refusal::Identity(conflict)))
                     if conflict != IdentityConflict::TooLarge =>

@@ -8,9 +8,9 @@ use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
 use hyperion_vault_core::service_token::{
     Accessor, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenParent, TokenText,
 };
-use hyperion_vault_core::state::command::IssueServiceToken;
+use hyperion_vault_core::state::command::{IssueServiceToken, TokenCharge, TokenPurpose};
 use hyperion_vault_core::state::table::{meta, policies};
-use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, ancestors};
+use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, ancestors, owners};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
@@ -18,6 +18,7 @@ use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLim
 use super::permissions::Permissions;
 use super::{IssuedServiceToken, ServiceTokens, capped_warning};
 use crate::auth_settings::auth_name;
+use crate::authentication::ServiceAcls;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::mounts::TOKEN_MOUNT;
@@ -131,7 +132,8 @@ impl ServiceTokens {
                 warnings.push(format!("Policy {:?} does not exist", name.as_str()));
             }
         }
-        let command = Command::IssueServiceToken(signed_issue(&self.replica, &self.grants, grant)?);
+        let charge = self.charge(issuer, &grant)?;
+        let command = Command::IssueServiceToken(signed_issue(&self.replica, &self.grants, grant, charge)?);
         match self.replica.change(command, audit).await {
             Ok(Effect::ServiceToken(row)) => Ok(IssuedServiceToken { token, row: *row, warnings }),
             Ok(_) => Err(AppError::internal("unexpected result from token command")),
@@ -140,6 +142,20 @@ impl ServiceTokens {
             }
             Err(other) => Err(other.into()),
         }
+    }
+
+    fn charge(&self, issuer: &Issuer<'_>, grant: &TokenGrant) -> Result<TokenCharge, AppError> {
+        let view = self.replica.view();
+        let mut ownership = owners::of_created(&*view, grant, issuer.parent)?;
+        if issuer.path != SESSION_PATH {
+            return Ok(TokenCharge { ownership, purpose: TokenPurpose::Delegation });
+        }
+        // A session acts for the token that signed in, even an admin's.
+        ownership.creates_for = None;
+        Ok(TokenCharge {
+            ownership,
+            purpose: ServiceAcls::default().login_purpose(grant, &view, &self.grants)?,
+        })
     }
 
     /// Returns the new token's grant, and a warning if its TTL was capped.
@@ -214,6 +230,7 @@ pub(crate) fn signed_issue(
     replica: &Replica,
     grants: &GrantVerifier,
     mut grant: TokenGrant,
+    charge: TokenCharge,
 ) -> Result<IssueServiceToken, AppError> {
     if meta::feature_level(&*replica.view())? < RENEWAL_CHECKS_SINCE {
         (grant.groups, grant.unmapped_groups) = (None, None);
@@ -224,7 +241,12 @@ pub(crate) fn signed_issue(
     if grant.unmapped_groups.is_some() && grant.is_too_large() {
         grant.unmapped_groups = None;
     }
-    Ok(IssueServiceToken { mac: grants.mac(&grant.mac_input()?)?, grant, entity_change: None })
+    Ok(IssueServiceToken {
+        mac: grants.mac(&grant.mac_input()?)?,
+        grant,
+        entity_change: None,
+        charge: Some(charge),
+    })
 }
 
 fn as_parent(token: &Bearer) -> TokenParent {

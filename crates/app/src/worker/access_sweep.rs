@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_core::limits::SWEPT_ACCESS_MAX;
-use hyperion_vault_core::state::command::SweepAccess;
+use hyperion_vault_core::state::command::{SweepAccess, UsageCommand};
 use hyperion_vault_core::state::table::{deadlines, entity_uses};
 use hyperion_vault_core::state::{Command, Effect, Outcome};
 
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
 use crate::replica::Replica;
+use crate::usage::SMALL_BATCH_ITEMS;
 
 /// Delay when nothing is due. The supervisor caps it.
 const IDLE_DELAY: Duration = Duration::from_secs(3_600);
@@ -49,7 +50,12 @@ impl AccessSweep {
         if !is_due || !self.replica.is_leader() {
             return Ok(IDLE_DELAY);
         }
-        let swept = match self.replica.propose_recorded(Command::SweepAccess(SweepAccess {})).await? {
+        let outcome = self.replica.propose_recorded(Command::SweepAccess(SweepAccess {})).await;
+        if outcome.as_ref().is_err_and(AppError::is_disk_full) {
+            self.replica.propose_recorded(Command::Usage(UsageCommand::Sweep(SMALL_BATCH_ITEMS))).await?;
+            return Ok(Duration::ZERO);
+        }
+        let swept = match outcome? {
             Outcome::Applied(Effect::Swept(swept)) => swept,
             _ => 0,
         };

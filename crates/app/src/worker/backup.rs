@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Outcome};
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
 
@@ -88,8 +89,11 @@ impl Job for ScheduledBackup {
 
 impl ScheduledBackup {
     async fn take_when_due(&self) -> Result<Duration, AppError> {
+        // A store that can't be listed must not look up to date.
+        self.report_newest(Timestamp::EPOCH);
         let now = self.backups.next_name()?;
         let names = self.store.names().await.map_err(AppError::internal)?;
+        self.report_newest(now.newest_among(&names).unwrap_or(Timestamp::EPOCH));
         let in_ms = self.schedule.due_in_ms(&names, &now);
         let is_recoverable =
             self.recovery.as_deref().map_or(Ok(true), |keys| self.backups.is_recoverable(keys))?;
@@ -111,11 +115,20 @@ impl ScheduledBackup {
             tracing::warn!(%name, "the backup lacks recovery copies; another follows when the backfill is complete");
         }
         self.metrics.record_backup(true);
+        self.report_newest(name.at());
         tracing::info!(place = self.store.location(), %name, "scheduled backup completed");
         if let Err(error) = self.remove_surplus(&name).await {
             tracing::warn!(place = self.store.location(), "failed to remove old backups: {error}");
         }
         Ok(Duration::from_secs(self.schedule.interval.get()))
+    }
+
+    fn report_newest(&self, at: Timestamp) {
+        self.metrics.backup_age.observe(
+            self.store.location(),
+            at.as_unix_ms() / 1_000,
+            self.schedule.interval.get(),
+        );
     }
 
     async fn take(&self) -> Result<BackupName, AppError> {

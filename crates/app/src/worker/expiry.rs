@@ -8,7 +8,7 @@ use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completio
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::RemoveExpired;
 use hyperion_vault_core::state::table::expiry_due::{self, ExpiryDue};
-use hyperion_vault_core::state::{Command, Effect, Outcome as Applied, preview};
+use hyperion_vault_core::state::{Command, Effect, Outcome as Applied, ReserveUse, preview};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
@@ -97,6 +97,7 @@ impl Expiry {
             AuditContext::for_worker(Arc::clone(&self.audit_log), id, "expiry", Action::SecretExpire);
         audit_secret(&self.replica, &entry.name, &mut audit);
         audit.version(entry.version.get());
+        audit.set_reserve_use(ReserveUse::Removal);
         audit.record_before_change().await?;
         Ok(audit)
     }

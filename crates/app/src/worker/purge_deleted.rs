@@ -12,7 +12,7 @@ use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::command::PurgeSecrets;
 use hyperion_vault_core::state::table::purge_due::{self, PurgeDue};
 use hyperion_vault_core::state::table::secrets;
-use hyperion_vault_core::state::{Command, Effect, Outcome as Applied, StateFault, preview};
+use hyperion_vault_core::state::{Command, Effect, Outcome as Applied, ReserveUse, StateFault, preview};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::request_id::RequestIds;
 
@@ -92,6 +92,7 @@ impl Purge {
         let mut audit =
             AuditContext::for_worker(Arc::clone(&self.audit_log), id, "purge", Action::SecretPurge);
         audit_secret(&self.replica, name, &mut audit);
+        audit.set_reserve_use(ReserveUse::Removal);
         audit.record_before_change().await?;
         Ok(audit)
     }

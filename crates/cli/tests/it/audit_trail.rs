@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 62] = [
+const SUCCESSES: [Step; 64] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -118,6 +118,8 @@ const SUCCESSES: [Step; 62] = [
     (Caller::Guesser, "GET /v1/tokens", "", 401, "token.list", "", 0),
     (Caller::Guesser, "GET /v1/tokens", "", 401, "token.list", "", 0),
     (Caller::Guesser, "GET /v1/tokens", "", 401, "token.list", "", 0),
+    (Caller::Admin, "GET /v1/admin/usage", "", 200, "usage.read", "", 0),
+    (Caller::Admin, "POST /v1/admin/usage/free", r#"{"resource": "tokens", "owner": "unknown"}"#, 200, "usage.free", "unknown", 0),
     (Caller::Admin, "GET /v1/admin/lockouts", "", 200, "lockout.list", "", 0),
     (Caller::Admin, "DELETE /v1/admin/lockouts/2001:db8::%2F64", "", 204, "lockout.lift", "2001:db8::/64", 0),
     (Caller::Admin, "GET /v1/admin/cluster", "", 200, "cluster.read", "", 0),

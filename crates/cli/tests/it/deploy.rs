@@ -33,9 +33,11 @@ fn family(metric: &str) -> &str {
 fn registered() -> String {
     [
         "telemetry/src/metrics.rs",
+        "telemetry/src/metrics/backup_age.rs",
         "telemetry/src/metrics/process.rs",
         "server/src/adapters/kms_metrics.rs",
         "server/src/server/observed_metrics.rs",
+        "server/src/server/observed_metrics/limits.rs",
     ]
     .map(|path| file(&format!("crates/{path}")))
     .concat()

@@ -36,7 +36,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 58] = [
+const TABLE: [(&str, Access); 60] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -65,6 +65,8 @@ const TABLE: [(&str, Access); 58] = [
     ("POST /v1/admin/people/disable", Access::Admin),
     ("POST /v1/admin/people/enable", Access::Admin),
     ("POST /v1/admin/people/offboard", Access::Admin),
+    ("GET /v1/admin/usage", Access::Admin),
+    ("POST /v1/admin/usage/free", Access::Admin),
     ("POST /v1/admin/setup/{name}", Access::Admin),
     ("POST /v1/roles", Access::Admin),
     ("GET /v1/roles", Access::Admin),
@@ -328,6 +330,7 @@ impl Matrix {
                 (path(""), json!({"name": name}))
             }
             Endpoint::SetUpLogin => (path("kubernetes"), crate::access::pod_answers()),
+            Endpoint::FreeUsage => (path(""), json!({"resource": "tokens", "owner": "unknown"})),
             Endpoint::ViewFile => (path("index.css"), Value::Null),
             Endpoint::LiftLockout => (path(&self.lockout(number).await), Value::Null),
             Endpoint::AddNode => (path(""), json!({"id": 1, "address": "127.0.0.1:8300"})),

@@ -16,7 +16,7 @@ impl SmallDisk {
     pub(crate) fn mount(kib: u32) -> Option<SmallDisk> {
         let directory = TempDir::new().unwrap();
         let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={kib}k"), "vault-test"])
+            .args(["-t", "tmpfs", "-o", &format!("size={kib}k,mode=700"), "vault-test"])
             .arg(directory.path())
             .output();
         if mounted.is_ok_and(|output| output.status.success()) {
@@ -34,6 +34,18 @@ impl SmallDisk {
     pub(crate) fn fill(&self) {
         let mut ballast = File::create(self.ballast()).unwrap();
         while ballast.write_all(&[1; 1_024]).is_ok() {}
+    }
+
+    /// Uses up all but `bytes` of the free space.
+    pub(crate) fn leave(&self, bytes: u64) {
+        let mut ballast = File::options().create(true).append(true).open(self.ballast()).unwrap();
+        let excess = usize::try_from(self.free_bytes().saturating_sub(bytes)).unwrap();
+        ballast.write_all(&vec![1; excess]).unwrap();
+    }
+
+    fn free_bytes(&self) -> u64 {
+        let found = rustix::fs::statvfs(self.path()).unwrap();
+        found.f_bavail * found.f_frsize
     }
 
     /// Frees the space used by [`SmallDisk::fill`].

@@ -126,7 +126,8 @@ impl Acl {
         Acl::compile_with(roles, &[&all[..], &[&Policy::denying(ADMIN_PATH)]].concat(), values)
     }
 
-    pub(super) fn is_admin(&self) -> bool {
+    #[must_use]
+    pub fn is_admin(&self) -> bool {
         self.permits(ADMIN_PATH, CapabilitySet::of(&[Capability::Update, Capability::Sudo]))
     }
 

@@ -118,6 +118,7 @@ pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut
         Command::DeleteAuthMount(command) => command.apply(now, rows),
         Command::ChangeIdentities(command) => command.apply(rows),
         Command::Engine(command) => command.apply(now, rows),
+        Command::Usage(command) => command.apply(now, rows),
         Command::KeepChanges(command) => command.apply(rows),
         Command::AddSecretId(command) => command.apply(rows),
         Command::RemoveSecretId(command) => command.apply(now, rows),

@@ -48,11 +48,11 @@ mod put_policy;
 mod raise_feature_level;
 mod recover_admin;
 mod release_leases;
-mod removal;
 mod remove_expired;
 mod remove_secret_id;
 mod remove_stale_tokens;
 mod renew_service_token;
+mod reserve;
 mod restore_caller;
 mod revoke_service_token;
 mod revoke_token;
@@ -75,6 +75,7 @@ mod take_one_time;
 mod touch_tokens;
 mod undelete_secret;
 mod update_secret;
+mod usage_command;
 mod use_service_token;
 pub(super) mod version_editor;
 
@@ -110,7 +111,7 @@ pub use import_secret::{Import, ImportedVersion, ReplacedSecret};
 pub use initialize_cluster::InitializeCluster;
 pub use install_integrity_key::InstallIntegrityKey;
 pub use issue_marked_token::IssueMarkedToken;
-pub use issue_service_token::IssueServiceToken;
+pub use issue_service_token::{IssueServiceToken, TokenCharge, TokenPurpose};
 pub use issue_token::IssueToken;
 pub use keep_changes::KeepChanges;
 pub use login_with_secret_id::LoginWithSecretId;
@@ -129,6 +130,7 @@ pub use remove_expired::RemoveExpired;
 pub use remove_secret_id::RemoveSecretId;
 pub use remove_stale_tokens::RemoveStaleTokens;
 pub use renew_service_token::RenewServiceToken;
+pub use reserve::ReserveUse;
 pub use revoke_service_token::RevokeServiceToken;
 pub use revoke_token::RevokeToken;
 pub use rewrap_keys::{RewrapKeys, RewrappedKey, RewrappedVersion};
@@ -147,6 +149,7 @@ pub use take_one_time::TakeOneTime;
 pub use touch_tokens::{TokenUse, TouchTokens};
 pub use undelete_secret::UndeleteSecret;
 pub use update_secret::{Setting, UpdateSecret};
+pub use usage_command::UsageCommand;
 pub use use_service_token::UseServiceToken;
 
 use minicbor::{Decode, Encode};
@@ -286,6 +289,8 @@ pub enum Command {
     ChangeIdentities(#[n(0)] ChangeIdentities),
     #[n(100)]
     Engine(#[n(0)] EngineCommand),
+    #[n(101)]
+    Usage(#[n(0)] UsageCommand),
 }
 
 /// The payload of a log entry: a command with its timestamp and origin.

@@ -7,7 +7,10 @@
 pub const FIRST_FEATURE_LEVEL: u32 = 1;
 
 /// The highest level that this build can decode and apply.
-pub const FEATURE_LEVEL: u32 = 13;
+pub const FEATURE_LEVEL: u32 = 14;
+
+/// The first level at which tokens, one-time values and cubbyholes count towards the quota of an owner.
+pub const OWNERS_SINCE: u32 = 14;
 
 /// The first level with secrets engines, leases and MySQL rotation targets.
 pub const ENGINES_SINCE: u32 = 13;

@@ -10,6 +10,7 @@ use crate::state::table::one_time::OneTimeResponse;
 use crate::state::table::policies::StoredPolicy;
 use crate::state::table::rewrap::EndedPass;
 use crate::token::Token;
+use crate::usage::{Owner, Resource};
 
 /// The result of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,6 +219,8 @@ pub enum Refusal {
     TooManyLeases,
     #[error("a cubbyhole holds at most {CUBBYHOLE_SECRETS_MAX} secrets; delete some")]
     CubbyholeFull,
+    #[error("{owner} would exceed its quota of {quota} {}", resource.advice())]
+    QuotaExceeded { resource: Resource, owner: Owner, quota: u64 },
     #[error("another role already uses this role ID")]
     RoleIdTaken,
     #[error("the secret ID is invalid or has no uses left")]

@@ -6,6 +6,7 @@ pub mod audit_heads;
 pub mod auth_settings;
 pub mod bootstraps;
 pub mod changes;
+pub(crate) mod cubbyhole_charges;
 pub mod deadlines;
 pub mod engine_due;
 pub mod engine_rows;
@@ -13,6 +14,7 @@ pub mod engine_state;
 pub mod entity_uses;
 pub mod expiry_due;
 pub mod histories;
+pub mod holdings;
 pub mod identities;
 pub mod identity_counts;
 pub mod kv_mounts;
@@ -98,11 +100,15 @@ pub enum Tag {
     LeaseResources = 59,
     LeaseCounts = 60,
     EnginePause = 61,
+    Holdings = 62,
+    /// Holdings of records that a restore does not replace.
+    LastingHoldings = 63,
+    CubbyholeCharges = 64,
 }
 
 impl Tag {
     /// The tables that a restore replaces. See [`slot`](super::slot).
-    const SLOTTED: [Tag; 37] = [
+    const SLOTTED: [Tag; 39] = [
         Tag::Secrets,
         Tag::Versions,
         Tag::RotationDue,
@@ -140,6 +146,8 @@ impl Tag {
         Tag::LeaseResources,
         Tag::LeaseCounts,
         Tag::EnginePause,
+        Tag::Holdings,
+        Tag::CubbyholeCharges,
     ];
 }
 

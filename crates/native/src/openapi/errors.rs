@@ -77,7 +77,10 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
                 )
         }
         408 | 413 | 415 => takes_body,
-        409 => (route.method != "GET" && !is_read_only) || route.endpoint == Endpoint::Watch,
+        409 => {
+            (route.method != "GET" && !is_read_only)
+                || matches!(route.endpoint, Endpoint::Watch | Endpoint::ReadUsage)
+        }
         410 => route.endpoint == Endpoint::Watch,
         _ => true,
     }

@@ -192,7 +192,7 @@ impl Proposer {
             if self.successor_with_free_space().is_some() {
                 return WriteResult::NotLeader;
             }
-            if !self.take_reserve(proposal) {
+            if !self.take_reserve(proposal).await {
                 return WriteResult::Failed(ProposeError::DiskFull);
             }
         }
@@ -205,14 +205,10 @@ impl Proposer {
         }
     }
 
-    /// Admits a deletion on a nearly full disk if its changes fit into the reserve.
-    fn take_reserve(&self, proposal: &Proposal) -> bool {
-        proposal.command.is_removal()
-            && self
-                .state
-                .view()
-                .flush_bytes(proposal)
-                .is_ok_and(|bytes| self.free_space.take_for_removal(bytes))
+    /// Admits a command on a nearly full disk if its changes fit into its part of the reserve.
+    async fn take_reserve(&self, proposal: &Proposal) -> bool {
+        let Ok((class, bytes)) = self.state.view().reserve_needed(proposal) else { return false };
+        self.free_space.take_reserve(class, bytes).await
     }
 
     async fn forward(&self, leader: u64, command: &Command, origin: Origin) -> WriteResult {

@@ -1,14 +1,15 @@
 //! Limits proposals by the available disk space.
 //!
 //! Running out of space halts the node and prevents a restart, so reads would fail too. Proposals are therefore
-//! refused while a reserve remains for in-flight writes, checkpoints and restarts. Deletions and compaction may use
-//! the reserve, because they free space.
+//! refused while a reserve remains for in-flight writes, checkpoints and restarts. Compaction may use the reserve,
+//! and each command declares how much of it it may use.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::time::{MissedTickBehavior, interval};
+use hyperion_vault_core::state::ReserveUse;
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::disk::Disk;
 use crate::limits::PROPOSAL_BYTES_MAX;
@@ -17,9 +18,10 @@ use crate::stats::StorageStats;
 
 /// Reserved for accepted proposals, page overhead and restarts, in addition to the space for a flush.
 const DISK_RESERVE_BYTES: u64 = 32 * 1024 * 1024;
-/// Deletions leave this much for a new log segment and a checkpoint.
-const REMOVAL_RESERVE_BYTES: u64 = 2 * 1024 * 1024;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
+/// A removal that finds the budget spent tries again for two measurements.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const RETRIES_MAX: usize = 20;
 /// Estimated write amplification: a proposal goes to the log and the state, each with 100% overhead.
 const DISK_BYTES_PER_BYTE: u64 = 4;
 
@@ -27,8 +29,8 @@ const DISK_BYTES_PER_BYTE: u64 = 4;
 pub(crate) struct FreeSpace {
     stats: Arc<StorageStats>,
     left_bytes: AtomicU64,
-    /// The part of the reserve that deletions may use until the next measurement.
-    removal_bytes: AtomicU64,
+    /// The last measurement, less what has been taken from the reserve since.
+    unclaimed_bytes: AtomicU64,
     free_bytes: AtomicU64,
     is_frozen: AtomicBool,
     is_full: AtomicBool,
@@ -41,7 +43,7 @@ impl FreeSpace {
         FreeSpace {
             stats,
             left_bytes: AtomicU64::new(0),
-            removal_bytes: AtomicU64::new(0),
+            unclaimed_bytes: AtomicU64::new(0),
             free_bytes: AtomicU64::new(0),
             is_frozen: AtomicBool::new(false),
             is_full: AtomicBool::new(false),
@@ -54,9 +56,21 @@ impl FreeSpace {
         deduct(&self.left_bytes, (proposal_bytes as u64).saturating_mul(DISK_BYTES_PER_BYTE))
     }
 
-    /// Takes space for a deletion from the reserve. Returns `false` if too little is left.
-    pub(crate) fn take_for_removal(&self, disk_bytes: u64) -> bool {
-        deduct(&self.removal_bytes, disk_bytes)
+    /// Takes space from the reserve. Returns `false` if too little is left for this class of command.
+    pub(crate) async fn take_reserve(&self, class: ReserveUse, disk_bytes: u64) -> bool {
+        let Some(floor) = class.floor_bytes() else { return false };
+        // Twice, because the changes before the last measurement may not have been flushed yet.
+        let take = |free: u64| free.checked_sub(disk_bytes.saturating_mul(2)).filter(|left| *left >= floor);
+        for _ in 0..=RETRIES_MAX {
+            if self.unclaimed_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+                return true;
+            }
+            if class < ReserveUse::Administration || take(self.free_bytes()).is_none() {
+                break;
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+        false
     }
 
     /// The result of the last measurement.
@@ -68,13 +82,14 @@ impl FreeSpace {
     pub(crate) async fn freeze_during<T>(&self, spare_bytes: u64, work: impl Future<Output = T>) -> T {
         self.is_frozen.store(true, Ordering::Relaxed);
         self.left_bytes.fetch_min(spare_bytes / 2, Ordering::Relaxed);
-        self.removal_bytes.fetch_min(spare_bytes / 2, Ordering::Relaxed);
+        let floor = ReserveUse::Removal.floor_bytes().unwrap_or(0);
+        self.unclaimed_bytes.fetch_min(spare_bytes.saturating_add(floor), Ordering::Relaxed);
         let result = work.await;
         self.is_frozen.store(false, Ordering::Relaxed);
         result
     }
 
-    /// Whether the last measurement found less than the reserve: only deletions are accepted.
+    /// Whether the last measurement found less than the reserve.
     pub(crate) fn is_full(&self) -> bool {
         self.is_full.load(Ordering::Relaxed)
     }
@@ -91,8 +106,7 @@ impl FreeSpace {
             return;
         }
         self.free_bytes.store(free, Ordering::Relaxed);
-        // Only half, because the deletions since the previous measurement may not be flushed yet.
-        self.removal_bytes.store(free.saturating_sub(REMOVAL_RESERVE_BYTES) / 2, Ordering::Relaxed);
+        self.unclaimed_bytes.store(free, Ordering::Relaxed);
         let state_bytes = self.stats.state_file_bytes.get();
         let reserve = DISK_RESERVE_BYTES.saturating_add(flush_bytes_max(state_bytes));
         self.left_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
@@ -118,7 +132,7 @@ impl FreeSpace {
                 tracing::error!(
                     free_bytes,
                     reserve_bytes,
-                    "the disk is nearly full: only deletions are accepted"
+                    "the disk is nearly full: writes that add data are refused"
                 );
             }
             (true, false) => tracing::info!(free_bytes, "disk space is available again; accepting writes"),

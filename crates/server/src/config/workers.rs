@@ -4,11 +4,13 @@ use std::path::PathBuf;
 
 use hyperion_vault_app::worker::RewrapConfig;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::usage::Quotas;
 
 use super::environment::Environment;
 use super::settings_table::{
     AUDIT_ANCHOR_SECS, DELETED_KEEP_SECS, KMS_REWRAP_ENABLED, KMS_REWRAP_MAX_PER_SEC, KMS_REWRAP_POLL_SECS,
-    ROTATION_ENABLED, ROTATION_POLL_SECS, TARGET_CA_FILE, WATCH_KEEP,
+    OWNER_MAX_CUBBYHOLE_BYTES, OWNER_MAX_ONE_TIME_BYTES, OWNER_MAX_TOKENS, ROTATION_ENABLED,
+    ROTATION_POLL_SECS, TARGET_CA_FILE, WATCH_KEEP,
 };
 
 /// All durations are at least one second.
@@ -22,6 +24,7 @@ pub struct Workers {
     pub deleted_keep: Seconds,
     /// Number of changes retained for watches.
     pub watch_keep: u64,
+    pub quotas: Quotas,
     /// PEM file of CA certificates used to verify databases.
     pub target_ca_file: Option<PathBuf>,
     /// Interval at which the audit log head is anchored.
@@ -36,6 +39,11 @@ impl Workers {
             rotation_poll: Seconds::new(env.number(&ROTATION_POLL_SECS)),
             deleted_keep: Seconds::new(env.number(&DELETED_KEEP_SECS)),
             watch_keep: env.number(&WATCH_KEEP),
+            quotas: Quotas {
+                tokens: env.number(&OWNER_MAX_TOKENS),
+                one_time_bytes: env.number(&OWNER_MAX_ONE_TIME_BYTES),
+                cubbyhole_bytes: env.number(&OWNER_MAX_CUBBYHOLE_BYTES),
+            },
             target_ca_file: env.path(&TARGET_CA_FILE),
             audit_anchor: Seconds::new(env.number(&AUDIT_ANCHOR_SECS)),
             rewrap: read_rewrap(env),

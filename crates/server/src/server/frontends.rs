@@ -27,6 +27,7 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::usage::Usage;
 use hyperion_vault_app::watch::{KEEP_ALIVE_INTERVAL, WatchLimits, Watches};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_compat::{EngineApi, VaultApi};
@@ -260,6 +261,7 @@ impl Components {
             roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
             tokens: Tokens::new(Arc::clone(replica), Arc::clone(sealing), Arc::clone(grants)),
             service_tokens: self.service_tokens(),
+            usage: Usage { replica: Arc::clone(replica) },
             people: People {
                 replica: Arc::clone(replica),
                 review: access_review.clone(),
@@ -312,6 +314,7 @@ impl Components {
             service_tokens,
             logins,
             access_review,
+            usage,
             people,
             setup,
             cluster,
@@ -341,6 +344,7 @@ impl Components {
             auth_settings: self.auth_settings(),
             identities: self.identities(),
             access_review,
+            usage,
             people,
             setup,
             cluster,

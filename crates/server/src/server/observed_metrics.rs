@@ -1,5 +1,7 @@
 //! Metrics that are read from their components at scrape time.
 
+mod limits;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +34,7 @@ pub(super) fn all(
         tls_metric(tls),
         log_metric(),
     ]);
-    metrics.chain(replication_metrics(node)).collect()
+    metrics.chain(replication_metrics(node)).chain(limits::all(node, audit_log)).collect()
 }
 
 fn log_metric() -> ObservedMetric {

@@ -8,7 +8,7 @@ use hyperion_vault_app::secrets::RotationDependencies;
 use hyperion_vault_app::worker::{
     AccessSweep, AuditAnchor, BackfillTimer, BackupTimer, Expiry, GrantCheck, MountPurge, Purge,
     RecoveryBackfill, RestoreCleanup, Rewrap, RewrapTimers, Rotation, RotationAttempts, ScheduledBackup,
-    StaleTokens, Supervisor, TokenUsage, WatchKeep,
+    StaleTokens, Supervisor, TokenUsage, UsageUpkeep, WatchKeep,
 };
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
@@ -82,6 +82,7 @@ impl Components {
             self.request_ids.clone(),
         ));
         workers.run(AccessSweep { replica: Arc::clone(&self.replica) });
+        workers.run(UsageUpkeep::new(Arc::clone(&self.replica), settings.quotas));
         workers.run(StaleTokens::new(Arc::clone(&self.replica)));
         workers.run(RestoreCleanup { replica: Arc::clone(&self.replica) });
         workers.run(WatchKeep { replica: Arc::clone(&self.replica), keep: settings.watch_keep });

@@ -39,8 +39,9 @@ use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
+use hyperion_vault_app::usage::Usage;
 use hyperion_vault_app::watch::{WatchLimits, Watches};
-use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup};
+use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup, UsageUpkeep};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_compat::{EngineApi, VaultApi};
@@ -49,6 +50,7 @@ use hyperion_vault_core::client_address::ProxyTrust;
 use hyperion_vault_core::lockout::LockoutConfig;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::usage::Quotas;
 use hyperion_vault_database::Database;
 use hyperion_vault_http::serve::Peer;
 use hyperion_vault_kms::{LocalProvider, ProviderKind, parse_master_key};
@@ -161,11 +163,13 @@ impl Parts {
             entropy,
         };
         bootstrap.run_until_done().await;
+        let upkeep = UsageUpkeep::new(replica.clone(), Quotas::default());
         loop {
             sleep(Duration::from_millis(500)).await;
             if replica.is_leader() {
                 RestoreCleanup { replica: replica.clone() }.round().await;
                 AccessSweep { replica: replica.clone() }.round().await;
+                upkeep.round().await;
             }
         }
     }
@@ -214,6 +218,7 @@ impl Parts {
         let (logins, auth_methods) =
             (Arc::new(logins), || Mounts::new(replica.clone(), settings.clone(), entropy.clone()));
         NativeApi {
+            usage: Usage { replica: replica.clone() },
             people: People {
                 shares: Shares::new(replica.clone(), entropy.clone()),
                 replica: replica.clone(),

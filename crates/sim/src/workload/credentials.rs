@@ -13,6 +13,8 @@ use crate::check::credential::{CredentialHistory, Event};
 enum Kind {
     NamedToken,
     ServiceToken,
+    /// The only child of a named token. It is revoked by freeing that owner's tokens.
+    OwnedToken,
     SingleUseToken,
     Share,
 }
@@ -70,22 +72,31 @@ impl Credential {
         let kind = client.cluster.world.random.pick(&[
             Kind::NamedToken,
             Kind::ServiceToken,
+            Kind::OwnedToken,
             Kind::SingleUseToken,
             Kind::Share,
         ]);
         let (name, is_single_use) =
             (format!("credential-{}", client.tick()), matches!(kind, Kind::SingleUseToken | Kind::Share));
         let request = match kind {
-            Kind::NamedToken => Request::new("token issue", "POST /v1/tokens", &[201])
+            Kind::NamedToken | Kind::OwnedToken => Request::new("token issue", "POST /v1/tokens", &[201])
                 .json(json!({"name": name, "role": "admin"})),
             Kind::Share => Request::new("share create", "POST /v1/shares", &[201])
                 .json(json!({"value": name, "expires_in_secs": 86_400})),
             _ => Request::new("token issue", "POST /v1/auth/token/create", &[200])
                 .json(json!({"ttl": "24h", "num_uses": u8::from(is_single_use)})),
         };
-        let (issued, Some(response)) = client.send(&request).await else { return None };
+        let (mut issued, Some(response)) = client.send(&request).await else { return None };
         let (name, secret) = match kind {
             Kind::NamedToken => (name, response.text("/token")),
+            Kind::OwnedToken => {
+                let create = Request::new("token issue", "POST /v1/auth/token/create", &[200, 400, 403]);
+                let (span, child) = client
+                    .send(&Request { token: response.text("/token"), ..create.json(json!({"ttl": "24h"})) })
+                    .await;
+                issued.end = span.end;
+                (name, child.filter(|child| child.is_success())?.text("/auth/client_token"))
+            }
             Kind::Share => (name, response.text("/code")),
             _ => (response.text("/auth/accessor"), response.text("/auth/client_token")),
         };
@@ -114,6 +125,9 @@ impl Credential {
     async fn revoke(&self, client: &Client) {
         let request = if self.kind == Kind::NamedToken {
             Request::new("token revoke", format!("DELETE /v1/tokens/{}", self.name), &[204, 404])
+        } else if self.kind == Kind::OwnedToken {
+            Request::new("token revoke", "POST /v1/admin/usage/free", &[200])
+                .json(json!({"resource": "tokens", "owner": format!("token:{}", self.name)}))
         } else if client.cluster.world.random.percent(50) {
             Request::new("token revoke", "POST /v1/auth/token/revoke", &[204])
                 .json(json!({"token": self.secret}))

@@ -13,6 +13,7 @@ pub(crate) mod password;
 pub(crate) mod person;
 pub(crate) mod setup;
 pub(crate) mod shares;
+pub(crate) mod usage;
 
 use axum::http::StatusCode;
 use hyperion_vault_pipeline::Call;

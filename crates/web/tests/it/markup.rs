@@ -46,6 +46,7 @@ const ADDRESSES: &[&str] = &[
     "/ui/sign-out",
     "/ui/single-sign-on",
     "/ui/target/…",
+    "/ui/usage",
     "/ui/used-last",
 ];
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
+use hyperion_vault_core::state::ReserveUse;
 use hyperion_vault_core::state::table::leases;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{TRANSACTION_BYTES_MAX, Transaction};
@@ -166,6 +167,7 @@ impl MountHost<'_> {
         let may_appear = |lease: &StoredLease| {
             lease.record.setup_ends_at.is_some_and(|end| !has_waited || end > started_at)
         };
+        self.audit.lock().await.set_reserve_use(ReserveUse::Removal);
         for chunk in leases.chunks(CONCURRENT_REVOCATIONS) {
             self.record_before_change().await?;
             let credentials: Vec<_> = chunk.iter().map(StoredLease::for_engine).collect();

@@ -12,6 +12,7 @@ mod mounts;
 mod one_time;
 mod policies;
 mod service_tokens;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -68,6 +69,7 @@ impl Vault {
             grant,
             mac: MAC,
             entity_change: None,
+            charge: None,
         }))
     }
 

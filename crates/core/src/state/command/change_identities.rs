@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use crate::grant::GrantMac;
 use crate::identity::{Identity, IdentityConflict, IdentityId, IdentityKind, StoredIdentity};
 use crate::limits::{GROUPS_MAX, IDENTITY_BYTES_MAX, IDENTITY_GROUPS_MAX, PERMANENT_ENTITIES_MAX};
-use crate::state::table::{identities, identity_counts};
+use crate::state::table::{identities, identity_counts, meta};
 use crate::state::{Effect, Outcome, Overlay, Refusal, Rows, RowsMut, StateFault};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
@@ -52,6 +52,9 @@ impl ChangeIdentities {
                 Some(value) => rows.put(&key, &value)?,
                 None => rows.remove(&key)?,
             }
+        }
+        if self.new.len() < self.old.len() {
+            meta::note_source_removal(rows)?;
         }
         Ok(Effect::Done.outcome())
     }

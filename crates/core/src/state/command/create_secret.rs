@@ -13,7 +13,7 @@ use crate::rotation::next_rotation;
 use crate::secret::{
     Description, SealedVersion, Secret, SecretFormat, SecretId, SecretKind, Version, VersionNumber,
 };
-use crate::state::table::{histories, kv_mounts, meta, secrets, versions};
+use crate::state::table::{cubbyhole_charges, histories, kv_mounts, meta, secrets, versions};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::target::Target;
 use crate::time::{Seconds, Timestamp};
@@ -87,6 +87,9 @@ impl CreateSecret {
                 == CUBBYHOLE_SECRETS_MAX
         {
             return Ok(Refusal::CubbyholeFull.outcome());
+        }
+        if let Some(refusal) = cubbyhole_charges::refusal(rows, &self.name, &self.sealed, None)? {
+            return Ok(refusal.outcome());
         }
         let has_life = self.history.as_ref().is_some_and(|settings| settings.delete_after.is_some());
         if self.kind == SecretKind::Automatic && has_life {

@@ -1,11 +1,11 @@
-//! Deletes an auth setting. Tokens issued through it keep their rows until they expire; `login_source.rs` decides
-//! whether they remain valid.
+//! Deletes an auth setting. `login_source.rs` decides whether the tokens issued through it remain valid, and a worker
+//! reclaims the rows of those that don't.
 
 use minicbor::{Decode, Encode};
 
 use crate::auth::{AuthKind, AuthName, AuthSetting};
 use crate::state::table::auth_settings::{self, StoredSetting};
-use crate::state::table::secret_ids;
+use crate::state::table::{meta, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 
@@ -39,6 +39,7 @@ pub(super) fn delete(
     rows: &mut dyn RowsMut,
 ) -> Result<(), StateFault> {
     auth_settings::remove(rows, found)?;
+    meta::note_source_removal(rows)?;
     match &found.setting {
         AuthSetting::AppRole(role) => secret_ids::orphan(rows, role.id, now),
         _ => Ok(()),

@@ -5,12 +5,13 @@ use minicbor::{Decode, Encode};
 use super::{ChangeIdentities, Command};
 use crate::grant::GrantMac;
 use crate::identity::{IdentityConflict, IdentityKind};
-use crate::limits::SERVICE_TOKENS_MAX;
+use crate::limits::{ADMIN_EXTRA_TOKENS, ADMIN_RESERVE_TOKENS, SERVICE_TOKENS_MAX};
 use crate::service_token::{ServiceToken, TokenGrant};
 use crate::state::table::identities::{self, UniqueKey};
-use crate::state::table::{access_counts, service_tokens};
+use crate::state::table::{access_counts, holdings, service_tokens};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault, bearer};
 use crate::time::Timestamp;
+use crate::usage::{Ownership, Resource};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct IssueServiceToken {
@@ -22,6 +23,32 @@ pub struct IssueServiceToken {
     /// Creates or updates the entity of a login.
     #[n(2)]
     pub entity_change: Option<ChangeIdentities>,
+    /// Has no effect on the state below feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE).
+    #[n(3)]
+    pub charge: Option<TokenCharge>,
+}
+
+/// The quota and the reserves that a new token may use.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TokenCharge {
+    #[n(0)]
+    pub ownership: Ownership,
+    #[n(1)]
+    pub purpose: TokenPurpose,
+}
+
+/// The proposer decides this, because applying a command never evaluates policies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum TokenPurpose {
+    /// Another token requested it.
+    #[n(0)]
+    Delegation,
+    /// A login or a web UI session.
+    #[n(1)]
+    Login,
+    #[n(2)]
+    AdminLogin,
 }
 
 impl Command {
@@ -54,6 +81,7 @@ impl IssueServiceToken {
             uses: 0,
             renewed_at: None,
             latest_previous_expiry: None,
+            ownership: self.charge.as_ref().map(|charge| charge.ownership.clone()),
         };
         service_tokens::put(rows, &token)?;
         Ok(Effect::ServiceToken(Box::new(token)).outcome())
@@ -73,6 +101,23 @@ impl IssueServiceToken {
         Ok(identities::find(rows, IdentityKind::Entity, UniqueKey::Id(id))?.is_none())
     }
 
+    fn limit_refusal(&self, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
+        let mut tokens_max = SERVICE_TOKENS_MAX;
+        if let Some(TokenCharge { ownership, purpose }) = &self.charge
+            && holdings::are_kept(rows)?
+        {
+            let (extra, withheld) = match purpose {
+                TokenPurpose::AdminLogin => (ADMIN_EXTRA_TOKENS, 0),
+                TokenPurpose::Login | TokenPurpose::Delegation => (0, ADMIN_RESERVE_TOKENS),
+            };
+            if let Some(refusal) = holdings::refusal(rows, Resource::Tokens, &ownership.owner, 1, extra)? {
+                return Ok(Some(refusal));
+            }
+            tokens_max -= withheld;
+        }
+        Ok((access_counts::get(rows)?.service_tokens >= tokens_max).then_some(Refusal::TooManyServiceTokens))
+    }
+
     fn refusal(&self, now: Timestamp, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
         let is_taken = service_tokens::get(rows, &self.grant.accessor)?.is_some()
             || bearer::find(rows, &self.grant.fingerprint)?.is_some();
@@ -80,8 +125,8 @@ impl IssueServiceToken {
             Some(Refusal::TokenKnown)
         } else if self.grant.is_too_large() {
             Some(Refusal::TokenTooLarge)
-        } else if access_counts::get(rows)?.service_tokens >= SERVICE_TOKENS_MAX {
-            Some(Refusal::TooManyServiceTokens)
+        } else if let Some(refusal) = self.limit_refusal(rows)? {
+            Some(refusal)
         } else if !bearer::is_live(rows, self.grant.parent, now)? {
             Some(Refusal::TokenParentGone)
         } else if self.is_entity_gone(rows)? {

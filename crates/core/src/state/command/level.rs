@@ -11,8 +11,9 @@ use crate::state::AccessRecord;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, ENGINES_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE,
-    INERT_FIELDS_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE,
-    RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE, WATCH_SINCE,
+    INERT_FIELDS_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, OWNERS_SINCE, PASSWORD_VERIFICATION_SINCE,
+    RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
+    WATCH_SINCE,
 };
 
 impl Command {
@@ -179,6 +180,7 @@ impl Command {
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::ChangeIdentities(_) => IDENTITY_SINCE,
             Command::Engine(_) => ENGINES_SINCE,
+            Command::Usage(_) => OWNERS_SINCE,
             Command::KeepChanges(_) => WATCH_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
             Command::StoreRecoveryCopies(_) => RECOVERY_SINCE,

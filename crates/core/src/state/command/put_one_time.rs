@@ -3,10 +3,12 @@
 use minicbor::{Decode, Encode};
 
 use crate::limits::{ONE_TIME_BYTES_MAX, ONE_TIME_RESPONSES_BYTES_MAX, ONE_TIME_RESPONSES_MAX};
+use crate::state::table::holdings;
 use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
+use crate::usage::{Resource, charged_bytes};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PutOneTime {
@@ -33,16 +35,24 @@ impl PutOneTime {
             let found = one_time::get(rows, replaced)?.filter(|response| response.expires_at > now);
             let Some(replaced) = found else { return Ok(Refusal::OneTimeGone.outcome()) };
             one_time::remove(rows, &replaced)?;
-        } else if !self.fits(rows)? {
-            return Ok(Refusal::TooManyOneTime.outcome());
+        } else if let Some(refusal) = self.limit_refusal(rows)? {
+            return Ok(refusal.outcome());
         }
         one_time::add(rows, &self.response)?;
         Ok(Effect::Done.outcome())
     }
 
-    fn fits(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+    /// Checks an additional response against its owner's quota and the cluster's limits.
+    pub fn limit_refusal(&self, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
+        let charge = charged_bytes(&self.response.sealed);
+        if let Some(owner) = &self.response.owner
+            && let Some(refusal) = holdings::refusal(rows, Resource::OneTime, owner, charge, 0)?
+        {
+            return Ok(Some(refusal));
+        }
         let totals = one_time::totals(rows)?;
         let bytes = totals.bytes.saturating_add(self.response.sealed.len() as u64);
-        Ok(bytes <= ONE_TIME_RESPONSES_BYTES_MAX && totals.responses < ONE_TIME_RESPONSES_MAX)
+        let fits = bytes <= ONE_TIME_RESPONSES_BYTES_MAX && totals.responses < ONE_TIME_RESPONSES_MAX;
+        Ok((!fits).then_some(Refusal::TooManyOneTime))
     }
 }

@@ -28,22 +28,30 @@ impl SweepAccess {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let mut swept = 0;
-        while swept < SWEPT_ACCESS_MAX {
-            let due = deadlines::due(rows, now, SWEEP_BATCH_SIZE)?;
-            if due.is_empty() {
-                break;
-            }
-            for due in due {
-                // An earlier entry may already have removed this deadline.
-                if swept < SWEPT_ACCESS_MAX && deadlines::contains(rows, &due)? {
-                    swept += 1 + sweep(&due, SWEPT_ACCESS_MAX - swept, now, rows)?;
-                }
+        sweep_batch(SWEPT_ACCESS_MAX, now, rows)
+    }
+}
+
+pub(super) fn sweep_batch(
+    limit: usize,
+    now: Timestamp,
+    rows: &mut dyn RowsMut,
+) -> Result<Outcome, StateFault> {
+    let mut swept = 0;
+    while swept < limit {
+        let due = deadlines::due(rows, now, SWEEP_BATCH_SIZE)?;
+        if due.is_empty() {
+            break;
+        }
+        for due in due {
+            // An earlier entry may already have removed this deadline.
+            if swept < limit && deadlines::contains(rows, &due)? {
+                swept += 1 + sweep(&due, limit - swept, now, rows)?;
             }
         }
-        swept += remove_idle_entities(SWEPT_ACCESS_MAX.saturating_sub(swept), now, rows)?;
-        Ok(Effect::Swept(swept as u64).outcome())
     }
+    swept += remove_idle_entities(limit.saturating_sub(swept), now, rows)?;
+    Ok(Effect::Swept(swept as u64).outcome())
 }
 
 /// Processes a deadline, removing up to `limit` dependent records and returning their count. The deadline is removed

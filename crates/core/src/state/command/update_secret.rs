@@ -9,6 +9,7 @@ use crate::name::{Author, SecretName};
 use crate::rotation::next_rotation;
 use crate::secret::{Description, SealedVersion, Secret, SecretId, VersionNumber};
 use crate::state::feature_level::SETTLED_ROTATION_SINCE;
+use crate::state::table::cubbyhole_charges;
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::target::Target;
 use crate::time::{Seconds, Timestamp};
@@ -111,6 +112,11 @@ impl UpdateSecret {
             Err(refusal) => return Ok(refusal.outcome()),
         };
         if let Err(refusal) = self.check_target(&before, now) {
+            return Ok(refusal.outcome());
+        }
+        if let Some(sealed) = &self.sealed
+            && let Some(refusal) = cubbyhole_charges::refusal(rows, &self.name, sealed, Some(before.current))?
+        {
             return Ok(refusal.outcome());
         }
         let mut chain = VersionEditor::open(rows, before, now)?;

@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Tag, after, key};
-use crate::state::feature_level::{FIRST_FEATURE_LEVEL, supported};
+use crate::state::feature_level::{FIRST_FEATURE_LEVEL, OWNERS_SINCE, supported};
 use crate::state::slot::{OTHER_SLOT, Slot};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -14,6 +14,7 @@ const CLUSTER: &[u8] = b"cluster";
 const COUNTS: &[u8] = b"counts";
 const INTEGRITY_KEY: &[u8] = b"integrity key";
 const ACTIVE_SLOT: &[u8] = b"bank";
+const SOURCE_REMOVALS: &[u8] = b"source removals";
 const SETTINGS_REVISION: &[u8] = b"settings revision";
 
 /// Returns whether this row belongs to a storage slot. Only the counts do.
@@ -94,6 +95,19 @@ pub fn settings_revision(rows: &dyn Rows) -> Result<u64, StateFault> {
 pub(crate) fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let next = settings_revision(rows)?.wrapping_add(1);
     row::put(rows, &key(Tag::Meta, &[SETTINGS_REVISION]), &next)
+}
+
+/// Counts the deletions of auth settings and identities, which can invalidate tokens without removing their rows.
+pub fn source_removals(rows: &dyn Rows) -> Result<u64, StateFault> {
+    Ok(row::get(rows, &key(Tag::Meta, &[SOURCE_REMOVALS]))?.unwrap_or(0))
+}
+
+pub(crate) fn note_source_removal(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
+    if feature_level(rows)? < OWNERS_SINCE {
+        return Ok(());
+    }
+    let next = source_removals(rows)?.wrapping_add(1);
+    row::put(rows, &key(Tag::Meta, &[SOURCE_REMOVALS]), &next)
 }
 
 /// Returns the cluster record, or `None` before initialization.

@@ -4,11 +4,12 @@
 use minicbor::{Decode, Encode};
 
 use super::deadlines::{self, Deadline, ExpiringItem};
-use super::{Keyed, Tag, after, key, record, records};
+use super::{Keyed, Tag, after, holdings, key, record, records};
 use crate::service_token::{Accessor, TokenText};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
+use crate::usage::{Owner, Resource, charged_bytes};
 
 const TOTALS: &[u8] = b"one-time answers";
 /// Small, because a row can exceed 1 MiB.
@@ -38,6 +39,9 @@ pub struct OneTimeResponse {
     /// The accessor of the wrapped token or secret ID, if any.
     #[n(7)]
     pub wrapped_accessor: Option<Accessor>,
+    /// Stored from feature level [`OWNERS_SINCE`](crate::state::OWNERS_SINCE) on.
+    #[n(8)]
+    pub owner: Option<Owner>,
 }
 
 impl OneTimeResponse {
@@ -99,17 +103,25 @@ pub fn filter_map<T>(
     Ok(selected)
 }
 
+/// Returns the next few responses after `last`, ordered by fingerprint.
+pub(crate) fn page(
+    rows: &dyn Rows,
+    last: Option<&TokenFingerprint>,
+) -> Result<Vec<OneTimeResponse>, StateFault> {
+    let from = last.map_or(Vec::new(), |last| after(key_of(last)));
+    records(rows, &key(Tag::OneTimeAnswers, &[]), &from, SCAN_PAGE_ROWS)
+}
+
 /// Visits the rows until `visit` returns a result.
 fn scan<T>(
     rows: &dyn Rows,
     mut visit: impl FnMut(OneTimeResponse) -> Option<T>,
 ) -> Result<Option<T>, StateFault> {
-    let mut from = Vec::new();
+    let mut last = None;
     loop {
-        let page: Vec<OneTimeResponse> =
-            records(rows, &key(Tag::OneTimeAnswers, &[]), &from, SCAN_PAGE_ROWS)?;
-        let Some(last) = page.last() else { return Ok(None) };
-        from = after(last.key());
+        let page = page(rows, last.as_ref())?;
+        let Some(end) = page.last() else { return Ok(None) };
+        last = Some(end.fingerprint);
         if let Some(found) = page.into_iter().find_map(&mut visit) {
             return Ok(Some(found));
         }
@@ -118,6 +130,12 @@ fn scan<T>(
 
 /// Inserts a response. Its fingerprint must be unused.
 pub(crate) fn add(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<(), StateFault> {
+    if let Some(owner) = &response.owner {
+        if !holdings::are_kept(rows)? {
+            return add(rows, &OneTimeResponse { owner: None, ..response.clone() });
+        }
+        holdings::add(rows, Resource::OneTime, owner, charged_bytes(&response.sealed))?;
+    }
     row::put(rows, &response.key(), response)?;
     deadlines::put(rows, &response.deadline())?;
     let OneTimeTotals { responses, bytes } = totals(rows)?;
@@ -127,6 +145,9 @@ pub(crate) fn add(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<
 
 /// Removes an existing response.
 pub(crate) fn remove(rows: &mut dyn RowsMut, response: &OneTimeResponse) -> Result<(), StateFault> {
+    if let Some(owner) = &response.owner {
+        holdings::subtract(rows, Resource::OneTime, owner, charged_bytes(&response.sealed))?;
+    }
     rows.remove(&response.key())?;
     deadlines::remove(rows, &response.deadline())?;
     let OneTimeTotals { responses, bytes } = totals(rows)?;

@@ -3,11 +3,12 @@
 use super::deadlines::{self, Deadline, ExpiringItem};
 pub use super::service_token_children::children;
 use super::service_token_children::{self, Child};
-use super::{Keyed, Tag, access_counts, after, entity_uses, key, leases, record, records};
+use super::{Keyed, Tag, access_counts, after, entity_uses, holdings, key, leases, record, records};
 use crate::service_token::{Accessor, ServiceToken, TokenGrant, TokenParent};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
+use crate::usage::{Ownership, Resource};
 
 impl Keyed for ServiceToken {
     fn key(&self) -> Vec<u8> {
@@ -44,7 +45,12 @@ pub fn page(rows: &dyn Rows, last: Option<&Accessor>, limit: usize) -> Result<Ve
 
 /// Inserts or replaces a token and updates the indexes.
 pub(crate) fn put(rows: &mut dyn RowsMut, token: &ServiceToken) -> Result<(), StateFault> {
-    match get(rows, &token.grant.accessor)? {
+    if token.ownership.is_some() && !holdings::are_kept(rows)? {
+        return put(rows, &ServiceToken { ownership: None, ..token.clone() });
+    }
+    let old = get(rows, &token.grant.accessor)?;
+    change_owner(rows, old.as_ref().and_then(|old| old.ownership.as_ref()), token.ownership.as_ref())?;
+    match old {
         Some(old) if old.grant == token.grant => {}
         Some(old) => {
             remove_from_indexes(rows, &old.grant)?;
@@ -61,10 +67,23 @@ pub(crate) fn put(rows: &mut dyn RowsMut, token: &ServiceToken) -> Result<(), St
 /// Removes an existing token. Its descendants become invalid immediately and are removed in the background.
 pub(crate) fn remove(rows: &mut dyn RowsMut, token: &ServiceToken, now: Timestamp) -> Result<(), StateFault> {
     rows.remove(&token.key())?;
+    change_owner(rows, token.ownership.as_ref(), None)?;
     remove_from_indexes(rows, &token.grant)?;
     access_counts::change(rows, |counts| counts.service_tokens = counts.service_tokens.saturating_sub(1))?;
     leases::orphan(rows, token.grant.fingerprint, now)?;
     service_token_children::orphan(rows, TokenParent::Service(token.grant.accessor), now)
+}
+
+fn change_owner(
+    rows: &mut dyn RowsMut,
+    old: Option<&Ownership>,
+    new: Option<&Ownership>,
+) -> Result<(), StateFault> {
+    if old == new {
+        return Ok(());
+    }
+    old.map_or(Ok(()), |old| holdings::subtract(rows, Resource::Tokens, &old.owner, 1))?;
+    new.map_or(Ok(()), |new| holdings::add(rows, Resource::Tokens, &new.owner, 1))
 }
 
 fn add_to_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), StateFault> {

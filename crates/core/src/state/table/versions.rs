@@ -1,7 +1,7 @@
 //! Versions by secret name and number. Mutable metadata lives in the secret's [history](super::histories), if it has
 //! one, so a version row changes only on promotion, on rewrap or when it gets a recovery copy.
 
-use super::{SEPARATOR, Tag, after, end_of_prefix, histories, key, wraps};
+use super::{SEPARATOR, Tag, after, cubbyhole_charges, end_of_prefix, histories, key, wraps};
 use crate::history::{History, HistorySettings, VersionMetadata, VersionState};
 use crate::limits::{PAST_VERSIONS_MAX, STORED_VERSIONS_MAX};
 use crate::name::SecretName;
@@ -176,6 +176,7 @@ pub(crate) fn add(
     version: &Version,
 ) -> Result<(), StateFault> {
     wraps::add(rows, &version.sealed.group(), name, number)?;
+    cubbyhole_charges::put(rows, name, number, &version.sealed)?;
     row::put(rows, &key_of(name, number), version)
 }
 
@@ -219,5 +220,6 @@ pub(in crate::state) fn remove_in_group(
     group: &WrapGroup,
 ) -> Result<(), StateFault> {
     wraps::remove(rows, group, name, number)?;
+    cubbyhole_charges::remove(rows, name, number)?;
     Ok(rows.remove(&key_of(name, number))?)
 }

@@ -96,7 +96,12 @@ impl Vault {
             role: name("app"),
             role_id: AppRoleId::from_bytes([1; 16]),
             accessor: accessor(secret_id),
-            issue: IssueServiceToken { grant: grant(accessor(token)), mac: MAC, entity_change: None },
+            issue: IssueServiceToken {
+                grant: grant(accessor(token)),
+                mac: MAC,
+                entity_change: None,
+                charge: None,
+            },
         }))
     }
 

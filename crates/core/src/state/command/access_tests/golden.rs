@@ -29,8 +29,9 @@ fn policies() -> Vec<Command> {
 
 fn service_tokens() -> Vec<Command> {
     let at = Some(Timestamp::from_unix_ms(9_000_000));
-    let issue =
-        |grant| Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC, entity_change: None });
+    let issue = |grant| {
+        Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC, entity_change: None, charge: None })
+    };
     let full = TokenGrant {
         roles: vec![RoleName::parse("ops").unwrap()],
         metadata: TokenMetadata::parse([("k", "v")]).unwrap(),
@@ -75,6 +76,7 @@ fn one_time_responses() -> Vec<Command> {
         path: text("auth/token/create"),
         created_by: text("ops"),
         wrapped_accessor: Some(accessor(1)),
+        owner: None,
     };
     vec![
         Command::PutOneTime(PutOneTime { response: response(1), replaces: None }),
@@ -117,7 +119,12 @@ fn secret_ids() -> Vec<Command> {
             role: name("app"),
             role_id: role,
             accessor: accessor(1),
-            issue: IssueServiceToken { grant: grant(accessor(5)), mac: MAC, entity_change: None },
+            issue: IssueServiceToken {
+                grant: grant(accessor(5)),
+                mac: MAC,
+                entity_change: None,
+                charge: None,
+            },
         }),
         Command::DeleteAuthSetting(DeleteAuthSetting {
             mount: name("jwt"),

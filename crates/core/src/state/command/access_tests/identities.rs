@@ -34,7 +34,7 @@ fn change(old: &[&Identity], new: &[&Identity]) -> ChangeIdentities {
 
 fn login(token: u8, entity: u64, entity_change: Option<ChangeIdentities>) -> Command {
     let grant = TokenGrant { is_login: true, entity: Some(id(entity)), ..grant(accessor(token)) };
-    Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC, entity_change })
+    Command::IssueServiceToken(IssueServiceToken { grant, mac: MAC, entity_change, charge: None })
 }
 
 fn exists(vault: &Vault, number: u64) -> bool {

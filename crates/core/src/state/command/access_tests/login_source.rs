@@ -8,32 +8,32 @@ use crate::auth::{
 };
 use crate::state::{find_bearer, has_valid_login_chain, login_source_exists};
 
-fn user() -> AuthSetting {
+pub(super) fn user() -> AuthSetting {
     AuthSetting::User(User { password_hash: GuardedBytes::new(vec![1]), token: TokenSettings::default() })
 }
 
 /// Helpers that create a setting or token first advance the clock by one second.
 impl Vault {
-    fn put_setting(&mut self, mount: &str, called: &str, setting: AuthSetting) {
+    pub(super) fn put_setting(&mut self, mount: &str, called: &str, setting: AuthSetting) {
         self.now_ms += 1_000;
         let (mount, name) = (name(mount), name(called));
         let put = PutAuthSetting { mount, name, setting, mac: MAC, replaces: None };
         self.run(Command::PutAuthSetting(put)).unwrap();
     }
 
-    fn enable(&mut self, mount: &str, method: AuthMethod) {
+    pub(super) fn enable(&mut self, mount: &str, method: AuthMethod) {
         let accessor = accessor(1);
         let (description, default_ttl, max_ttl) = (text(""), None, None);
         let setting = AuthMount { method, accessor, description, default_ttl, max_ttl, inert: None };
         self.put_setting(mount, "", AuthSetting::Mount(setting));
     }
 
-    fn delete_setting(&mut self, mount: &str, kind: AuthKind, called: &str) {
+    pub(super) fn delete_setting(&mut self, mount: &str, kind: AuthKind, called: &str) {
         let (mount, name) = (name(mount), name(called));
         self.run(Command::DeleteAuthSetting(DeleteAuthSetting { mount, kind, name })).unwrap();
     }
 
-    fn issue_to(&mut self, byte: u8, path: &str, holder: (&str, &str)) {
+    pub(super) fn issue_to(&mut self, byte: u8, path: &str, holder: (&str, &str)) {
         self.now_ms += 1_000;
         let metadata = TokenMetadata::parse([("other", "x"), holder]).unwrap();
         let (path, created_at) = (text(path), self.now());

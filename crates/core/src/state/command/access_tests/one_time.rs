@@ -6,7 +6,7 @@ use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::time::Seconds;
 
 impl Vault {
-    fn wrap(&mut self, response: OneTimeResponse) -> Result<Effect, Refusal> {
+    pub(super) fn wrap(&mut self, response: OneTimeResponse) -> Result<Effect, Refusal> {
         self.run(Command::PutOneTime(PutOneTime { response, replaces: None }))
     }
 
@@ -18,7 +18,7 @@ impl Vault {
     }
 }
 
-fn response(code: u8) -> OneTimeResponse {
+pub(super) fn response(code: u8) -> OneTimeResponse {
     let created_at = Timestamp::from_unix_ms(1_000_000);
     OneTimeResponse {
         fingerprint: fingerprint(code),
@@ -29,6 +29,7 @@ fn response(code: u8) -> OneTimeResponse {
         path: text("secret/data/db"),
         created_by: text("ops"),
         wrapped_accessor: None,
+        owner: None,
     }
 }
 

@@ -1,0 +1,194 @@
+//! How far each command may draw on the space that a nearly full disk keeps in reserve.
+//!
+//! No match here has a wildcard arm, so a new command or setting does not compile until it declares this.
+
+use super::{
+    ChangeEngineRows, ChangeIdentities, Command, EngineCommand, IssueServiceToken, PutAuthSetting, PutPolicy,
+    RowChange, SetEnginePause, Setting, TokenPurpose, UpdateSecret, UsageCommand,
+};
+use crate::auth::AuthSetting;
+use crate::identity::StoredIdentity;
+use crate::state::table::policies;
+use crate::state::{Rows, StateFault};
+
+/// Each class may use more of the reserve than the one before, so no amount of one can block a later one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReserveUse {
+    /// Adds data or access.
+    None,
+    /// A login without admin rights.
+    Login,
+    /// Keeps existing credentials working.
+    Upkeep,
+    /// An admin's login, or an edit of an existing record that may take access away or allow a deletion.
+    Administration,
+    /// Only removes access or data.
+    Removal,
+}
+
+impl ReserveUse {
+    /// The free space that a command of this class must leave, or `None` if it must leave the whole reserve.
+    #[must_use]
+    pub const fn floor_bytes(self) -> Option<u64> {
+        match self {
+            ReserveUse::None => None,
+            ReserveUse::Login => Some(20 << 20),
+            ReserveUse::Upkeep => Some(12 << 20),
+            ReserveUse::Administration => Some(4 << 20),
+            // Enough for a new log segment and a checkpoint.
+            ReserveUse::Removal => Some(2 << 20),
+        }
+    }
+
+    const fn only_if(self, condition: bool) -> ReserveUse {
+        if condition { self } else { ReserveUse::None }
+    }
+}
+
+impl Command {
+    /// Classifies the command. This decides only whether it is proposed, so it may differ between versions.
+    #[rustfmt::skip]
+    pub fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {
+        use Command as C;
+        Ok(match self {
+            C::Conditional(conditional) => conditional.command.reserve_use(rows)?,
+            C::ChangeVersions(change) => ReserveUse::Removal.only_if(change.undelete.is_empty()),
+            C::UpdateSecret(update) => update.reserve_use(),
+            C::IssueServiceToken(issue) => issue.reserve_use(),
+            C::LoginWithSecretId(login) => login.issue.reserve_use(),
+            C::PutPolicy(put) => put.reserve_use(rows)?,
+            C::PutAuthSetting(put) => put.reserve_use(),
+            C::ChangeIdentities(change) => change.reserve_use(),
+            C::Engine(command) => command.reserve_use(),
+            C::Usage(command) => command.reserve_use(),
+
+            C::DeleteSecret(_) | C::HideSecret(_) | C::PurgeSecrets(_) | C::PurgeMount(_) | C::RemoveExpired(_)
+            | C::AbandonRestore(_) | C::SweepRestore(_) | C::DeleteRole(_) | C::DeletePolicy(_)
+            | C::DeleteAuthSetting(_) | C::DeleteAuthMount(_) | C::RemoveSecretId(_) | C::RevokeToken(_)
+            | C::RevokeServiceToken(_) | C::OrphanTokens(_) | C::UseServiceToken(_) | C::RemoveStaleTokens(_)
+            | C::SweepAccess(_) | C::TakeOneTime(_) => ReserveUse::Removal,
+
+            // Old audit segments are deleted only after an anchor.
+            C::AnchorAuditHead(_) | C::Bootstrap(_) | C::RecoverAdmin(_) | C::SetRules(_)
+            | C::RaiseFeatureLevel(_) => ReserveUse::Administration,
+
+            // The database may already have the password of a rotation that has begun.
+            C::BeginAttempt(_) | C::PromoteVersion(_) | C::FailRotation(_) | C::ConfirmVersion(_)
+            | C::RenewServiceToken(_) => ReserveUse::Upkeep,
+
+            C::InitializeCluster(_) | C::InstallIntegrityKey(_) | C::CreateSecret(_) | C::RotateSecret(_)
+            | C::UndeleteSecret(_) | C::SetHistory(_) | C::StageCopy(_) | C::FinishCopy(_) | C::PrepareRotation(_)
+            | C::ExpediteRotation(_) | C::AdoptPassword(_) | C::CreateRole(_) | C::IssueToken(_)
+            | C::IssueMarkedToken(_) | C::TouchTokens(_) | C::AddSecretId(_) | C::PutOneTime(_) | C::AdoptRotation(_)
+            | C::BeginRewrap(_) | C::RewrapKeys(_) | C::EndRewrap(_) | C::StoreRecoveryCopies(_) | C::BeginRestore(_)
+            | C::StageRecords(_) | C::SwitchRestore(_) | C::KeepChanges(_) => ReserveUse::None,
+        })
+    }
+}
+
+impl UpdateSecret {
+    /// A mount can be disabled only once its secrets have no targets.
+    fn reserve_use(&self) -> ReserveUse {
+        ReserveUse::Administration.only_if(self.sealed.is_none() && self.target == Some(Setting::Clear))
+    }
+}
+
+impl IssueServiceToken {
+    fn reserve_use(&self) -> ReserveUse {
+        match self.charge.as_ref().map(|charge| charge.purpose) {
+            Some(TokenPurpose::AdminLogin) => ReserveUse::Administration,
+            Some(TokenPurpose::Login) => ReserveUse::Login,
+            Some(TokenPurpose::Delegation) | None => ReserveUse::Login.only_if(self.grant.is_login),
+        }
+    }
+}
+
+impl PutPolicy {
+    fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {
+        Ok(ReserveUse::Administration
+            .only_if(self.name.is_default() || policies::get(rows, &self.name)?.is_some()))
+    }
+}
+
+impl PutAuthSetting {
+    fn reserve_use(&self) -> ReserveUse {
+        match &self.setting {
+            AuthSetting::KvMount(mount) => ReserveUse::Removal.only_if(!mount.is_enabled()),
+            AuthSetting::Crl(_) => ReserveUse::Administration,
+            AuthSetting::Mount(_)
+            | AuthSetting::SecretsMount(_)
+            | AuthSetting::TokenRole(_)
+            | AuthSetting::AppRole(_)
+            | AuthSetting::JwtConfig(_)
+            | AuthSetting::JwtRole(_)
+            | AuthSetting::KubernetesConfig(_)
+            | AuthSetting::KubernetesRole(_)
+            | AuthSetting::User(_)
+            | AuthSetting::CertificateConfig(_)
+            | AuthSetting::CertificateRole(_)
+            | AuthSetting::Group(_) => ReserveUse::Administration.only_if(self.replaces.is_some()),
+        }
+    }
+}
+
+impl ChangeIdentities {
+    fn reserve_use(&self) -> ReserveUse {
+        // Disabling a person who has never logged in creates their entity.
+        if self.new.iter().all(|new| new.identity.is_disabled) {
+            return ReserveUse::Removal;
+        }
+        let exists = |new: &StoredIdentity| self.old.iter().any(|old| old.id == new.identity.id);
+        ReserveUse::Administration.only_if(self.new.iter().all(exists))
+    }
+}
+
+impl EngineCommand {
+    fn reserve_use(&self) -> ReserveUse {
+        match self {
+            EngineCommand::ChangeRows(change) => change.reserve_use(),
+            // A pause holds back revocations.
+            EngineCommand::ReleaseLeases(_) | EngineCommand::SetPause(SetEnginePause::Resume) => {
+                ReserveUse::Removal
+            }
+            EngineCommand::Enable(_) | EngineCommand::SetPause(SetEnginePause::WithRestore(_)) => {
+                ReserveUse::None
+            }
+        }
+    }
+}
+
+impl ChangeEngineRows {
+    /// Values are encrypted, so the shape of the transaction decides.
+    fn reserve_use(&self) -> ReserveUse {
+        let (mut of_leases, mut inserts, mut updates, mut deletes) = (ReserveUse::Removal, 0, 0, 0);
+        for step in &self.steps {
+            match &step.change {
+                RowChange::None => {}
+                RowChange::Delete => deletes += 1,
+                RowChange::Put(public, _) => match (&public.lease, step.expected) {
+                    (Some(_), None) => return ReserveUse::None,
+                    (Some(lease), Some(_)) if lease.owner.is_some() => of_leases = ReserveUse::Upkeep,
+                    // A lease loses its owner when its revocation begins.
+                    (Some(_), Some(_)) => {}
+                    (None, None) => inserts += 1,
+                    (None, Some(_)) => updates += 1,
+                },
+            }
+        }
+        if inserts + updates < deletes.max(1) {
+            return of_leases;
+        }
+        // An edit of one record, such as the one that allows a key's deletion.
+        of_leases.min(ReserveUse::Administration).only_if((inserts, updates) == (0, 1))
+    }
+}
+
+impl UsageCommand {
+    fn reserve_use(&self) -> ReserveUse {
+        match self {
+            UsageCommand::Reclaim(_) | UsageCommand::Free(_) | UsageCommand::Sweep(_) => ReserveUse::Removal,
+            UsageCommand::SetQuotas(_) => ReserveUse::Administration,
+            UsageCommand::Assign(_) => ReserveUse::None,
+        }
+    }
+}
