@@ -227,6 +227,20 @@ groups:
         annotations:
           summary: More than 5% of requests fail with a server error
           action: Check the server log, which has the cause for each request ID.
+      - alert: VaultRequestMemoryExhausted
+        expr: rate(hyperion_vault_request_memory_refusals_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Requests are refused for lack of memory
+          action: Find the client in the audit log, or raise the memory limit. See docs/operations.md.
+      - alert: VaultRefusalStorm
+        expr: rate(hyperion_vault_audit_counted_refusals_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: So many requests are refused that the audit log only counts them
+          action: Find the client in the records that have a count. See docs/audit.md.
       - alert: VaultLockouts
         expr: sum by (job) (increase(hyperion_vault_lockouts_total[10m])) > 20
         labels: {severity: warning}

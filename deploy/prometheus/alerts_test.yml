@@ -153,6 +153,28 @@ tests:
             exp_annotations:
               summary: A member is more than two minutes behind the leader
               action: Check its disk and the bandwidth of its link. See docs/regions.md.
+  - name: reports lasting refusals but not one burst
+    interval: 1m
+    input_series:
+      - {series: 'hyperion_vault_request_memory_refusals_total', values: '0 50x20 60+10x20'}
+      - {series: 'hyperion_vault_audit_counted_refusals_total', values: '0 50x20 60+10x20'}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: VaultRequestMemoryExhausted, exp_alerts: []}
+      - eval_time: 40m
+        alertname: VaultRequestMemoryExhausted
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Requests are refused for lack of memory
+              action: Find the client in the audit log, or raise the memory limit. See docs/operations.md.
+      - {eval_time: 12m, alertname: VaultRefusalStorm, exp_alerts: []}
+      - eval_time: 40m
+        alertname: VaultRefusalStorm
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: So many requests are refused that the audit log only counts them
+              action: Find the client in the records that have a count. See docs/audit.md.
   - name: ignores 503 responses to probes
     interval: 15s
     input_series:

@@ -21,6 +21,7 @@ pub mod key_status;
 pub mod kv_mounts;
 pub mod logging_keys;
 pub mod logins;
+pub mod memory;
 pub mod mounts;
 mod one_time;
 pub mod people;

@@ -10,6 +10,7 @@ mod move_copy;
 mod next_payload;
 mod read;
 mod replay;
+mod reservation;
 mod rotate;
 mod tag;
 mod versioned;

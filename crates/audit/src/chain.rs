@@ -37,7 +37,7 @@ const ESCAPED_CHAR_BYTES_MAX: usize = 12;
 /// Worst-case expansion per byte of a name: a two-byte character becomes `\uXXXX`.
 const ESCAPED_NAME_BYTE_BYTES_MAX: usize = 3;
 /// JSON overhead of each secret in a batch.
-const BATCH_SECRET_FRAME_BYTES: usize = br#"{"name":"","version":},"#.len();
+pub(super) const BATCH_SECRET_FRAME_BYTES: usize = br#"{"name":"","version":},"#.len();
 /// Decimal digits in the largest version number.
 const VERSION_DIGITS_MAX: usize = u64::MAX.ilog10() as usize + 1;
 const _: () = assert!(

@@ -215,6 +215,35 @@ impl AuditContext {
         if self.recorded == Some((end, self.event.version)) { Ok(()) } else { self.record(end).await }
     }
 
+    /// Like [`finish`](Self::finish), for a request that disclosed nothing. Above a rate, it is only counted, unless it
+    /// corrects the record of a change.
+    ///
+    /// # Errors
+    /// Fails if the log cannot be written.
+    pub async fn finish_refused(&mut self, end: Completion) -> Result<(), AuditError> {
+        (self.event.status, self.event.outcome) = (end.status, end.outcome);
+        if !self.has_record() && self.log.count_refusal(&self.event) {
+            return Ok(());
+        }
+        self.finish(end).await
+    }
+
+    /// Returns whether a record was written, as it is before every change.
+    #[must_use]
+    pub fn has_record(&self) -> bool {
+        self.recorded.is_some()
+    }
+
+    #[must_use]
+    pub fn action(&self) -> Action {
+        self.event.action
+    }
+
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        self.event.actor == Actor::Anonymous
+    }
+
     /// Corrects an earlier record of a change that did not happen. Does nothing if no record was written.
     pub async fn retract(&mut self, outcome: Outcome) -> Result<(), AuditError> {
         match self.recorded {

@@ -10,6 +10,7 @@
 //! | `chain.rs` | line format and hash chain |
 //! | `context.rs` | per-operation audit context |
 //! | `log.rs` | public handle |
+//! | `refusals.rs` | counting of excess refusals |
 //! | `queue.rs` | the writer's job queue |
 //! | `writer.rs` | writer thread and group commit |
 //! | `journal.rs`, `syncer.rs`, `disk.rs` | writing, syncing, rotation and failure handling |
@@ -39,6 +40,7 @@ mod queue;
 mod record;
 mod recovery;
 mod reserve;
+mod refusals;
 mod retention;
 mod rfc3339;
 mod seek;

@@ -54,6 +54,8 @@ pub struct AuditStats {
     pub failures: u64,
     /// Number of times the log did not match its anchored head.
     pub breaks: u64,
+    /// Refusals that were counted instead of recorded individually.
+    pub counted_refusals: u64,
     /// Records dropped from the stdout copy.
     pub stdout_dropped: u64,
 }
@@ -123,6 +125,7 @@ impl AuditLog {
             note: (recovered.truncated_bytes > 0).then(|| {
                 Cow::Owned(format!("truncated a partial line of {} bytes", recovered.truncated_bytes))
             }),
+            counts: Vec::new(),
             lock: recovered.lock,
         };
         writer.maintain();
@@ -178,6 +181,11 @@ impl AuditLog {
         receiver.await.map_err(|_| closed())?
     }
 
+    /// Counts a refusal if it exceeds the rate of individual records. Returns `false` if it must be appended.
+    pub(super) fn count_refusal(&self, event: &Event) -> bool {
+        self.health().is_ok() && self.shared.refusals().count(event, self.clock.now())
+    }
+
     /// Returns an error if the last write failed or the writer is stalled. The writer retries every second, so health
     /// recovers without further requests.
     pub fn health(&self) -> Result<(), AuditError> {
@@ -209,6 +217,10 @@ impl AuditLog {
 
     /// Returns a page of records, newest first. See [`query`].
     pub async fn query(&self, mut filter: Query) -> std::io::Result<Page> {
+        if self.shared.refusals().has_counts() {
+            // Syncing writes the counts. If that fails, the writer reports it, and earlier records remain readable.
+            let _ = tokio::time::timeout(Duration::from_millis(APPEND_WAIT_MS_MAX), self.synced_head()).await;
+        }
         // Exclude in-flight records, which may still be rolled back.
         let end = self.head().seq.saturating_add(1);
         filter.before = Some(filter.before.map_or(end, |before| before.min(end)));
@@ -216,7 +228,7 @@ impl AuditLog {
         tokio::task::spawn_blocking(move || query(&path, &filter)).await.map_err(std::io::Error::other)?
     }
 
-    /// Syncs the log to disk and returns its head.
+    /// Writes the counts of refusals, syncs the log to disk and returns its head.
     pub async fn synced_head(&self) -> Result<Head, AuditError> {
         let (reply, receiver) = oneshot::channel();
         drop(self.queue.put(Job::Sync(reply))?);

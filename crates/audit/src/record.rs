@@ -157,6 +157,12 @@ pub struct Record {
     pub status: Option<u16>,
     pub outcome: Outcome,
     pub detail: Option<Cow<'static, str>>,
+    /// The number of refusals that this record stands for, if they have no records of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<u64>,
+    /// The time of the first counted refusal, in RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
 }
 
 impl Record {
@@ -181,6 +187,8 @@ impl Record {
             status: event.status,
             outcome: event.outcome,
             detail: event.detail.map(Cow::Borrowed),
+            count: None,
+            since: None,
         }
     }
 

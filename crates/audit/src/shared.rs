@@ -9,6 +9,7 @@ use hyperion_vault_core::time::Timestamp;
 use super::chain::Head;
 use super::error::AuditError;
 use super::log::{APPEND_WAIT_MS_MAX, AuditStats};
+use super::refusals::Refusals;
 use super::retention::RetentionMark;
 use super::stdout_copy::StdoutCopy;
 
@@ -27,6 +28,7 @@ pub(super) struct Shared {
     pub(super) free_bytes: AtomicU64,
     /// Whether ordinary records are refused for lack of space.
     pub(super) is_reserved: AtomicBool,
+    refusals: Mutex<Refusals>,
     pub(super) syncs: Arc<Syncs>,
     pub(super) retention_mark: Arc<RetentionMark>,
     /// Set if records are also written to stdout.
@@ -62,6 +64,7 @@ impl Shared {
             breaks: AtomicU64::new(0),
             free_bytes: AtomicU64::new(u64::MAX),
             is_reserved: AtomicBool::new(false),
+            refusals: Mutex::default(),
             syncs: Arc::default(),
             retention_mark: Arc::new(retention_mark),
             stdout_copy,
@@ -91,6 +94,10 @@ impl Shared {
     /// Clears the failure. Returns `true` if there was one.
     pub(super) fn recovered(&self) -> bool {
         lock(&self.failure).take().is_some()
+    }
+
+    pub(super) fn refusals(&self) -> MutexGuard<'_, Refusals> {
+        lock(&self.refusals)
     }
 
     pub(super) fn head(&self) -> Head {
@@ -123,6 +130,7 @@ impl Shared {
             sync_time: Duration::from_nanos(self.syncs.nanoseconds.load(Ordering::Relaxed)),
             failures: self.failures.load(Ordering::Relaxed),
             breaks: self.breaks.load(Ordering::Relaxed),
+            counted_refusals: self.refusals().counted,
             stdout_dropped: self.stdout_copy.as_ref().map_or(0, StdoutCopy::dropped),
         }
     }

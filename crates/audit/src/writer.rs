@@ -17,6 +17,7 @@ use super::log::Appended;
 use super::queue::{Jobs, PendingRecord, Work};
 use super::record::{Event, Record};
 use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
+use super::refusals::Count;
 use super::shared::Shared;
 
 /// How often an idle writer retries after a failure and checks for external modification.
@@ -36,6 +37,8 @@ pub(super) struct Writer {
     pub(super) shared: Arc<Shared>,
     /// Detail of a recovery record to write before any other record.
     pub(super) note: Option<Cow<'static, str>>,
+    /// Counts of refusals to write with the next batch. They are kept until that succeeds.
+    pub(super) counts: Vec<Count>,
     pub(super) lock: File,
 }
 
@@ -51,6 +54,17 @@ impl Writer {
                 Work::Idle if self.note.is_some() || self.journal.needs_maintenance() => self.maintain(),
                 Work::Idle => self.measure(),
             }
+            if self.shared.refusals().is_due(self.clock.now()) {
+                self.write_counts();
+            }
+        }
+    }
+
+    fn write_counts(&mut self) {
+        let counts = self.shared.refusals().take();
+        self.counts.extend(counts);
+        if !self.counts.is_empty() {
+            self.maintain();
         }
     }
 
@@ -99,6 +113,9 @@ impl Writer {
         if let Some(note) = self.note.clone() {
             head = chain(Record::recovered(note, head.seq + 1, now, self.node), head)?;
         }
+        for count in &self.counts {
+            head = chain(count.record(head.seq + 1, now, self.node), head)?;
+        }
         for event in events {
             head = chain(Record::of(event, head.seq + 1, now, self.node), head)?;
         }
@@ -115,6 +132,7 @@ impl Writer {
             tracing::info!("audit log is writable again");
         }
         self.note = None;
+        self.counts.clear();
         self.head = head;
         self.shared.advance(head, records);
     }
@@ -127,11 +145,13 @@ impl Writer {
     }
 
     fn sync(&mut self, reply: oneshot::Sender<Result<Head, AuditError>>) {
+        self.write_counts();
         let synced = self.journal.flush();
         let _ = reply.send(synced.map(|()| self.head));
     }
 
     fn close(mut self, reply: Option<oneshot::Sender<Result<(), AuditError>>>) {
+        self.write_counts();
         if self.journal.needs_maintenance() {
             self.maintain();
         }

@@ -48,10 +48,13 @@ pub(crate) fn run(args: &LockoutArgs) -> anyhow::Result<()> {
     block_on(async {
         match &args.command {
             LockoutCommand::List(ListArgs { format }) => {
-                let lockouts = client.list_lockouts().await.map_err(with_hint)?;
+                let lockouts = client.list_lockout_details().await.map_err(with_hint)?;
                 output::print(format, &lockouts, |lockouts| {
-                    let rows = lockouts.iter().map(|one| [one.address.clone(), one.locked_until.clone()]);
-                    table(["ADDRESS", "LOCKED UNTIL"], rows)
+                    let rows = lockouts.iter().map(|one| {
+                        let blocks = one.user.as_deref().or(one.scope.as_deref()).unwrap_or("address");
+                        [one.address.clone(), one.locked_until.clone(), blocks.to_owned()]
+                    });
+                    table(["ADDRESS", "LOCKED UNTIL", "BLOCKS"], rows)
                 })
             }
             LockoutCommand::Lift(LiftArgs { locked_out }) => {

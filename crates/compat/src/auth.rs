@@ -183,9 +183,11 @@ pub(crate) async fn log_in_by_password(
     };
     let body = call.bytes().await?;
     let origin = Origin { path: &matched.path, client: call.client, session_max: None };
+    let guess = target.mounted.password_guess(name);
+    call.admit_password(&guess)?;
     let result = userpass::log_in((api, &target.mounted, &body), name, origin, &mut call.audit).await?;
     if !matches!(result, Err(LoginError::App(_))) {
-        call.record_guess(!matches!(result, Err(LoginError::WrongCredentials(_))))?;
+        call.record_password(&guess, !matches!(result, Err(LoginError::WrongCredentials(_))))?;
     }
     login_reply(api, result)
 }

@@ -58,8 +58,8 @@ fn reports_lockout_once_at_threshold() {
         assert_eq!(lockouts.record_failure(client, None, at(second)), None);
         assert_eq!(lockouts.check(client, at(second)), Ok(()));
     }
-    let lockout = Lockout { client: "192.0.2.1/32".parse().unwrap(), until: at(904) };
-    assert_eq!(lockouts.record_failure(client, None, at(4)), Some(lockout));
+    let lockout = Lockout { client: "192.0.2.1/32".parse().unwrap(), scope: Scope::Address, until: at(904) };
+    assert_eq!(lockouts.record_failure(client, None, at(4)), Some(lockout.clone()));
     assert_eq!(lockouts.check(client, at(4)), Err(LockedOut { retry_after: Seconds::new(900) }));
     assert_eq!(lockouts.record_failure(client, None, at(5)), None);
     assert_eq!(lockouts.list(at(5)), [lockout]);

@@ -81,7 +81,7 @@ async fn enable(run: &Run<'_>, path: &str, mount: &Mount) -> Step<MethodCopy> {
         return Err(Category::Manual.at(&resource.item.path, problem, next_step).into());
     }
     if fields::is_set(&mount.config, "user_lockout_config") {
-        let problem = "User lockout settings are not copied, because the destination locks out addresses.";
+        let problem = "User lockout settings are not copied, because the destination has one lockout policy for all mounts.";
         run.report(Category::Manual.at(&resource.item.path, problem, "Review VAULT_AUTH_MAX_FAILURES."));
     }
     let found = mounts::read(run, AUTH_METHODS, path).await?;

@@ -1,8 +1,6 @@
 //! Importing a secret with its history.
 
-use axum::body::HttpBody;
 use hyperion_vault_api::import::{IMPORT_BYTES_MAX, ImportRequest, ImportVersion, Replaces};
-use hyperion_vault_api::json;
 use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{ImportPermit, SecretImport, SecretMap, Secrets, VersionImport};
@@ -15,14 +13,9 @@ use hyperion_vault_core::secret::VersionNumber;
 use hyperion_vault_core::state::command::ImportedVersion;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_pipeline::Call;
-use hyperion_vault_pipeline::body::{BodyLimits, REQUEST_BODY_BYTES_MAX, read_body};
-use tokio::sync::Semaphore;
 
 use crate::HandlerResult;
 use crate::secrets::{request, response};
-
-/// Limits the memory held by imports that may exceed the usual body limit.
-static LARGE_IMPORTS: Semaphore = Semaphore::const_new(2);
 
 pub(crate) async fn import(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
@@ -34,13 +27,7 @@ pub(crate) async fn import(secrets: &Secrets, call: &mut Call) -> HandlerResult 
             AppError::Invalid("this mount keeps no history; create the secret instead".to_owned()).into()
         );
     }
-    let body = call.take_body("application/json")?;
-    let _slot = match body.size_hint().upper() {
-        Some(bytes) if bytes <= REQUEST_BODY_BYTES_MAX as u64 => None,
-        _ => Some(LARGE_IMPORTS.acquire().await.map_err(AppError::internal)?),
-    };
-    let limits = BodyLimits { bytes_max: IMPORT_BYTES_MAX, ..BodyLimits::default() };
-    let import = parse(json::parse(&read_body(body, limits).await?)?)?;
+    let import = parse(call.large_json(IMPORT_BYTES_MAX).await?)?;
     // The token may have been revoked during the upload.
     let permit = ImportPermit::authorize(&call.principal()?, &name, &import)?;
     let secret = secrets.import(&permit, import, &mut call.audit).await?;

@@ -3,10 +3,11 @@
 use std::net::IpAddr;
 
 use axum::http::StatusCode;
-use hyperion_vault_api::lockouts::LockoutInfo;
+use hyperion_vault_api::lockouts::LockoutDetails;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::lockout::Scope;
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
@@ -15,9 +16,11 @@ pub(crate) async fn list(lockouts: &LockoutGuard, call: &mut Call) -> HandlerRes
     let listed = lockouts.list(call.admin()?);
     let infos: Vec<_> = listed
         .iter()
-        .map(|lockout| LockoutInfo {
+        .map(|lockout| LockoutDetails {
             address: lockout.client.to_string(),
             locked_until: rfc3339(lockout.until),
+            scope: (lockout.scope != Scope::Address).then(|| lockout.scope.as_str().to_owned()),
+            user: lockout.scope.user().map(str::to_owned),
         })
         .collect();
     Ok(respond::json(StatusCode::OK, &infos))

@@ -16,7 +16,7 @@ use hyperion_vault_api::history::{
 };
 use hyperion_vault_api::import::ImportRequest;
 use hyperion_vault_api::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
-use hyperion_vault_api::lockouts::LockoutInfo;
+use hyperion_vault_api::lockouts::LockoutDetails;
 use hyperion_vault_api::material::{
     CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, MetadataAnswer, UpdateSecretBody,
 };
@@ -215,7 +215,7 @@ impl EndpointDoc {
             Endpoint::FreeUsage => new("Revoke or delete all that an owner holds of a resource", Token).request::<FreeUsageRequest>(schemas).response::<FreedUsage>(schemas),
             Endpoint::ReadAudit => new("Query this node's audit log", Token).response::<AuditPage>(schemas),
             Endpoint::ReadAuditHeads => new("List the anchored audit log heads of all nodes", Token).response::<AuditHeads>(schemas),
-            Endpoint::ListLockouts => new("List the addresses locked out on this node", Token).list_response::<LockoutInfo>(schemas),
+            Endpoint::ListLockouts => new("List the addresses locked out on this node", Token).list_response::<LockoutDetails>(schemas),
             Endpoint::LiftLockout => new("Remove the lockout of an address", Token),
             Endpoint::ReadCluster => new("Get the cluster's members and leader", Token).response::<ClusterReport>(schemas),
             Endpoint::AddNode => new("Add a node as a non-voting learner", Token).request::<AddNodeRequest>(schemas).response::<MemberAnswer>(schemas),

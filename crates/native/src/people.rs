@@ -64,8 +64,10 @@ async fn requested(people: &People, call: &mut Call) -> Result<(Principal, Subje
 pub(crate) async fn change_password(logins: &Logins, call: &mut Call) -> HandlerResult {
     let (caller, request) = call.principal_with::<ChangePasswordRequest>().await?;
     let owned = |text: &SecretText| Zeroizing::new(text.expose().to_owned());
+    let guess = logins.own_password_guess(&caller)?;
+    call.admit_password(&guess)?;
     let user = logins.verify_own_password(&caller, owned(&request.current_password)).await?;
-    call.record_guess(user.is_some())?;
+    call.record_password(&guess, user.is_some())?;
     let user = user.ok_or(AppError::Denied { message: "the current password is wrong" })?;
     logins.change_own_password(user, owned(&request.new_password), &mut call.audit).await?;
     Ok(respond::no_content())

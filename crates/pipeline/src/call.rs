@@ -7,10 +7,11 @@ use axum::body::{Body, HttpBody};
 use axum::http::header::{CONTENT_TYPE, EXPECT};
 use axum::http::request::Parts;
 use axum::http::uri::{Authority, PathAndQuery};
-use axum::http::{Extensions, HeaderMap, Method};
+use axum::http::{Extensions, HeaderMap, Method, Version};
 use hyperion_vault_api::json;
 use hyperion_vault_app::authentication::UsedToken;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::memory::RequestMemory;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::service_token::ServiceToken;
@@ -19,7 +20,7 @@ use hyperion_vault_http::serve::{Peer, PeerCertificates};
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-use crate::body::{BodyError, BodyLimits, read_body};
+use crate::body::{BodyError, BodyLimits, REQUEST_BODY_BYTES_MAX, read_body};
 use crate::caller::Guard;
 use crate::error::RequestError;
 use crate::freshness::Consistency;
@@ -59,7 +60,9 @@ pub struct Call {
     /// The raw path and query.
     target: Option<PathAndQuery>,
     query: Option<String>,
-    body: Option<Body>,
+    pub(crate) is_http1: bool,
+    pub(crate) memory: Arc<RequestMemory>,
+    pub(crate) body: Option<Body>,
     /// Whether the body may be read again, by a restarted handler or after it was hashed.
     pub(crate) buffers_body: bool,
     buffered_body: Option<Result<Zeroizing<Vec<u8>>, BodyError>>,
@@ -71,6 +74,7 @@ impl Call {
         client: IpAddr,
         audit: AuditContext,
         token: Option<PresentedToken>,
+        memory: Arc<RequestMemory>,
         (head, body): (Parts, Body),
     ) -> Call {
         Call {
@@ -90,6 +94,8 @@ impl Call {
             takes_consistency: false,
             target: head.uri.path_and_query().cloned(),
             query: head.uri.query().map(str::to_owned),
+            is_http1: head.version < Version::HTTP_2,
+            memory,
             body: Some(body),
             buffers_body: false,
             buffered_body: None,
@@ -109,6 +115,15 @@ impl Call {
         Ok(json::parse(decode_text(&body)?.as_bytes())?)
     }
 
+    /// Consumes and parses a JSON body that may exceed the usual limit. The handler can't be restarted afterwards.
+    ///
+    /// # Errors
+    /// [`RequestError`], which never quotes the body.
+    pub async fn large_json<T: DeserializeOwned>(&mut self, bytes_max: usize) -> Result<T, RequestError> {
+        self.check_media_type(JSON_MEDIA_TYPE)?;
+        Ok(json::parse(&self.read_reserved(bytes_max).await??)?)
+    }
+
     /// Checks the media type, then consumes the body and decodes it as text.
     ///
     /// # Errors
@@ -119,7 +134,7 @@ impl Call {
         Ok(decode_text(&body)?)
     }
 
-    /// Checks the media type and takes the body as a stream.
+    /// Checks the media type and takes the body as a stream, which is not charged to the memory budget.
     ///
     /// # Errors
     /// [`RequestError::MediaType`].
@@ -144,7 +159,7 @@ impl Call {
         if let Some(buffered) = &self.buffered_body {
             return Ok(buffered.clone()?);
         }
-        let body = read_body(self.body.take().unwrap_or_default(), BodyLimits::default()).await;
+        let body = self.read_reserved(REQUEST_BODY_BYTES_MAX).await?;
         self.buffered_body = self.buffers_body.then(|| body.clone());
         Ok(body?)
     }

@@ -7,7 +7,6 @@ use axum::http::header::HOST;
 use axum::http::uri::Authority;
 use hyperion_vault_app::authentication::{Authenticator, LockoutGuard, Reader};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::lockout::GuessId;
 use hyperion_vault_core::policy::{Acl, AdminPermit, Principal};
 use hyperion_vault_core::state::Bearer;
 use serde::de::DeserializeOwned;
@@ -33,6 +32,8 @@ impl Call {
 
     /// Authenticates the request's token for the request's mount, and checks any parameters that the frontend supplied.
     pub fn principal(&mut self) -> Result<Principal, RequestError> {
+        // The lockout may have begun while the request was waiting for its body.
+        self.hide_locked_bootstrap_token()?;
         let principal = match &self.used_token {
             Some(used) => {
                 self.audit.caller(&used.principal);
@@ -129,26 +130,6 @@ impl Call {
         self.check_host()
     }
 
-    /// Records a guess before the response is sent. Fails if concurrent guesses have locked the client out, so that the
-    /// result is not revealed.
-    pub fn record_guess(&self, is_correct: bool) -> Result<(), RequestError> {
-        let lockouts = &self.guard.lockouts;
-        Ok(if is_correct {
-            lockouts.check(self.client)
-        } else {
-            lockouts.check_and_record(self.client, None)
-        }?)
-    }
-
-    /// Records the request's token as a wrong guess, like [`Call::record_guess`]. Repeating a token is one guess.
-    pub fn record_unknown_token(&self) -> Result<(), RequestError> {
-        Ok(self.guard.lockouts.check_and_record(self.client, self.token_guess())?)
-    }
-
-    pub(crate) fn token_guess(&self) -> Option<GuessId> {
-        self.token.as_deref().map(GuessId::of)
-    }
-
     /// Protects address-based access from DNS rebinding. A valid token is exempt, because a malicious page has none.
     fn check_host(&mut self) -> Result<(), RequestError> {
         if self.has_allowed_host() {
@@ -188,9 +169,11 @@ impl Call {
     }
 
     /// Replaces the request's token, for example with one from a sign-in form.
-    pub fn set_token(&mut self, token: PresentedToken) {
+    pub fn set_token(&mut self, token: PresentedToken) -> Result<(), RequestError> {
         self.token = Some(token);
         // It belongs to the replaced token.
         self.used_token = None;
+        self.hide_locked_bootstrap_token()?;
+        Ok(())
     }
 }

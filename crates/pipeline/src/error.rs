@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_api::json::InvalidBody;
 use hyperion_vault_app::error::{self as app_error, AppError};
+use hyperion_vault_app::memory;
 use hyperion_vault_audit::AuditError;
 use hyperion_vault_core::policy::Denied;
 use hyperion_vault_engine::fields::InvalidFields;
@@ -16,6 +17,10 @@ use crate::frontend::Frontend;
 const MISCONFIGURED_RETRY_AFTER_SECS: u64 = 60;
 /// Marks a 503 response to a write that may still be applied.
 const X_VAULT_UNCONFIRMED: HeaderName = HeaderName::from_static("x-vault-unconfirmed");
+
+/// Marks a response that only reports an error, and so discloses nothing.
+#[derive(Clone, Copy)]
+pub(crate) struct ErrorOnly;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
@@ -70,6 +75,7 @@ impl RequestError {
     #[must_use]
     pub fn complete(&self, mut response: Response) -> Response {
         self.log();
+        response.extensions_mut().insert(ErrorOnly);
         self.add_headers(response.headers_mut());
         response
     }
@@ -111,6 +117,8 @@ impl RequestError {
             AppError::Misconfigured { .. } => {
                 tracing::debug!(status = status_code, error = reason, detail, "request failed");
             }
+            // Clients can cause this at will. The audit log names them.
+            _ if detail == memory::EXHAUSTED => {}
             _ if status.is_server_error() => {
                 tracing::error!(status = status_code, error = reason, detail, "request failed");
             }

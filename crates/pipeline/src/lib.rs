@@ -12,6 +12,8 @@ mod freshness;
 mod frontend;
 mod host;
 mod idempotency;
+mod lockout;
+mod memory;
 mod mount;
 mod parameters;
 mod pipeline;

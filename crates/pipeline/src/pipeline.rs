@@ -9,10 +9,11 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{CACHE_CONTROL, CONNECTION, HeaderName, X_CONTENT_TYPE_OPTIONS};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use futures::FutureExt;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::memory::{self, MemoryBudget};
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::replica::request::{self, Basis};
 use hyperion_vault_audit::{AuditContext, AuditLog, Completion, Outcome};
@@ -25,10 +26,11 @@ use tracing::Instrument;
 
 use crate::call::Call;
 use crate::caller::Guard;
-use crate::error::{RequestError, error_response};
+use crate::error::{ErrorOnly, RequestError, error_response};
 use crate::freshness::{Consistency, ResultKind, X_VAULT_INDEX};
 use crate::frontend::Frontend;
-use crate::route::{Admission, MatchedRoute, Route};
+use crate::memory::reserved_until_sent;
+use crate::route::{MatchedRoute, Route};
 use crate::{idempotency, trace};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -44,6 +46,7 @@ pub struct Pipeline {
     /// Reads fail once this node's state may be older than this.
     pub read_staleness_max: Option<Duration>,
     pub audit_log: Arc<AuditLog>,
+    pub memory: Arc<MemoryBudget>,
     pub metrics: Arc<Metrics>,
     pub request_ids: RequestIds,
 }
@@ -88,8 +91,9 @@ impl Pipeline {
         let address = client.as_ref().copied().unwrap_or(peer.ip());
         let audit = AuditContext::for_request(Arc::clone(&self.audit_log), request_id.to_owned(), address);
         let token = frontend.token(&request.0.headers);
-        let is_http1 = request.0.version < Version::HTTP_2;
-        let mut call = Call::new(Arc::clone(&self.guard), address, audit, token, request);
+        let memory = self.memory.account(self.guard.access.memory_owner(token.as_deref(), address));
+        let mut call =
+            Call::new(Arc::clone(&self.guard), address, audit, token, Arc::clone(&memory), request);
         let route = routing.map(|matched| call.set_route(matched));
         if let Ok(probe) = &route
             && probe.is_probe()
@@ -98,16 +102,17 @@ impl Pipeline {
             return result.unwrap_or_else(|error| error_response(frontend, &error));
         }
         let result = match client {
-            Ok(_) => request::scope(self.admit(frontend, route, &mut call)).await,
+            Ok(_) => Arc::clone(&memory).scope(request::scope(self.admit(frontend, route, &mut call))).await,
             Err(error) => Err(error.into()),
         };
+        let result = result.and_then(|response| call.admit_response(response));
         // An unread body ends an HTTP/1 connection, and the client must not send its next request there.
-        let closes = is_http1 && !call.drain_body().await;
+        let closes = call.is_http1 && !call.drain_body().await;
         let mut response = self.record(frontend, call, result).await;
         if closes {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        response
+        reserved_until_sent(response, memory).await
     }
 
     async fn admit<F: Frontend>(
@@ -119,7 +124,7 @@ impl Pipeline {
         let route = match route {
             Ok(route) => route,
             Err(error) => {
-                self.check_lockout(None, call)?;
+                call.check_lockout(None)?;
                 return Err(error);
             }
         };
@@ -131,21 +136,19 @@ impl Pipeline {
             other => other?,
         }
         let route = self.reroute(frontend, route, call).await?;
-        self.check_lockout(Some(route.admission), call)?;
+        call.check_lockout(Some(route.admission))?;
+        call.reserve_listing(route).await?;
         let mut result = self.run_handler(frontend, route.endpoint, call).await;
         let kind = ResultKind::of(&result, call);
         if self.must_restart(kind, started_at).await? {
             request::set_basis(Basis::Current);
             call.audit.restart();
             let route = self.reroute(frontend, route, call).await?;
-            self.check_lockout(Some(route.admission), call)?;
+            call.check_lockout(Some(route.admission))?;
             result = self.run_handler(frontend, route.endpoint, call).await;
         }
-        if let Err(RequestError::App(error)) = &result
-            && error.may_be_guess()
-        {
-            let is_token_guess = matches!(error, AppError::Unauthenticated { .. });
-            self.guard.lockouts.record_failure(call.client, call.token_guess().filter(|_| is_token_guess));
+        if let Err(RequestError::App(error)) = &result {
+            call.record_failure(error)?;
         }
         result
     }
@@ -178,23 +181,6 @@ impl Pipeline {
         result.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()))
     }
 
-    /// Many clients may share an address, so a lockout rejects only requests that could be guesses.
-    fn check_lockout(&self, admission: Option<Admission>, call: &Call) -> Result<(), AppError> {
-        let Guard { access, lockouts, .. } = &*self.guard;
-        let Err(locked_out) = lockouts.check(call.client) else { return Ok(()) };
-        let is_served = match admission {
-            Some(Admission::Guess) => false,
-            Some(Admission::Credentials) => true,
-            Some(Admission::Address)
-                if access.allows_tokenless_read(call.client) && call.has_allowed_host() =>
-            {
-                true
-            }
-            _ => access.is_valid_generated_token(call.token.as_deref(), call.client)?,
-        };
-        if is_served { Ok(()) } else { Err(locked_out) }
-    }
-
     /// Writes the audit record, and withholds the response if that fails.
     async fn record(
         &self,
@@ -206,7 +192,15 @@ impl Pipeline {
         let outcome = audit_outcome(result.as_ref().map_or_else(RequestError::status, Response::status));
         let response = result.unwrap_or_else(|error| error_response(frontend, &error));
         let completion = Completion { status: Some(response.status().as_u16()), outcome };
-        match call.audit.finish(completion).await {
+        if call.memory.is_refused() {
+            call.audit.detail(memory::EXHAUSTED);
+        }
+        let recorded = if call.is_refused_by(&response) {
+            call.audit.finish_refused(completion).await
+        } else {
+            call.audit.finish(completion).await
+        };
+        match recorded {
             Ok(()) => response,
             Err(error) => {
                 self.metrics.unrecorded();
@@ -232,6 +226,14 @@ impl Pipeline {
 }
 
 impl Call {
+    /// Returns whether the request is known to have disclosed nothing and spent no use of a token. The status alone does
+    /// not show that: a partly failed Transit batch returns plaintexts with a status of the caller's choice.
+    fn is_refused_by(&self, response: &Response) -> bool {
+        let is_error_only = response.extensions().get::<ErrorOnly>().is_some();
+        self.used_token.is_none()
+            && (is_error_only || (self.audit.is_anonymous() && response.status().is_client_error()))
+    }
+
     /// Stores the matched route and sets the audit action, so that rejected requests are audited too.
     fn set_route<E: 'static>(
         &mut self,

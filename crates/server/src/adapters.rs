@@ -1,5 +1,6 @@
 //! Production implementations of the ports of `core`, `app` and `kms`.
 
+pub mod cgroup;
 pub mod clock;
 pub mod consensus;
 pub mod entropy;

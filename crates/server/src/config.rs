@@ -59,6 +59,8 @@ pub struct Settings {
     pub listen: Listen,
     /// Idle timeout of API connections. At least one second.
     pub idle_max: Seconds,
+    /// The memory that the process may use. If `None`, its cgroup's limit applies.
+    pub memory_limit_bytes: Option<u64>,
     /// If `None`, the API uses plain HTTP.
     pub tls: Option<TlsFiles>,
     pub storage: Storage,
@@ -86,6 +88,8 @@ impl Settings {
         let mut env = Environment::collect(vars, read_file);
         let listen = read_listen(&mut env);
         let idle_max = Seconds::new(env.number(&settings_table::API_IDLE_SECS));
+        let memory_limit = &settings_table::MEMORY_LIMIT_BYTES;
+        let memory_limit_bytes = env.is_set(memory_limit).then(|| env.number(memory_limit));
         let tls = read_tls(&mut env);
         let storage = Storage::read(&mut env);
         let keys = Keys::read(&mut env);
@@ -104,6 +108,7 @@ impl Settings {
         let settings = Settings {
             listen,
             idle_max,
+            memory_limit_bytes,
             tls,
             storage,
             keys,

@@ -8,6 +8,7 @@ mod keys;
 mod node;
 mod observed_metrics;
 mod read_auth_warning;
+mod request_limits;
 mod workers;
 
 use std::net::SocketAddr;
@@ -23,6 +24,7 @@ use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::grants::GrantVerifier;
 use hyperion_vault_app::kv_mounts::KvMounts;
+use hyperion_vault_app::memory::MemoryBudget;
 use hyperion_vault_app::recovery::admin_recovery_path;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::sealing::Sealing;
@@ -128,6 +130,7 @@ struct Components {
     kv_mounts: Arc<KvMounts>,
     engine_store: Arc<EngineStore>,
     engines: Arc<Engines>,
+    memory: Arc<MemoryBudget>,
     uses: Arc<TokenUses>,
     metrics: Arc<Metrics>,
     grants: Arc<GrantVerifier>,
@@ -279,6 +282,8 @@ impl Components {
         let (engine_store, engines) = (Arc::clone(&host.store), Arc::new(Engines::new(engines, host)));
         let mut observed = observed_metrics::all(&audit_log, &keys, &node, &grants, tls);
         observed.extend(observed_metrics::lease_metrics(&engines));
+        let memory = request_limits::memory_budget(settings.memory_limit_bytes);
+        observed.extend(request_limits::metrics(&memory, &audit_log));
         let metrics = Metrics::new(observed).with(|registry| kms_metrics.register(registry));
         metrics.expect_requests(ROUTES.iter().map(|route| (route.name, route.success)));
         Ok(Components {
@@ -290,6 +295,7 @@ impl Components {
             kv_mounts,
             engine_store,
             engines,
+            memory,
             uses: Arc::new(TokenUses::default()),
             grants,
             target: Arc::new(target),

@@ -152,6 +152,9 @@ impl WebUi {
                 }
                 sign_in::require_sign_in(self, call)
             }
+            HandlerError::Request(RequestError::App(AppError::LockedOut { retry_after })) => {
+                sign_in::locked_out(self, *retry_after)
+            }
             _ => self.error_page(failure, call),
         };
         let response = rendered.map_err(AppError::internal)?;

@@ -11,7 +11,7 @@ use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_js
 use crate::audit::{AuditHeads, AuditPage};
 use crate::cluster::{ClusterInfo, ClusterReport, MemberAnswer, StepDownAnswer, WARNING_HEADER};
 use crate::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
-use crate::lockouts::LockoutInfo;
+use crate::lockouts::{LockoutDetails, LockoutInfo};
 use crate::roles::{Permission, RoleInfo};
 use crate::secrets::{
     CreateSecretRequest, SecretMetadata, SecretValue, UpdateSecretRequest, VerifyAnswer, VerifyRequest,
@@ -283,6 +283,11 @@ impl Client {
 
     /// `GET /v1/admin/lockouts`.
     pub async fn list_lockouts(&self) -> Result<Vec<LockoutInfo>, ClientError> {
+        read_list(self.execute(ApiRequest::get(Path::new("/v1/admin/lockouts"))).await?).await
+    }
+
+    /// Like [`Client::list_lockouts`], with what each lockout blocks.
+    pub async fn list_lockout_details(&self) -> Result<Vec<LockoutDetails>, ClientError> {
         read_list(self.execute(ApiRequest::get(Path::new("/v1/admin/lockouts"))).await?).await
     }
 

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hyperion_vault_audit::{AuditContext, AuditError};
-use hyperion_vault_core::lockout::{GuessId, LockedOut, Lockout, LockoutConfig, Lockouts};
+use hyperion_vault_core::lockout::{Guess, LockedOut, Lockout, LockoutConfig, Lockouts};
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -24,25 +24,28 @@ impl LockoutGuard {
         LockoutGuard { lockouts: Mutex::new(Lockouts::new(config)), clock, metrics }
     }
 
-    /// Fails with [`AppError::LockedOut`] if the client is locked out.
-    pub fn check(&self, client: IpAddr) -> Result<(), AppError> {
-        let checked = self.lock().check(client, self.clock.now());
-        checked.map_err(locked_out)
+    /// Fails with [`AppError::LockedOut`] if the client may not make this guess.
+    pub fn check(&self, client: IpAddr, guess: &Guess) -> Result<(), AppError> {
+        self.lock().check_guess(client, guess, self.clock.now()).map_err(locked_out)
     }
 
-    /// Records a failure. Failures with the same `guess` count once.
-    pub fn record_failure(&self, client: IpAddr, guess: Option<GuessId>) {
-        let new_lockout = self.lock().record_failure(client, guess, self.clock.now());
-        self.report_lockout(new_lockout);
+    /// Returns whether the client may use the bootstrap token. If so, its address is not locked out either.
+    #[must_use]
+    pub fn allows_bootstrap_token(&self, client: IpAddr) -> bool {
+        self.lock().check_bootstrap_token(client, self.clock.now()).is_ok()
     }
 
-    /// Atomically rechecks the lockout and records a failure before the response is sent, so that concurrent guesses
+    /// Atomically rechecks the lockout and records a guess before the response is sent, so that concurrent guesses
     /// cannot exceed the limit.
-    pub fn check_and_record(&self, client: IpAddr, guess: Option<GuessId>) -> Result<(), AppError> {
+    pub fn record(&self, client: IpAddr, guess: &Guess, is_correct: bool) -> Result<(), AppError> {
         let now = self.clock.now();
         let mut lockouts = self.lock();
-        lockouts.check(client, now).map_err(locked_out)?;
-        let new_lockout = lockouts.record_failure(client, guess, now);
+        lockouts.check_guess(client, guess, now).map_err(locked_out)?;
+        if is_correct {
+            lockouts.record_correct(client, guess);
+            return Ok(());
+        }
+        let new_lockout = lockouts.record_wrong(client, guess, now);
         drop(lockouts);
         self.report_lockout(new_lockout);
         Ok(())
@@ -51,7 +54,7 @@ impl LockoutGuard {
     fn report_lockout(&self, new_lockout: Option<Lockout>) {
         if let Some(lockout) = new_lockout {
             self.metrics.lockout();
-            tracing::warn!(client = %lockout.client, "locked out after too many failures");
+            tracing::warn!(client = %lockout.client, scope = lockout.scope.as_str(), "locked out after too many failures");
         }
     }
 
@@ -61,14 +64,14 @@ impl LockoutGuard {
         self.lock().list(self.clock.now())
     }
 
-    /// Lifts a lockout and returns whether there was one. If auditing fails, the lockout remains.
+    /// Lifts the lockouts of an address and returns whether there was one. If auditing fails, the lockout remains.
     pub async fn lift(
         &self,
         _: AdminPermit,
         client: IpAddr,
         audit: &mut AuditContext,
     ) -> Result<bool, AuditError> {
-        if self.lock().check(client, self.clock.now()).is_ok() {
+        if !self.lock().has_lockout(client, self.clock.now()) {
             return Ok(false);
         }
         audit.record_before_change().await?;

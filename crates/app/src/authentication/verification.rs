@@ -6,9 +6,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hyperion_vault_core::lockout::client_network;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::{Acl, Principal};
+use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
 use hyperion_vault_core::state::table::{revocations, roles, token_fingerprints, tokens};
 use hyperion_vault_core::state::{
     Authenticated, Bearer, BearerRefusal, StateFault, authenticate, login_sources_valid,
@@ -19,6 +21,7 @@ use hyperion_vault_core::token::TokenFingerprint;
 use super::{Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, REVOKED_OR_EXPIRED, TokenError, entities};
 use crate::derived::Recording;
 use crate::error::AppError;
+use crate::memory::MemoryOwner;
 use crate::ports::View;
 use crate::tokens::was_issued;
 
@@ -48,6 +51,14 @@ impl Verified {
         self.found.chain().all(|bearer| bearer.admits(client, now).is_ok())
     }
 
+    fn memory_owner(&self) -> MemoryOwner {
+        match (&self.principal.entity, self.found.ancestors.last().unwrap_or(&self.found.bearer)) {
+            (Some(entity), _) => MemoryOwner::Entity(entity.id),
+            (None, Bearer::Named(root)) => MemoryOwner::TokenTree(*root.fingerprint.as_bytes()),
+            (None, Bearer::Service(root)) => MemoryOwner::TokenTree(*root.grant.fingerprint.as_bytes()),
+        }
+    }
+
     pub(super) fn has_use_limit(&self) -> bool {
         matches!(&self.found.bearer, Bearer::Service(token) if token.grant.uses_max.is_some())
     }
@@ -55,6 +66,26 @@ impl Verified {
 
 impl Authenticator {
     pub(super) fn principal(&self, token: &[u8], client: IpAddr) -> Result<Principal, TokenError> {
+        let (verified, now) = self.verify_cached(token, client)?;
+        if let Bearer::Named(token) = &verified.found.bearer {
+            self.uses.note(token, now);
+        }
+        Ok(verified.principal.clone())
+    }
+
+    /// Returns whose share of the memory budget a request uses. The bootstrap token has none of its own, which would
+    /// reveal a correct guess during a lockout.
+    #[must_use]
+    pub fn memory_owner(&self, token: Option<&[u8]>, client: IpAddr) -> MemoryOwner {
+        match token.and_then(|token| self.verify_cached(token, client).ok()) {
+            Some((verified, _)) if verified.principal.token.as_str() != BOOTSTRAP_TOKEN_NAME => {
+                verified.memory_owner()
+            }
+            _ => MemoryOwner::Network(client_network(client).addr()),
+        }
+    }
+
+    fn verify_cached(&self, token: &[u8], client: IpAddr) -> Result<(Arc<Verified>, Timestamp), TokenError> {
         self.grants.ensure_ready()?;
         let view = self.replica.view();
         let attempt =
@@ -64,10 +95,7 @@ impl Authenticator {
             Some(verified) => verified,
             None => self.verify(&view, token, attempt)?,
         };
-        if let Bearer::Named(token) = &verified.found.bearer {
-            self.uses.note(token, attempt.now);
-        }
-        Ok(verified.principal.clone())
+        Ok((verified, attempt.now))
     }
 
     fn verify(&self, view: &View, token: &[u8], attempt: Attempt) -> Result<Arc<Verified>, TokenError> {

@@ -2,6 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, GuardedBytes, User};
+use hyperion_vault_core::lockout::Guess;
 use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::state::table::service_tokens;
 use hyperion_vault_core::state::{Bearer, Command, ancestors, login_mount, login_role};
@@ -88,6 +89,15 @@ impl Logins {
         Ok(user.map(|(_, name)| (mounted, name)))
     }
 
+    /// Identifies the caller's own password for lockouts.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if the token is not from a password login.
+    pub fn own_password_guess(&self, caller: &Principal) -> Result<Guess, AppError> {
+        let (mounted, name) = self.own_user(caller)?.ok_or_else(no_user)?;
+        Ok(mounted.password_guess(name.as_str()))
+    }
+
     /// Checks the caller's current password, which proves that they are the user and not just a holder of a token.
     /// The caller must count `None` as a failed guess.
     ///
@@ -98,7 +108,6 @@ impl Logins {
         caller: &Principal,
         password: Zeroizing<String>,
     ) -> Result<Option<VerifiedUser>, AppError> {
-        let no_user = || AppError::Invalid("this token is not from a login with a password".to_owned());
         let (mounted, name) = self.own_user(caller)?.ok_or_else(no_user)?;
         match self.verify_user_password(&mounted, name.as_str(), password).await {
             Ok((name, user)) => Ok(Some(VerifiedUser { mounted, name, hash: user.password_hash })),
@@ -190,12 +199,29 @@ impl Logins {
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(INVALID_CREDENTIALS);
         }
-        let name = AuthName::parse(&name.to_lowercase()).ok();
+        let name = login_name(name);
         let user = name.as_ref().map(|name| self.setting::<User>(mounted, name)).transpose()?.flatten();
         let hash = user.as_ref().map(|user| user.password_hash.clone());
         let is_match = self.passwords.verify(password, hash).await?;
         name.zip(user).filter(|_| is_match).ok_or(INVALID_CREDENTIALS)
     }
+}
+
+impl MountedAuthMethod {
+    /// Identifies a user's password for lockouts. All spellings of a name are one user, and so are all invalid names.
+    #[must_use]
+    pub fn password_guess(&self, name: &str) -> Guess {
+        let name = login_name(name);
+        Guess::Password(format!("{}/{}", self.name(), name.as_ref().map_or("", AuthName::as_str)).into())
+    }
+}
+
+fn login_name(name: &str) -> Option<AuthName> {
+    AuthName::parse(&name.to_lowercase()).ok()
+}
+
+fn no_user() -> AppError {
+    AppError::Invalid("this token is not from a login with a password".to_owned())
 }
 
 fn unknown_user() -> AppError {

@@ -71,6 +71,10 @@ impl Secrets {
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
         let name = permit.name_for_all(&change.operations())?;
+        let _reserved = match &change.payload {
+            Some(source) if source.is_derived() => Some(self.reserve_any_version(name).await?),
+            _ => None,
+        };
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
         // Roles predate `cas_required`, and their clients send no version.

@@ -108,6 +108,7 @@ impl Secrets {
             return Err(AppError::internal("the delete permit does not match the source of the move"));
         }
         self.replica.require_level(HISTORY_SINCE).await?;
+        let _reserved = self.reserve_any_version(from).await?;
         // Lock only the source. Locking both names could deadlock with a request in the opposite direction.
         let _lock = KeyTimeout::begin().lock(&self.replica, from).await?;
         let source = self.replica.check_state(|view| expected_secret(view, from, expected)).await?;

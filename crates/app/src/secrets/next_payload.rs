@@ -21,6 +21,14 @@ pub(super) enum ValueSource {
 }
 
 impl ValueSource {
+    /// Returns whether the value is computed from a stored version.
+    pub(super) fn is_derived(&self) -> bool {
+        match self {
+            ValueSource::Given(payload) => payload.needs_current(),
+            ValueSource::Patch(_) | ValueSource::Keys(_) | ValueSource::Earlier(_) => true,
+        }
+    }
+
     /// Checks that the new value matches the secret's format.
     pub(super) fn check_format(&self, format: SecretFormat) -> Result<(), AppError> {
         let own = match self {

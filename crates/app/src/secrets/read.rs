@@ -12,8 +12,10 @@ use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use subtle::{Choice, ConstantTimeEq};
 
 use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
+use super::reservation::{BatchEntry, load_reserved};
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
+use crate::memory;
 use crate::ports::View;
 
 /// Maximum secrets scanned per request. A caller with access to few of them may get a short page.
@@ -86,13 +88,18 @@ impl Secrets {
             if !self.is_readable(&view, &secret)? {
                 return Err(Refusal::SecretNotFound.into());
             }
-            return self.open_current(&view, secret).await;
+            let (version, current) =
+                (load_reserved(|| current_version(&view, &secret)).await?, secret.current);
+            return self.open_version(secret, current, &version).await;
         };
         let now = self.replica.now(&view)?;
-        let version = versions::find(&*view, &secret, number, now)?
-            .filter(|found| found.state.is_accepted())
-            .and_then(|found| found.version)
-            .ok_or(NO_SUCH_VERSION)?;
+        let load = || {
+            versions::find(&*view, &secret, number, now)?
+                .filter(|found| found.state.is_accepted())
+                .and_then(|found| found.version)
+                .ok_or(NO_SUCH_VERSION)
+        };
+        let version = load_reserved(load).await?;
         self.open_version(secret, number, &version).await
     }
 
@@ -116,8 +123,13 @@ impl Secrets {
         let permit = permit.ok_or(NO_SUCH_VERSION)?;
         let view = self.replica.view();
         let secret = secrets::get(&*view, permit.name_for(Action::Read)?)?.ok_or(Refusal::SecretNotFound)?;
-        let found = versions::find(&*view, &secret, number, self.replica.now(&view)?)?;
-        let version = found.and_then(|found| found.version).ok_or(NO_SUCH_VERSION)?;
+        let now = self.replica.now(&view)?;
+        let load = || {
+            versions::find(&*view, &secret, number, now)?
+                .and_then(|found| found.version)
+                .ok_or(NO_SUCH_VERSION)
+        };
+        let version = load_reserved(load).await?;
         self.open_version(secret, number, &version).await
     }
 
@@ -127,10 +139,13 @@ impl Secrets {
         &self,
         permits: Vec<SecretPermit>,
     ) -> Result<Vec<Option<OpenedSecret>>, AppError> {
+        let reserved = memory::Checkpoint::now();
         let opened = self.read_batch_locally(&permits).await?;
         if opened.iter().any(Option::is_none) && self.replica.catch_up_after_miss().await? {
+            drop((opened, reserved));
             return self.read_batch_locally(&permits).await;
         }
+        reserved.keep();
         Ok(opened)
     }
 
@@ -139,10 +154,13 @@ impl Secrets {
         permits: &[SecretPermit],
     ) -> Result<Vec<Option<OpenedSecret>>, AppError> {
         let view = self.replica.view();
+        let loaded = self.reserve_batch(&view, permits).await?;
         let all = Vec::with_capacity(permits.len());
         // Looked up lazily, because versions can be large.
-        let mut permits = permits.iter();
-        let stored = std::iter::from_fn(|| Some(self.stored_current(&view, permits.next()?)));
+        let (mut permits, mut loaded) = (permits.iter().skip(loaded.len()), loaded.into_iter());
+        let stored = std::iter::from_fn(|| {
+            loaded.next().map(Ok).or_else(|| Some(self.stored_current(&view, permits.next()?)))
+        });
         let opened = stream::iter(stored)
             .map(|stored| async {
                 match stored? {
@@ -152,7 +170,12 @@ impl Secrets {
             })
             .buffered(CONCURRENT_UNWRAPS)
             .try_fold((all, 0), async |(mut all, bytes), next| {
-                let bytes = bytes + next.as_ref().map_or(0, |opened| opened.payload.bytes());
+                let added = next.as_ref().map_or(0, |opened| opened.payload.bytes());
+                if added > memory::SMALL_BYTES_MAX {
+                    // With cached keys, nothing else would let other requests use this thread.
+                    tokio::task::yield_now().await;
+                }
+                let bytes = bytes + added;
                 if bytes > BATCH_RESPONSE_BYTES_MAX {
                     return Err(batch_too_large());
                 }
@@ -186,6 +209,8 @@ impl Secrets {
         // Their rows can be large: only a few are in memory at once.
         let mut accepted = versions::history(&*view, &secret, now)?.versions;
         accepted.retain(|version| version.state(&secret, now).is_accepted());
+        let largest = accepted.iter().map(|version| version.ciphertext_bytes).max().unwrap_or(0);
+        memory::reserve_values(largest * accepted.len().min(CONCURRENT_UNWRAPS) as u64).await?;
         let outcome = stream::iter(accepted)
             .map(|version| self.matches(&view, &secret, version.number, value))
             .buffered(CONCURRENT_UNWRAPS)
@@ -258,12 +283,7 @@ impl Secrets {
         self.open_version(secret, current, &version).await
     }
 
-    /// Loads one entry of a batch. It is boxed to keep the buffered futures cheap to move.
-    fn stored_current(
-        &self,
-        view: &View,
-        permit: &SecretPermit,
-    ) -> Result<Option<Box<(Secret, Version)>>, AppError> {
+    pub(super) fn stored_current(&self, view: &View, permit: &SecretPermit) -> Result<BatchEntry, AppError> {
         match secrets::get(&**view, permit.name_for(Action::Read)?)? {
             Some(secret) if self.is_readable(view, &secret)? => {
                 let version = current_version(view, &secret)?;

@@ -15,6 +15,7 @@ use hyperion_vault_crypto::SecretPayload;
 
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
+use crate::memory;
 use crate::ports::View;
 use crate::replica::ChangeError;
 
@@ -116,6 +117,7 @@ impl Secrets {
         if !is_visible {
             return Ok(None);
         }
+        memory::reserve_values(metadata.ciphertext_bytes).await?;
         let payload = match metadata.state(&secret, now) {
             VersionState::Current => Some(self.open_current(&view, secret).await?.payload),
             state if state.is_readable() => Some(self.open_stored(&view, secret, number).await?.payload),

@@ -12,4 +12,5 @@ mod fixture;
 mod format;
 mod outage;
 mod query;
+mod refusals;
 mod tamper;

@@ -1,5 +1,8 @@
 //! Boundary tests for size and duration limits.
 
+mod memory;
+mod refusals;
+
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
@@ -11,6 +14,12 @@ const TEN_YEARS_SECS: u64 = 315_576_000;
 
 async fn create(vault: &Vault, body: Value, status: u16) -> Value {
     vault.expect(Method::POST, "/v1/secrets", body, status).await
+}
+
+async fn metric(vault: &Vault, name: &str) -> usize {
+    let text = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
+    let prefix = format!("hyperion_vault_{name} ");
+    text.lines().find_map(|line| line.strip_prefix(&prefix)).expect(&text).parse().unwrap()
 }
 
 /// Returns the request body for a manual secret, with the given fields added or replaced.

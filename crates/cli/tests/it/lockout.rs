@@ -1,5 +1,7 @@
 //! Lockout of client addresses after repeated authentication failures.
 
+mod scopes;
+
 use std::time::Duration;
 
 use reqwest::header::RETRY_AFTER;

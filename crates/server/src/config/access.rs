@@ -16,8 +16,8 @@ use super::settings_table::{
 
 /// Shorter bootstrap tokens cause a warning. 16 random bytes provide 128 bits of entropy.
 pub(super) const BOOTSTRAP_TOKEN_BYTES_RECOMMENDED: usize = 16;
-/// Maximum number of failing addresses tracked per node, and separately of locked addresses. Uses up to 40 MB at the
-/// default failure limit and 110 MB at the highest.
+/// Maximum number of entries in each of a node's lockout tables. Together they use up to about 100 MB at the default
+/// failure limit, with the longest usernames.
 pub const LOCKOUT_CLIENTS_MAX: usize = 65_536;
 
 pub struct Access {

@@ -104,6 +104,12 @@ pub const API_IDLE_SECS: Setting = Setting {
     default: Default::Is("75"),
     doc: "Idle timeout of API connections, in seconds. Set it above the load balancer's idle timeout, so that requests are not sent on closed connections.",
 };
+pub const MEMORY_LIMIT_BYTES: Setting = Setting {
+    name: "VAULT_MEMORY_LIMIT_BYTES",
+    values: Values::Number { min: 64 << 20, max: 1 << 44 },
+    default: Default::Unset("the cgroup's limit, or 1 GiB without one"),
+    doc: "Memory that the process may use, in bytes. Request bodies and responses share 3/16 of it, and requests beyond that wait or get 503.",
+};
 pub const TLS_CERT: Setting = Setting {
     name: "VAULT_TLS_CERT",
     values: Values::Path,
@@ -198,7 +204,7 @@ pub const AUTH_MAX_FAILURES: Setting = Setting {
     name: "VAULT_AUTH_MAX_FAILURES",
     values: Values::Number { min: 0, max: LOCKOUT_FAILURES_LIMIT as u64 },
     default: Default::Is("5"),
-    doc: "Number of authentication failures within the window that locks out a client address. Only failures that could be guessing attempts count. 0 disables lockout.",
+    doc: "Number of authentication failures within the window that locks out a client address, or one user at that address. Only failures that could be guessing attempts count. 0 disables lockout.",
 };
 pub const AUTH_WINDOW_SECS: Setting = Setting {
     name: "VAULT_AUTH_WINDOW_SECS",
@@ -405,6 +411,7 @@ pub const TABLE: &[&Setting] = &[
     &API_PORT,
     &API_LISTEN,
     &API_IDLE_SECS,
+    &MEMORY_LIMIT_BYTES,
     &TLS_CERT,
     &TLS_KEY,
     &TLS_MIN_VERSION,

@@ -233,6 +233,7 @@ impl Components {
         };
         Pipeline {
             guard: Arc::new(guard),
+            memory: Arc::clone(&self.memory),
             proxies: access.proxies,
             replica: Arc::clone(&self.replica),
             read_consistency: settings.node.read_consistency,

@@ -25,6 +25,7 @@ use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
+use hyperion_vault_app::memory::{LIMIT_BYTES_DEFAULT, MemoryBudget};
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
@@ -189,6 +190,7 @@ impl Parts {
         };
         Pipeline {
             guard: Arc::new(guard),
+            memory: Arc::new(MemoryBudget::new(LIMIT_BYTES_DEFAULT)),
             proxies: ProxyTrust::default(),
             replica: self.replica.clone(),
             read_consistency: Consistency::Local,

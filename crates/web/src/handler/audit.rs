@@ -186,8 +186,14 @@ fn outcome_category(outcome: Outcome) -> &'static str {
 }
 
 fn outcome(record: &Record) -> AuditOutcome {
-    let reason =
-        || record.detail.as_deref().map_or_else(|| record.outcome.as_str().replace('_', " "), str::to_owned);
+    let reason = || {
+        let reason =
+            record.detail.as_deref().map_or_else(|| record.outcome.as_str().replace('_', " "), str::to_owned);
+        match record.count {
+            Some(count @ 2..) => format!("{reason} ({count} times)"),
+            _ => reason,
+        }
+    };
     match outcome_category(record.outcome) {
         "done" => AuditOutcome::Succeeded,
         "failed" => AuditOutcome::Failed { reason: reason() },

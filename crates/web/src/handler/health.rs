@@ -219,7 +219,14 @@ impl WebUi {
                 &self.key_status.coverage(user.admin()?)?,
             ),
             lockouts: lockouts
-                .map(|lockout| Lockout { address: lockout.client.to_string(), until: lockout.until })
+                .map(|lockout| Lockout {
+                    address: lockout.client.to_string(),
+                    blocks: lockout
+                        .scope
+                        .user()
+                        .map_or_else(|| lockout.scope.as_str().replace('_', " "), str::to_owned),
+                    until: lockout.until,
+                })
                 .collect(),
         })
     }

@@ -38,7 +38,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return ui.sign_in_with_password(&form, &next, call).await;
     }
     let token = ui.resolve_token(form.text("token").trim(), call).await?;
-    call.set_token(PresentedToken::new(&token));
+    call.set_token(PresentedToken::new(&token))?;
     match ui.begin_session(&token, call).await {
         Ok(session) => {
             call.record_guess(true)?;
@@ -101,22 +101,27 @@ impl WebUi {
                 let path = format!("auth/{}/login/{username}", mounted.name());
                 let origin = Origin { path: &path, client: call.client, session_max: Some(SESSION_MAX) };
                 let password = Zeroizing::new(form.text("password").to_owned());
-                self.logins.log_in_by_password(&mounted, (username, password), origin, &mut call.audit).await
+                let guess = mounted.password_guess(username);
+                call.admit_password(&guess)?;
+                let result = self
+                    .logins
+                    .log_in_by_password(&mounted, (username, password), origin, &mut call.audit)
+                    .await;
+                if !matches!(result, Err(LoginError::App(_))) {
+                    call.record_password(&guess, !matches!(result, Err(LoginError::WrongCredentials(_))))?;
+                }
+                result
             }
             None => Err(LoginError::UnknownRole("password sign-in is not enabled")),
         };
         let problem = match issued {
             Ok(issued) => {
-                call.record_guess(true)?;
                 let mut response = response::redirect(landing_page(next))?;
                 self.set_session_cookie(&mut response, &issued, call)?;
                 return Ok(response);
             }
             Err(LoginError::App(error)) => return Err(error.into()),
-            Err(LoginError::WrongCredentials(_)) => {
-                call.record_guess(false)?;
-                SignInProblem::Password
-            }
+            Err(LoginError::WrongCredentials(_)) => SignInProblem::Password,
             Err(other) => SignInProblem::SingleSignOn { reason: sentence(&other.to_string()) },
         };
         let retry_page = SignIn {

@@ -116,6 +116,8 @@ pub enum Rewrapping {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lockout {
     pub address: String,
+    /// The user or the kind of credential that is blocked.
+    pub blocks: String,
     pub until: Timestamp,
 }
 

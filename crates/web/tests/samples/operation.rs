@@ -235,8 +235,12 @@ fn health(text: Text) -> Health {
             rewrapping: Rewrapping::Pending { done: 6_420, versions: 9_874, is_running: false },
         },
         lockouts: vec![
-            Lockout { address: text("192.0.2.77"), until: ahead(9 * MINUTE) },
-            Lockout { address: text("2001:db8:4:17::/64"), until: ahead(2 * MINUTE) },
+            Lockout { address: text("192.0.2.77"), blocks: text("userpass/ada"), until: ahead(9 * MINUTE) },
+            Lockout {
+                address: text("2001:db8:4:17::/64"),
+                blocks: text("address"),
+                until: ahead(2 * MINUTE),
+            },
         ],
     }
 }

@@ -51,8 +51,10 @@ async fn change(ui: &WebUi, user: &User, edits: &Edits<'_>, call: &mut Call) -> 
     if new != repeated {
         return Err(AppError::Invalid("the two new passwords differ".to_owned()).into());
     }
+    let guess = ui.logins.own_password_guess(&user.principal)?;
+    call.admit_password(&guess)?;
     let verified = ui.logins.verify_own_password(&user.principal, current).await?;
-    call.record_guess(verified.is_some())?;
+    call.record_password(&guess, verified.is_some())?;
     let verified = verified.ok_or_else(|| AppError::Invalid("the current password is wrong".to_owned()))?;
     Ok(ui.logins.change_own_password(verified, new, &mut call.audit).await?)
 }
