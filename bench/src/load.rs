@@ -5,6 +5,7 @@ use serde::Deserialize;
 use tokio::process::Command;
 
 /// A request template. In the path and body, `#` is replaced by a number and `@` by a tag unique to the case and round.
+/// `#` is also replaced in headers.
 #[derive(Clone)]
 pub(crate) struct Load {
     /// `http://host:port`
@@ -36,9 +37,14 @@ pub(crate) struct LoadStats {
     pub(crate) p50_us: f64,
     pub(crate) p99_us: f64,
     pub(crate) p999_us: f64,
-    refused: u64,
-    broken: u64,
+    pub(crate) refused: u64,
+    pub(crate) broken: u64,
+    /// The CPU time of `wrk` itself.
+    pub(crate) cpu_us: f64,
 }
+
+/// Stands for 1,000,000 letters in a body, which would be too long for an argument.
+pub(crate) const MEGABYTE: &str = "<megabyte>";
 
 /// Prefix of the result line printed by `workload.lua`.
 const RESULT: &str = "RESULT ";
@@ -55,23 +61,7 @@ impl Load {
     /// # Errors
     /// If `wrk` cannot run or any request fails. Error responses are cheap and would inflate the throughput.
     pub(crate) async fn run(&self, script: &str, seconds: u32) -> anyhow::Result<LoadStats> {
-        let (mode, length) = match self.numbers {
-            Numbers::Cycle(length) => ("cycle", length),
-            Numbers::CountUp => ("count", 0),
-        };
-        let output = Command::new("wrk")
-            .args(["--threads", "1", "--timeout", "20s", "--script", script])
-            .args(["--connections", &self.connections.to_string(), "--duration", &format!("{seconds}s")])
-            .args([&self.address, "--", self.method, &self.path, &self.body, mode, &length.to_string()])
-            .args(&self.headers)
-            .kill_on_drop(true)
-            .output()
-            .await
-            .context("cannot start wrk; install the wrk package")?;
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        let result = stdout.lines().find_map(|line| line.strip_prefix(RESULT));
-        let result = result.with_context(|| format!("wrk printed no result: {stdout}{:?}", output.stderr))?;
-        let stats: LoadStats = serde_json::from_str(result)?;
+        let stats = self.run_unchecked(script, seconds, 0).await?;
         ensure!(
             stats.refused == 0 && stats.broken == 0,
             "{} {}: {} error responses and {} socket errors",
@@ -81,5 +71,32 @@ impl Load {
             stats.broken
         );
         Ok(stats)
+    }
+
+    /// Like [`Load::run`], but only counts failed requests. Each connection pauses before each request.
+    pub(crate) async fn run_unchecked(
+        &self,
+        script: &str,
+        seconds: u32,
+        pause_ms: u32,
+    ) -> anyhow::Result<LoadStats> {
+        let (mode, length) = match self.numbers {
+            Numbers::Cycle(length) => ("cycle", length),
+            Numbers::CountUp => ("count", 0),
+        };
+        let output = Command::new("wrk")
+            .args(["--threads", "1", "--timeout", "20s", "--script", script])
+            .args(["--connections", &self.connections.to_string(), "--duration", &format!("{seconds}s")])
+            .args([&self.address, "--", self.method, &self.path, &self.body, mode, &length.to_string()])
+            .args(&self.headers)
+            .env("PAUSE_MS", pause_ms.to_string())
+            .kill_on_drop(true)
+            .output()
+            .await
+            .context("cannot start wrk; install the wrk package")?;
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let result = stdout.lines().find_map(|line| line.strip_prefix(RESULT));
+        let result = result.with_context(|| format!("wrk printed no result: {stdout}{:?}", output.stderr))?;
+        Ok(serde_json::from_str(result)?)
     }
 }

@@ -26,7 +26,7 @@ use anyhow::Context;
 use clap::{Parser, Subcommand, ValueEnum};
 
 use part::headline::Headline;
-use part::{builds, growth, leases, one_node, remote_kms, three_nodes, transit, watch};
+use part::{builds, greedy, growth, leases, one_node, remote_kms, three_nodes, transit, watch};
 use peers::Product;
 use report::Report;
 use rounds::Schedule;
@@ -102,6 +102,7 @@ enum Part {
     Watch,
     Transit,
     Leases,
+    Greedy,
 }
 
 #[tokio::main]
@@ -155,6 +156,9 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     }
     if is_wanted(Part::Leases) {
         report.add(leases::run(&environment, arguments.leases, schedule).await.context("leases")?)?;
+    }
+    if is_wanted(Part::Greedy) {
+        report.add(greedy::run(&environment, schedule).await.context("greedy clients")?)?;
     }
     report.write(&arguments.json)
 }

@@ -1,6 +1,7 @@
 //! The parts of the benchmark. Each starts and stops its own servers.
 
 pub(crate) mod builds;
+pub(crate) mod greedy;
 pub(crate) mod growth;
 pub(crate) mod headline;
 pub(crate) mod leases;

@@ -39,6 +39,11 @@ impl Usage {
         }
         Ok(all)
     }
+
+    /// Returns the average number of cores in use since `before`.
+    pub(crate) fn cores_since(self, before: Usage, elapsed: Duration) -> f64 {
+        (self.cpu_us - before.cpu_us) / 1e6 / elapsed.as_secs_f64()
+    }
 }
 
 /// Returns the resident memory that is not backed by a file.

@@ -161,12 +161,16 @@ impl Case {
                 if background.is_some() {
                     wait_until_idle(pids).await?;
                 }
-                let LoadStats { p50_us, p99_us, p999_us, .. } = stats;
-                let per_second = requests / (stats.duration_us as f64 / 1e6);
-                let metrics = Metrics { per_second, p50_us, p99_us, p999_us, ..Metrics::default() };
-                Ok(metrics.with_usage(before, after, requests))
+                Ok(Metrics::from(stats).with_usage(before, after, requests))
             }
         }
+    }
+}
+
+impl From<LoadStats> for Metrics {
+    fn from(LoadStats { requests, duration_us, p50_us, p99_us, p999_us, .. }: LoadStats) -> Metrics {
+        let per_second = requests as f64 / (duration_us as f64 / 1e6);
+        Metrics { per_second, p50_us, p99_us, p999_us, ..Metrics::default() }
     }
 }
 

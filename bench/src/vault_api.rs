@@ -67,6 +67,14 @@ impl VaultApi {
         parse(&self.send(Method::POST, path, body.to_string()).await?)
     }
 
+    /// Wraps `data` for a minute, and returns the wrapping token.
+    pub(crate) async fn wrap(&self, data: &Value) -> anyhow::Result<String> {
+        let request = self.http.post(format!("{}/v1/sys/wrapping/wrap", self.address)).body(data.to_string());
+        let response =
+            request.header("X-Vault-Token", &self.token).header("X-Vault-Wrap-TTL", "60").send().await?;
+        text(&parse(&response.error_for_status()?.text().await?)?, "/wrap_info/token")
+    }
+
     pub(crate) async fn write_policy(&self, name: &str, rules: &[Rule<'_>]) -> anyhow::Result<()> {
         let rule = |(path, capabilities): &Rule<'_>| {
             format!("path {path:?} {{ capabilities = {capabilities:?} }}\n")

@@ -1,14 +1,25 @@
 -- wrk script that generates numbered requests from a template.
 --
--- Arguments: method, path, body, "cycle" or "count", cycle length, then headers as "Name: value". `#` in the path and
--- body is replaced by the number. "cycle" repeats the numbers below the length in scattered order, using requests built
--- before timing starts. "count" never repeats a number.
+-- Arguments: method, path, body, "cycle" or "count", cycle length, then headers as "Name: value". `#` in the path, body
+-- and headers is replaced by the number. "cycle" repeats the numbers below the length in scattered order, using requests
+-- built before timing starts. "count" never repeats a number. `<megabyte>` in the body becomes 1,000,000 letters.
 
 local method, path, body, length, headers
 local prepared, sent = nil, 0
 
+local megabyte = { ["<megabyte>"] = string.rep("x", 1000000) }
+local numbered_headers = {}
+
+local pause_ms = tonumber(os.getenv("PAUSE_MS") or 0)
+if pause_ms > 0 then
+  function delay() return pause_ms end
+end
+
 local function numbered(number)
-  return wrk.format(method, (path:gsub("#", number)), headers, body and (body:gsub("#", number)))
+  for name, value in pairs(numbered_headers) do headers[name] = value:gsub("#", number) end
+  local text = body and body:gsub("#", number)
+  if text and text:find("<megabyte>", 1, true) then text = text:gsub("<megabyte>", megabyte) end
+  return wrk.format(method, (path:gsub("#", number)), headers, text)
 end
 
 function init(args)
@@ -17,6 +28,7 @@ function init(args)
   for at = 6, #args do
     local name, value = args[at]:match("^([^:]+): (.*)$")
     headers[name] = value
+    if value:find("#") then numbered_headers[name] = value end
   end
   -- Keep wrk's default headers, including Host.
   for name, value in pairs(wrk.headers) do headers[name] = headers[name] or value end
@@ -36,8 +48,9 @@ end
 function done(summary, latency)
   local errors = summary.errors
   io.write(string.format(
-    '\nRESULT {"requests":%d,"duration_us":%d,"p50_us":%.1f,"p99_us":%.1f,"p999_us":%.1f,"refused":%d,"broken":%d}\n',
+    '\nRESULT {"requests":%d,"duration_us":%d,"p50_us":%.1f,"p99_us":%.1f,"p999_us":%.1f,'
+      .. '"refused":%d,"broken":%d,"cpu_us":%.0f}\n',
     summary.requests, summary.duration, latency:percentile(50), latency:percentile(99),
     latency:percentile(99.9), errors.status,
-    errors.connect + errors.read + errors.write + errors.timeout))
+    errors.connect + errors.read + errors.write + errors.timeout, os.clock() * 1e6))
 end
