@@ -92,7 +92,9 @@ fn hint_for(error: &ClientError) -> Option<String> {
         (_, Some(403)) => {
             Some("check the token's role or policies, and that this machine's IP address is allowed")
         }
-        (_, Some(429)) => Some("try again later, or ask an admin to lift the lockout for this address"),
+        (_, Some(429)) => Some(
+            "try again later, or ask an admin to lift the lockout for this address or raise the rate limit",
+        ),
         (ClientError::Unreachable(tried), _) => connection_hint(tried),
         _ => None,
     };

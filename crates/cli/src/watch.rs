@@ -10,7 +10,7 @@ use hyperion_vault_api::watch::WatchEvent;
 use tokio::time::sleep;
 
 use crate::failure::with_hint;
-use crate::http_status::NOT_FOUND;
+use crate::http_status::{NOT_FOUND, TOO_MANY_REQUESTS};
 use crate::output::{Format, is_pipe_open, printable};
 use crate::remote::{MountRemote, block_on};
 use crate::server::report_error;
@@ -62,7 +62,8 @@ pub(crate) fn run(args: &WatchArgs) -> anyhow::Result<()> {
 
 /// Whether the same watch may succeed later.
 pub(crate) fn is_temporary(error: &ClientError) -> bool {
-    !matches!(error, ClientError::Unreadable | ClientError::Refused { status: ..500, .. })
+    error.status() == Some(TOO_MANY_REQUESTS)
+        || !matches!(error, ClientError::Unreadable | ClientError::Refused { status: ..500, .. })
 }
 
 fn open_error(error: ClientError) -> anyhow::Error {

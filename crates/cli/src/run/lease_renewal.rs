@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::report_from_background;
 use super::token_renewer::CappedTtl;
 use crate::duration::format_secs;
-use crate::http_status::TOO_MANY_REQUESTS;
 use crate::output::printable;
 use crate::watch::is_temporary;
 
@@ -130,7 +129,7 @@ where
 }
 
 fn may_pass(error: &AdminError) -> bool {
-    error.client_error().is_some_and(|error| is_temporary(error) || error.status() == Some(TOO_MANY_REQUESTS))
+    error.client_error().is_some_and(is_temporary)
 }
 
 /// The limit prevents an overflow of the clock.

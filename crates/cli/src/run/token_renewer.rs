@@ -9,6 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::remote::Remote;
+use crate::watch::is_temporary;
 
 /// The share of the TTL after which the token is renewed.
 const RENEW_AT_PERCENT: u64 = 66;
@@ -92,5 +93,17 @@ async fn keep_alive(client: Client, mut on_capped: Option<oneshot::Sender<Capped
 }
 
 fn is_refusal(error: &ClientError) -> bool {
-    matches!(error.status(), Some(400..=499))
+    matches!(error.status(), Some(400..=499)) && !is_temporary(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rate_limit_does_not_end_renewals() {
+        let ends =
+            |status| is_refusal(&ClientError::Refused { status, message: String::new(), request_id: None });
+        assert_eq!([403, 429, 503].map(ends), [true, false, false]);
+    }
 }
