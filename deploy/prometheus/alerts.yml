@@ -241,6 +241,13 @@ groups:
         annotations:
           summary: So many requests are refused that the audit log only counts them
           action: Find the client in the records that have a count. See docs/audit.md.
+      - alert: VaultRateLimited
+        expr: sum by (job) (rate(hyperion_vault_rate_limited_requests_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Rate limit quotas have been refusing requests for 15 minutes
+          action: Find the client in the audit log, then slow it down or raise the quota. See docs/rate-limits.md.
       - alert: VaultLockouts
         expr: sum by (job) (increase(hyperion_vault_lockouts_total[10m])) > 20
         labels: {severity: warning}

@@ -175,6 +175,19 @@ tests:
             exp_annotations:
               summary: So many requests are refused that the audit log only counts them
               action: Find the client in the records that have a count. See docs/audit.md.
+  - name: reports lasting rate limiting, but not a burst
+    interval: 1m
+    input_series:
+      - {series: 'hyperion_vault_rate_limited_requests_total{job="lasting"}', values: '0+10x30'}
+      - {series: 'hyperion_vault_rate_limited_requests_total{job="burst"}', values: '0x17 900x12'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VaultRateLimited
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lasting}
+            exp_annotations:
+              summary: Rate limit quotas have been refusing requests for 15 minutes
+              action: Find the client in the audit log, then slow it down or raise the quota. See docs/rate-limits.md.
   - name: ignores 503 responses to probes
     interval: 15s
     input_series:

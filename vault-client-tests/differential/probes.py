@@ -12,7 +12,7 @@ READ_BACK = tuple(
     (re.compile(written), read)
     for written, read in (
         (r"secret/\w+/(.+)", r"secret/metadata/\1"),
-        (r"(secret/config|sys/polic.+|sys/.+/tune|auth/token/roles/.+|identity/.+/(id|name)/.+)", r"\1"),
+        (r"(secret/config|sys/polic.+|sys/quotas/.+|sys/.+/tune|auth/token/roles/.+|identity/.+/(id|name)/.+)", r"\1"),
         (r"(transit/keys/[^/]+|database/(config|roles|static-roles)/.+).*", r"\1"),
         (r"transit/restore/(.+)", r"transit/keys/\1"),
         (r"database/(?:static-roles|rotate-role)/(.+)", r"database/static-creds/\1"),

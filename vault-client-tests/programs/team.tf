@@ -194,6 +194,13 @@ resource "vault_cert_auth_backend_role" "shop" {
   token_ttl        = var.ttl
 }
 
+resource "vault_quota_rate_limit" "logins" {
+  name     = "tf-logins"
+  path     = "auth/${vault_auth_backend.userpass.path}/"
+  rate     = 100.5
+  interval = 60
+}
+
 resource "vault_auth_backend" "userpass" {
   type = "userpass"
   path = "tf-people/userpass"

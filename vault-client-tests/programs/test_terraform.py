@@ -26,7 +26,7 @@ def test_applies_plans_no_change_and_destroys(root: Caller, pki: Pki, tmp_path: 
             "TF_VAR_issuer": issuer.address,
         }
         run(tmp_path, settings, "terraform", "init", f"-plugin-dir={PREFIX / 'plugins'}")
-        for ttl, summary in (("600", "35 added"), ("1200", "0 added")):
+        for ttl, summary in (("600", "36 added"), ("1200", "0 added")):
             settings["TF_VAR_ttl"] = ttl
             assert summary in run(tmp_path, settings, "terraform", "apply", "-auto-approve")
             run(tmp_path, settings, "terraform", "plan", "-detailed-exitcode")

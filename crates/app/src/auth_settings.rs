@@ -159,7 +159,7 @@ impl AuthSettings {
     }
 
     /// Deletes a setting if it exists.
-    async fn remove(
+    pub(crate) async fn remove(
         &self,
         mount: &AuthName,
         kind: AuthKind,

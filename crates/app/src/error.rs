@@ -47,6 +47,8 @@ pub enum AppError {
     ReaderDenied,
     #[error("too many failed requests from this address; try again in {} seconds", retry_after.get())]
     LockedOut { retry_after: Seconds },
+    #[error("rate limit quota exceeded; try again in {} seconds", retry_after.get())]
+    RateLimited { retry_after: Seconds },
     #[error("{0}")]
     NotFound(&'static str),
     #[error("{0}")]

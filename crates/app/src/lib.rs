@@ -27,6 +27,7 @@ mod one_time;
 pub mod people;
 pub mod policies;
 pub mod ports;
+pub mod quotas;
 pub mod readiness;
 pub mod recovery;
 pub mod recovery_key;

@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 use crate::error::AppError;
 use crate::key_move::KeyMove;
 use crate::ports::View;
+use crate::quotas::meter;
 use crate::recovery_key::RecoveryKeys;
 
 /// Encrypts and decrypts secret versions, and generates random values.
@@ -85,6 +86,7 @@ impl Sealing {
         aad: &AssociatedData<'_>,
         payload: &SecretPayload,
     ) -> Result<SealedVersion, AppError> {
+        meter::charge_value(aad.name)?;
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
         let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
         let plaintext = payload.encode().map_err(AppError::internal)?;
@@ -124,6 +126,7 @@ impl Sealing {
         version: VersionNumber,
         sealed: &SealedVersion,
     ) -> Result<SecretPayload, AppError> {
+        meter::charge_value(&secret.name)?;
         let wrapped =
             WrappedDataKey { key_id: sealed.kms_key_id.clone(), bytes: sealed.wrapped_data_key.clone() };
         let context = EncryptionContext::for_version(&secret.name, version);

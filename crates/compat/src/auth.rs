@@ -208,7 +208,7 @@ fn unsupported() -> Reply {
 }
 
 /// Builds a LIST response. As in Vault, an empty list is a 404.
-fn keys_reply(keys: &[String]) -> Reply {
+pub(crate) fn keys_reply(keys: &[String]) -> Reply {
     #[derive(Serialize)]
     struct Keys<'a> {
         keys: &'a [String],

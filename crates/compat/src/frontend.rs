@@ -8,11 +8,14 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
+use hyperion_vault_app::quotas::RateLimits;
+use hyperion_vault_app::quotas::meter::Target;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::secrets::Secrets;
@@ -22,7 +25,7 @@ use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount, MountId, NATIVE_ROOTS};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_pipeline::query::single;
-use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, bearer};
+use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route, bearer};
 use percent_encoding::percent_decode_str;
 
 use crate::engines::EngineApi;
@@ -49,6 +52,7 @@ pub struct VaultApi {
     pub identities: Identities,
     pub logins: Arc<Logins>,
     pub policies: Policies,
+    pub rate_limits: RateLimits,
     pub service_tokens: Arc<ServiceTokens>,
     pub auth_settings: Arc<AuthSettings>,
     pub wrapping: Wrapping,
@@ -167,6 +171,12 @@ impl Frontend for VaultApi {
 
     fn ignores_invalid_index(&self) -> bool {
         true
+    }
+
+    fn quota_target(&self, route: &Route<Endpoint>, call: &mut Call) -> Result<Target, AppError> {
+        let path = route.endpoint.path(call.mount(), &call.parameter);
+        let has_role = matches!(route.endpoint.operation, Operation::LogIn | Operation::FinishSignOn);
+        Ok(if has_role { Target::Login(path) } else { Target::Exact(path) })
     }
 
     fn handle<'a>(

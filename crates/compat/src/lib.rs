@@ -21,6 +21,7 @@ pub mod operation;
 mod operator;
 mod policies;
 mod query;
+mod quotas;
 mod reply;
 mod revision;
 pub mod route;

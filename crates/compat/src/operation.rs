@@ -8,7 +8,7 @@ use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
     VaultApi, auth, capabilities, engines, fallback, identity, kv, kv_mounts, leases, mounts, operator,
-    policies, status, token, token_roles, wrapping,
+    policies, quotas, status, token, token_roles, wrapping,
 };
 
 macro_rules! operations {
@@ -104,6 +104,12 @@ operations! {
     ReadPeers             200 ClusterRead                operator::read_peers,
     ListAuditDevices      200 MountList                  operator::list_audit_devices,
     RefuseAuditDevice     204 MountUpdate                operator::refuse_audit_device,
+    ListQuotas            200 QuotaList                  quotas::list,
+    ReadQuota             200 QuotaRead                  quotas::read,
+    WriteQuota            204 QuotaWrite                 quotas::write,
+    DeleteQuota           204 QuotaDelete                quotas::delete,
+    ReadQuotaConfig       200 QuotaRead                  quotas::read_config,
+    WriteQuotaConfig      204 QuotaWrite                 quotas::write_config,
     Unseal                200 Unknown                    status::unseal,
     ReadHealth            200 Unknown                    status::health,
     ReadSealStatus        200 Unknown                    status::seal,

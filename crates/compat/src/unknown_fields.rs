@@ -29,10 +29,7 @@ const TYPO_NAME_BYTES_MIN: usize = 6;
 /// # Errors
 /// Fails if a field looks like a restriction or like a misspelling of a known field.
 pub(crate) fn check(fields: &Fields<'_>, harmless: &[&str]) -> Result<Vec<String>, RequestError> {
-    let value =
-        |name: &str| fields.iter().filter(|(key, _)| *key == name).last().map(|(_, value)| value.get());
-    let mut names = fields.unknown();
-    names.retain(|name| value(name).is_some_and(is_set));
+    let names = with_values(fields);
     for name in names.iter().filter(|name| !harmless.contains(name)) {
         if let Some(suggestion) = fields.missing().into_iter().find(|known| is_similar(name, known)) {
             return Err(invalid(format!("unknown field {name}: did you mean {suggestion}?")));
@@ -42,6 +39,15 @@ pub(crate) fn check(fields: &Fields<'_>, harmless: &[&str]) -> Result<Vec<String
         }
     }
     Ok(ignored_warning(&names).into_iter().collect())
+}
+
+/// Returns the names of the fields that are set but have not been read.
+pub(crate) fn with_values<'a>(fields: &'a Fields<'_>) -> Vec<&'a str> {
+    let value =
+        |name: &str| fields.iter().filter(|(key, _)| *key == name).last().map(|(_, value)| value.get());
+    let mut names = fields.unknown();
+    names.retain(|name| value(name).is_some_and(is_set));
+    names
 }
 
 /// Clients send zero values for fields that the user did not set.

@@ -7,6 +7,7 @@ mod jwt;
 mod kubernetes;
 mod kv_mount;
 mod mount;
+mod quotas;
 mod secrets_mount;
 mod setting_name;
 mod token_role;
@@ -24,6 +25,7 @@ pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use kv_mount::KvMount;
 pub use mount::{AuthMethod, AuthMount};
+pub use quotas::{Allowance, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate, RateLimit};
 pub use secrets_mount::SecretsMount;
 pub use setting_name::{MethodSetting, SettingName};
 pub use token_role::TokenRole;
@@ -74,6 +76,9 @@ pub enum AuthSetting {
     CertificateConfig(#[n(0)] CertificateConfig),
     #[n(13)]
     Crl(#[n(0)] Crl),
+    /// See [`Quotas::setting_key`] for its key.
+    #[n(14)]
+    Quotas(#[n(0)] Quotas),
 }
 
 /// The kind of an [`AuthSetting`]. Each kind has its own namespace.
@@ -109,6 +114,8 @@ pub enum AuthKind {
     CertificateConfig = 12,
     #[n(13)]
     Crl = 13,
+    #[n(14)]
+    Quotas = 14,
 }
 
 impl AuthSetting {
@@ -129,6 +136,7 @@ impl AuthSetting {
             | AuthSetting::SecretsMount(_)
             | AuthSetting::KvMount(_)
             | AuthSetting::CertificateConfig(_)
+            | AuthSetting::Quotas(_)
             | AuthSetting::Crl(_) => None,
         }
     }
@@ -162,6 +170,7 @@ impl AuthSetting {
             | AuthSetting::Group(_)
             | AuthSetting::KvMount(_)
             | AuthSetting::CertificateConfig(_)
+            | AuthSetting::Quotas(_)
             | AuthSetting::Crl(_) => false,
         }
     }
@@ -200,6 +209,7 @@ impl AuthSetting {
             AuthSetting::KvMount(_) => AuthKind::KvMount,
             AuthSetting::CertificateConfig(_) => AuthKind::CertificateConfig,
             AuthSetting::Crl(_) => AuthKind::Crl,
+            AuthSetting::Quotas(_) => AuthKind::Quotas,
         }
     }
 }

@@ -33,7 +33,7 @@ use std::sync::Arc;
 use minicbor::{Decode, Encode};
 
 pub use acl::Acl;
-pub use canonical::fold_case;
+pub use canonical::{canonical, fold_case};
 pub use capability::{Capability, CapabilitySet};
 pub use document::{DEFAULT_POLICY, Policy, PolicyError, PolicyFault, ROOT_POLICY};
 pub use explain::MatchedRule;

@@ -19,7 +19,7 @@ const FEATURES: [Feature; 9] = [
     ("sys/policies/egp", "Sentinel policies", "Express them as ACL policies."),
     ("sys/policies/password", "Password policies", "Set a generator on each automatic secret instead."),
     ("sys/policies/rgp", "Sentinel policies", "Express them as ACL policies."),
-    ("sys/quotas/rate-limit", "Rate limit quotas", "Limit requests at a proxy instead."),
+    ("sys/quotas/rate-limit", "Rate limit quotas", "Write them to the same path at the destination."),
 ];
 
 pub(crate) async fn report(run: &Run<'_>) -> Result<(), MigrationError> {

@@ -41,10 +41,12 @@ use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::people::People;
+use hyperion_vault_app::quotas::meter::Target;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
@@ -56,7 +58,7 @@ use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_app::usage::Usage;
 use hyperion_vault_app::watch::Watches;
 use hyperion_vault_audit::AuditLog;
-use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError};
+use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError, Route};
 use hyperion_vault_telemetry::metrics::Metrics;
 
 type HandlerResult = Result<Response, RequestError>;
@@ -91,6 +93,11 @@ impl Frontend for NativeApi {
 
     fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Endpoint>, RequestError> {
         router::resolve(method, target.path())
+    }
+
+    fn quota_target(&self, route: &Route<Endpoint>, call: &mut Call) -> Result<Target, AppError> {
+        let mount = mount::named(&self.kv_mounts, route.endpoint, call)?;
+        Ok(call.quota_target(route.action, mount))
     }
 
     fn handle<'a>(&'a self, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {

@@ -1,6 +1,8 @@
 //! The `?mount=` parameter, which selects the KV mount of a request.
 
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::kv_mounts::KvMounts;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_pipeline::{Call, RequestError};
 
 use crate::endpoints::Endpoint;
@@ -31,6 +33,23 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
 pub(crate) fn select(mounts: &KvMounts, endpoint: Endpoint, call: &mut Call) -> Result<(), RequestError> {
     let path = if ENDPOINTS.contains(&endpoint) { call.take_mount_parameter()? } else { None };
     path.map_or(Ok(()), |path| call.select_mount(mounts, &path))
+}
+
+/// Returns the mount whose secrets a request uses, without authorizing the caller.
+pub(crate) fn named(
+    mounts: &KvMounts,
+    endpoint: Endpoint,
+    call: &mut Call,
+) -> Result<Option<Mount>, AppError> {
+    if !ENDPOINTS.contains(&endpoint) || matches!(endpoint, Endpoint::Restore | Endpoint::ReviewAccess) {
+        return Ok(None);
+    }
+    match call.take_mount_parameter() {
+        Ok(Some(path)) => mounts.at(&path),
+        Ok(None) => Ok(Some(Mount::default())),
+        // The request still counts, and `select` then reports the error.
+        Err(_) => Ok(None),
+    }
 }
 
 #[cfg(test)]

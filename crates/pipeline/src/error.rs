@@ -83,9 +83,9 @@ impl RequestError {
     fn retry_after_secs(&self) -> Option<u64> {
         let RequestError::App(error) = self else { return None };
         match error {
-            AppError::LockedOut { retry_after } | AppError::Unavailable { retry_after, .. } => {
-                Some(retry_after.get())
-            }
+            AppError::LockedOut { retry_after }
+            | AppError::RateLimited { retry_after }
+            | AppError::Unavailable { retry_after, .. } => Some(retry_after.get()),
             AppError::Unconfirmed { .. } => Some(app_error::RETRY_AFTER.get()),
             AppError::Misconfigured { .. } => Some(MISCONFIGURED_RETRY_AFTER_SECS),
             _ => None,
@@ -137,7 +137,7 @@ fn http_status(error: &AppError) -> StatusCode {
         AppError::Invalid(_) => StatusCode::BAD_REQUEST,
         AppError::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
         AppError::Denied { .. } | AppError::ReaderDenied => StatusCode::FORBIDDEN,
-        AppError::LockedOut { .. } => StatusCode::TOO_MANY_REQUESTS,
+        AppError::LockedOut { .. } | AppError::RateLimited { .. } => StatusCode::TOO_MANY_REQUESTS,
         AppError::NotFound(_) => StatusCode::NOT_FOUND,
         AppError::Gone(_) => StatusCode::GONE,
         AppError::Conflict(_) | AppError::NotForced(_) => StatusCode::CONFLICT,

@@ -3,10 +3,12 @@
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::quotas::meter::Target;
 
 use crate::call::Call;
 use crate::error::RequestError;
-use crate::route::MatchedRoute;
+use crate::route::{MatchedRoute, Route};
 use crate::token::{PresentedToken, bearer};
 
 /// An API with its own routes, token transport and error format.
@@ -44,6 +46,14 @@ pub trait Frontend: Send + Sync + 'static {
     /// Whether to ignore a malformed `X-Vault-Index`. A migrated client may still send one from its previous server.
     fn ignores_invalid_index(&self) -> bool {
         false
+    }
+
+    /// Returns what the request counts as for rate limit quotas. Called only if there is one, and before authentication.
+    ///
+    /// # Errors
+    /// [`AppError`] if the request's mount can't be determined.
+    fn quota_target(&self, route: &Route<Self::Endpoint>, call: &mut Call) -> Result<Target, AppError> {
+        Ok(call.quota_target(route.action, None))
     }
 
     /// Runs the endpoint's handler.

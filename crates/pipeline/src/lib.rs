@@ -18,6 +18,7 @@ mod mount;
 mod parameters;
 mod pipeline;
 pub mod query;
+mod quota;
 pub mod respond;
 mod route;
 pub mod router;

@@ -14,6 +14,7 @@ use axum::response::Response;
 use futures::FutureExt;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::memory::{self, MemoryBudget};
+use hyperion_vault_app::quotas::RateLimits;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::replica::request::{self, Basis};
 use hyperion_vault_audit::{AuditContext, AuditLog, Completion, Outcome};
@@ -30,7 +31,8 @@ use crate::error::{ErrorOnly, RequestError, error_response};
 use crate::freshness::{Consistency, ResultKind, X_VAULT_INDEX};
 use crate::frontend::Frontend;
 use crate::memory::reserved_until_sent;
-use crate::route::{MatchedRoute, Route};
+use crate::quota::Quota;
+use crate::route::{Admission, MatchedRoute, Route};
 use crate::{idempotency, trace};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -41,6 +43,7 @@ pub struct Pipeline {
     /// The proxies whose `X-Forwarded-For` header is trusted.
     pub proxies: ProxyTrust,
     pub replica: Arc<Replica>,
+    pub rate_limits: RateLimits,
     /// The default for reads without `?consistency=`.
     pub read_consistency: Consistency,
     /// Reads fail once this node's state may be older than this.
@@ -101,14 +104,17 @@ impl Pipeline {
             let result = frontend.handle(probe.endpoint, &mut call).await;
             return result.unwrap_or_else(|error| error_response(frontend, &error));
         }
-        let result = match client {
-            Ok(_) => Arc::clone(&memory).scope(request::scope(self.admit(frontend, route, &mut call))).await,
+        let mut quota = Quota::default();
+        let result = match quota.begin(self, frontend, route.as_deref().ok(), &mut call).and(client) {
+            Ok(_) => Arc::clone(&memory).scope(request::scope(quota.scope(self.admit(frontend, route, &mut call)))).await,
             Err(error) => Err(error.into()),
         };
+        let result = quota.finish(self, &mut call, result);
         let result = result.and_then(|response| call.admit_response(response));
         // An unread body ends an HTTP/1 connection, and the client must not send its next request there.
         let closes = call.is_http1 && !call.drain_body().await;
         let mut response = self.record(frontend, call, result).await;
+        quota.add_headers(&mut response);
         if closes {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

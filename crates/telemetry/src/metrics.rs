@@ -91,6 +91,7 @@ pub struct Metrics {
     rotations: Family<ResultLabel, Counter>,
     rotation_faults: Family<FaultLabels, Counter>,
     expired: Counter,
+    rate_limited: Counter,
     rewrap_passes: Family<ResultLabel, Counter>,
     pub backup_age: BackupAge,
     backups: Family<ResultLabel, Counter>,
@@ -110,6 +111,7 @@ impl Metrics {
             rotations: Family::default(),
             rotation_faults: Family::default(),
             expired: Counter::default(),
+            rate_limited: Counter::default(),
             rewrap_passes: Family::default(),
             backup_age: BackupAge::default(),
             backups: Family::default(),
@@ -122,6 +124,11 @@ impl Metrics {
             "unrecorded_requests",
             "Requests refused because their audit record could not be written",
             metrics.unrecorded.clone(),
+        );
+        registry.register(
+            "rate_limited_requests",
+            "Requests refused by a quota",
+            metrics.rate_limited.clone(),
         );
         registry.register("scheduled_rotations", "Scheduled rotations by result", metrics.rotations.clone());
         registry.register(
@@ -185,6 +192,11 @@ impl Metrics {
     /// Counts a request that was rejected because its audit record could not be written.
     pub fn unrecorded(&self) {
         self.unrecorded.inc();
+    }
+
+    /// Counts a request that a rate limit quota refused.
+    pub fn rate_limited(&self) {
+        self.rate_limited.inc();
     }
 
     /// Records the result of a scheduled rotation.

@@ -124,6 +124,7 @@ pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
         AppError::Unconfirmed { .. } => ErrorKind::Unavailable { reason: UNCONFIRMED.to_owned() },
         AppError::LockedOut { .. }
         | AppError::Behind { .. }
+        | AppError::RateLimited { .. }
         | AppError::Unavailable { .. }
         | AppError::External(_)
         | AppError::Misconfigured { .. } => ErrorKind::Unavailable { reason: reason() },

@@ -22,6 +22,7 @@ use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
+use hyperion_vault_app::quotas::meter::Target;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
@@ -32,8 +33,9 @@ use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
 use hyperion_vault_app::usage::Usage;
 use hyperion_vault_audit::AuditLog;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError};
+use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route};
 
 use crate::endpoints::{self, Endpoint};
 use crate::failure::{HandlerError, HandlerResult, error_kind};
@@ -184,6 +186,18 @@ impl Frontend for WebUi {
 
     fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
         session::token(headers)
+    }
+
+    fn quota_target(&self, route: &Route<Endpoint>, call: &mut Call) -> Result<Target, AppError> {
+        if matches!(route.endpoint, Endpoint::PageEngine | Endpoint::PageEngineDo) {
+            return Ok(Target::Approximate(call.parameter.clone()));
+        }
+        let mount = match mount::split(call.target()) {
+            _ if !mount::has_page(route.endpoint) || route.endpoint == Endpoint::PageHealthDo => None,
+            Some((path, _)) => self.kv_mounts.at(&path)?,
+            None => Some(Mount::default()),
+        };
+        Ok(call.quota_target(route.action, mount))
     }
 
     fn handle<'a>(

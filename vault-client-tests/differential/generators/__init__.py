@@ -8,6 +8,7 @@ from . import (
     kv,
     mounts,
     policies,
+    quotas,
     token_roles,
     tokens,
     transit,
@@ -20,7 +21,7 @@ AREAS = tuple(
     module.AREA
     for module in (
         *(policies, tokens, token_roles, approle, userpass, wrapping),
-        *(kv, unversioned, mounts, external, identity, transit, database),
+        *(kv, unversioned, mounts, external, identity, transit, database, quotas),
     )
 )
 # The areas that take part in every sequence, with their share relative to its main area.

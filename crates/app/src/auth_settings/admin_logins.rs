@@ -90,6 +90,7 @@ const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
         | AuthSetting::CertificateRole(_)
         | AuthSetting::Group(_)
         | AuthSetting::SecretsMount(_)
+        | AuthSetting::Quotas(_)
         | AuthSetting::KvMount(_) => &[],
     }
 }

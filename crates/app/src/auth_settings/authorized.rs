@@ -7,6 +7,7 @@ use hyperion_vault_core::state::table::auth_settings;
 
 use super::AuthSettings;
 use crate::error::AppError;
+use crate::quotas::meter;
 use crate::replica::request;
 use crate::revision;
 
@@ -71,6 +72,7 @@ impl AuthSettings {
         permit: &Permit<call::DeleteSetting<S>>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        meter::charge_path(|| permit.path())?;
         self.check_manageable(permit.target(), permit.caller())?;
         self.remove(permit.target().mount(), S::KIND, permit.target().name(), audit).await
     }
@@ -86,6 +88,7 @@ impl AuthSettings {
         audit: &mut AuditContext,
         change: impl Fn(Option<S>) -> Result<S, AppError>,
     ) -> Result<(), AppError> {
+        meter::charge_path(|| permit.path())?;
         let make = |old: Option<AuthSetting>| {
             permit.check_write(old.is_some())?;
             let new = change(old.clone().and_then(S::from_setting))?.into_setting();

@@ -310,6 +310,7 @@ impl Named for StoredSetting {
             AuthKind::KvMount => {
                 format!("sys/mounts/{}", self.kv_mount().map_or(name, |kv| kv.path.as_str()))
             }
+            AuthKind::Quotas => "sys/quotas".to_owned(),
             AuthKind::SecretsMount => format!("{mount}/config"),
         };
         path.into()

@@ -14,6 +14,7 @@ use super::host::MountHost;
 use super::{EngineMount, Engines, LeaseGrant, NO_SUCH_MOUNT};
 use crate::authentication::check_reader;
 use crate::error::AppError;
+use crate::quotas::meter;
 use crate::replica::request;
 
 /// Maximum runs of a handler whose transaction conflicts with others.
@@ -67,6 +68,7 @@ impl Engines {
         audit: &mut AuditContext,
     ) -> Result<EngineReply, AppError> {
         let authorized = self.authorize(&call, audit)?;
+        meter::charge_path(|| [&call.mount.path, "/", call.path].concat())?;
         let route = authorized.route;
         let (fields, raw_body) =
             route.parse_body(call.body).map_err(|error| AppError::Invalid(error.to_string()))?;

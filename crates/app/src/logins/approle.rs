@@ -2,8 +2,6 @@
 
 mod secret_ids;
 
-use std::net::IpAddr;
-
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::auth::{AppRole, AppRoleId, AppRoleSecretId, AuthName, TokenSettings};
@@ -23,6 +21,7 @@ use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
 use crate::identity::LoginAlias;
 use crate::ports::View;
+use crate::quotas::meter;
 use crate::service_tokens::IssuedServiceToken;
 
 /// The same error for every cause, so that it reveals nothing.
@@ -138,7 +137,7 @@ impl Logins {
         origin: Origin<'_>,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
-        let issued = match self.verify_app_role(mounted, role_id, secret_id, origin.client) {
+        let issued = match self.verify_app_role(mounted, role_id, secret_id, origin) {
             Ok((named, secret_id)) => self.issue_to_app_role(mounted, named, secret_id, origin, audit).await,
             Err(error) => Err(error),
         };
@@ -151,12 +150,13 @@ impl Logins {
         mounted: &MountedAuthMethod,
         role_id: &str,
         secret_id: &str,
-        client: IpAddr,
+        Origin { path, client, .. }: Origin<'_>,
     ) -> Result<(Named, Option<AppRoleSecretId>), LoginError> {
         let view = self.replica.view();
         // Input from a file or pipe often ends in a newline, which is never part of a role ID.
         let named =
             self.role_by_id(&view, mounted, without_line_break(role_id))?.ok_or(INVALID_CREDENTIALS)?;
+        meter::charge_login(path, &named.name)?;
         if !allows(named.role.secret_id_allowed_ips.as_deref(), client) {
             return Err(INVALID_CREDENTIALS);
         }

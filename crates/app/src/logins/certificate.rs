@@ -26,6 +26,7 @@ use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
 use crate::identity::LoginAlias;
+use crate::quotas::meter;
 use crate::service_tokens::{IssuedServiceToken, renewal_refused};
 use names::CertificateNames;
 use revocation::Revocations;
@@ -204,6 +205,7 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
         let RoleMatch { name, role, names } = self.certificate_role(mounted, role, presented)?;
+        meter::charge_login(origin.path, &name)?;
         let issued = match names {
             Ok(names) => {
                 let mut metadata = names.metadata();

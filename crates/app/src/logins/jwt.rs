@@ -32,6 +32,7 @@ use super::settings::{invalid, name};
 use super::{LoginError, Logins, MountedAuthMethod, Origin, ProviderError};
 use crate::error::AppError;
 use crate::identity::LoginAlias;
+use crate::quotas::meter;
 use crate::service_tokens::IssuedServiceToken;
 use algorithm::{ALGORITHMS, Algorithm};
 use issuer_keys::Source;
@@ -188,6 +189,7 @@ impl Logins {
     ) -> Result<IssuedServiceToken, LoginError> {
         let config: JwtConfig = self.config(mounted)?;
         let (role_name, role) = self.jwt_role(mounted, &config, role, false)?;
+        meter::charge_login(origin.path, &role_name)?;
         let issued = match self.verify_jwt(&config, &role, jwt).await {
             Ok(subject) => self.issue_to_subject(mounted, (&role_name, role), subject, origin, audit).await,
             Err(error) => Err(error),

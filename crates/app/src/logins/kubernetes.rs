@@ -17,6 +17,7 @@ use super::token_input::TokenSettingsInput;
 use super::{KubernetesApi, LoginError, Logins, MountedAuthMethod, Origin, ProviderError};
 use crate::error::AppError;
 use crate::identity::LoginAlias;
+use crate::quotas::meter;
 use crate::service_tokens::IssuedServiceToken;
 
 /// Maximum entries in each of a role's account and namespace lists.
@@ -221,6 +222,7 @@ impl Logins {
         let unknown = || LoginError::UnknownRole("invalid role name");
         let role_name = AuthName::parse(role).map_err(|_| unknown())?;
         let role: KubernetesRole = self.setting(mounted, &role_name)?.ok_or_else(unknown)?;
+        meter::charge_login(origin.path, &role_name)?;
         let issued = match self.review(mounted, &config, &role, jwt).await {
             Ok(user) => self.issue_to_account(mounted, (&role_name, &role), &user, origin, audit).await,
             Err(error) => Err(error),

@@ -15,6 +15,7 @@ use super::token_input::TokenSettingsInput;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
 use crate::identity::LoginAlias;
+use crate::quotas::meter;
 use crate::service_tokens::IssuedServiceToken;
 
 /// The same error for an unknown user and a wrong password.
@@ -173,6 +174,7 @@ impl Logins {
         origin: Origin<'_>,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
+        meter::charge_path(|| origin.path.to_owned())?;
         let issued = match self.verify_user_password(mounted, name, password).await {
             Ok((name, user)) => {
                 let identity = LoginIdentity {

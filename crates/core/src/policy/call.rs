@@ -57,6 +57,13 @@ calls! {
     ReadPeers(() = ()) => Only(Read), "sys/storage/raft/configuration";
     CallEngine(path_and_requirement = (String, Requirement)) => path_and_requirement.1, &path_and_requirement.0;
 
+    ListQuotas(() = ()) => Only(List), "sys/quotas/rate-limit";
+    ReadQuota(name = AuthName) => Only(Read), format!("sys/quotas/rate-limit/{name}");
+    WriteQuota(name = AuthName) => Only(Update), format!("sys/quotas/rate-limit/{name}");
+    DeleteQuota(name = AuthName) => Only(Delete), format!("sys/quotas/rate-limit/{name}");
+    ReadQuotaConfig(() = ()) => Only(Read), "sys/quotas/config";
+    WriteQuotaConfig(() = ()) => Only(Update), "sys/quotas/config";
+
     CreateToken(kind = TokenKind) => Only(Update), kind.path();
     RenewToken<'a>(token = TokenSelector<'a>) => Only(Update), token.path("renew");
     RevokeToken<'a>(token = TokenSelector<'a>) => Only(Update), token.path("revoke");

@@ -5,7 +5,8 @@
 use std::borrow::Cow;
 
 /// Canonicalizes a request path or an exact rule. Policy names are also trimmed, as they are when a token is created.
-pub(super) fn canonical(path: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn canonical(path: &str) -> Cow<'_, str> {
     let Some(name) = policy_name(path) else { return canonical_pattern(path) };
     let (before, _) = path.split_at(path.len() - name.len());
     Cow::Owned(format!("{before}{}", fold_case(name.trim())))

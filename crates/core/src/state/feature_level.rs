@@ -12,6 +12,9 @@ pub const FEATURE_LEVEL: u32 = 14;
 /// The first level at which tokens, one-time values and cubbyholes count towards the quota of an owner.
 pub const OWNERS_SINCE: u32 = 14;
 
+/// The first level with rate limit quotas.
+pub(super) const QUOTAS_SINCE: u32 = 14;
+
 /// The first level with secrets engines, leases and MySQL rotation targets.
 pub const ENGINES_SINCE: u32 = 13;
 

@@ -27,7 +27,7 @@ const ERROR_RESPONSES: [ErrorResponse; 13] = [
     ErrorResponse { status: 412, name: "Precondition", description: "If-Match does not match, or this node has not reached X-Vault-Index" },
     ErrorResponse { status: 413, name: "TooLarge", description: "The body is too large" },
     ErrorResponse { status: 415, name: "MediaType", description: "The content type is not supported" },
-    ErrorResponse { status: 429, name: "LockedOut", description: "Too many failed requests from this address; see Retry-After" },
+    ErrorResponse { status: 429, name: "LockedOut", description: "This address is locked out or exceeded a rate limit; see Retry-After" },
     ErrorResponse { status: 500, name: "Internal", description: "Internal error; see the server log" },
     ErrorResponse { status: 503, name: "Unavailable", description: "Temporarily unavailable. If X-Vault-Unconfirmed is set, the outcome of the write is unknown" },
 ];

@@ -19,6 +19,7 @@ use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
+use hyperion_vault_app::quotas::RateLimits;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
@@ -141,6 +142,11 @@ impl Components {
         Arc::new(AuthSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)))
     }
 
+    /// Only the pipeline's instance counts requests.
+    fn rate_limits(&self) -> RateLimits {
+        RateLimits::new(Arc::clone(&self.replica), Arc::clone(&self.grants), Arc::clone(&self.entropy))
+    }
+
     fn kv_mounts(&self) -> Arc<KvMounts> {
         Arc::clone(&self.kv_mounts)
     }
@@ -190,6 +196,7 @@ impl Components {
             kv_mounts: self.kv_mounts(),
             engines: EngineApi::new(Arc::clone(&self.engines)),
             mounts: self.auth_methods(),
+            rate_limits: self.rate_limits(),
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             service_tokens: Arc::new(self.service_tokens()),
             identities: self.identities(),
@@ -235,6 +242,7 @@ impl Components {
             guard: Arc::new(guard),
             memory: Arc::clone(&self.memory),
             proxies: access.proxies,
+            rate_limits: self.rate_limits(),
             replica: Arc::clone(&self.replica),
             read_consistency: settings.node.read_consistency,
             read_staleness_max: settings.node.read_staleness_max,

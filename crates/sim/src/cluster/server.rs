@@ -30,6 +30,7 @@ use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::ports::{BlockingExecutor, Peers};
+use hyperion_vault_app::quotas::RateLimits;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::rewrap::RewrapPasses;
@@ -192,6 +193,7 @@ impl Parts {
             guard: Arc::new(guard),
             memory: Arc::new(MemoryBudget::new(LIMIT_BYTES_DEFAULT)),
             proxies: ProxyTrust::default(),
+            rate_limits: RateLimits::new(self.replica.clone(), self.grants.clone(), self.entropy.clone()),
             replica: self.replica.clone(),
             read_consistency: Consistency::Local,
             read_staleness_max: None,
@@ -295,6 +297,7 @@ impl Parts {
             secrets: native.secrets.clone(),
             kv_mounts: native.kv_mounts.clone(),
             engines: EngineApi::new(engines),
+            rate_limits: RateLimits::new(replica.clone(), grants.clone(), entropy.clone()),
             cluster: native.cluster.clone(),
             audit_log: native.audit_log.clone(),
             mounts: Mounts::new(replica.clone(), settings.clone(), entropy.clone()),

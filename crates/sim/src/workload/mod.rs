@@ -3,6 +3,7 @@
 mod client;
 mod credentials;
 mod database;
+mod quotas;
 mod secrets;
 mod transit;
 mod watcher;
@@ -61,6 +62,7 @@ impl Workload {
     pub(crate) async fn mount_engines(&self) {
         transit::Transit::set_up(&self.client).await;
         database::Database::set_up(&self.client).await;
+        quotas::set_up(&self.client).await;
     }
 
     pub(crate) async fn run_engine_client(self: Arc<Self>, until: Instant) {
@@ -143,6 +145,7 @@ impl Workload {
         let restore = shared.last().map(|(span, _)| *span);
         self.credentials.verify(&self.client, restore.as_slice()).await?;
         self.transit.verify(&self.client).await;
+        quotas::verify(&self.client).await;
         self.secrets.verify(&self.client, &shared).await?;
         self.watcher.verify(&self.client, &self.secrets.acknowledged(), restore.as_slice().len()).await
     }

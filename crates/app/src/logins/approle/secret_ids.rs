@@ -18,6 +18,7 @@ use crate::error::AppError;
 use crate::logins::Logins;
 use crate::logins::settings::invalid;
 use crate::logins::token_input::{addresses, lifetime};
+use crate::quotas::meter;
 use crate::replica::ChangeError;
 
 /// Minimum length of a custom secret ID. A shorter one could be recovered from its stored hash.
@@ -50,6 +51,7 @@ impl Logins {
         input: SecretIdInput,
         audit: &mut AuditContext,
     ) -> Result<Option<IssuedSecretId>, AppError> {
+        meter::charge_path(|| permit.path())?;
         let NewSecretId { role: name, custom } = permit.target();
         let Some(role) = self.settings.named(name)? else { return Ok(None) };
         self.settings.check_manageable(name, permit.caller())?;

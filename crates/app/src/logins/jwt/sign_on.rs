@@ -19,6 +19,7 @@ use super::parameters::encoded;
 use super::{id_token, redirect};
 use crate::error::AppError;
 use crate::logins::{LoginError, Logins, MountedAuthMethod, Origin, ProviderError, ProviderRequest};
+use crate::quotas::meter;
 use crate::service_tokens::IssuedServiceToken;
 use state::{PendingSignOn, Secrets};
 
@@ -107,6 +108,7 @@ impl Logins {
             .pending(mounted, &callback)
             .inspect_err(|error| self.refused(mounted, None, error, audit))?;
         let (name, role) = self.jwt_role(mounted, &config, &pending.role, true)?;
+        meter::charge_login(origin.path, &name)?;
         let issued = match self.verify_auth_code((mounted, config), &role, &pending, callback).await {
             Ok(subject) => self.issue_to_subject(mounted, (&name, role), subject, origin, audit).await,
             Err(error) => Err(error),

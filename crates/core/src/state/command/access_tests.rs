@@ -11,6 +11,7 @@ mod login_source;
 mod mounts;
 mod one_time;
 mod policies;
+mod quotas;
 mod service_tokens;
 mod usage;
 

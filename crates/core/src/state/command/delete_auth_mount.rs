@@ -25,8 +25,10 @@ impl DeleteAuthMount {
         // The mount's own row sorts first, so it is in the first batch.
         let mut found = auth_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
         if meta::feature_level(rows)? >= MOUNTS_SINCE {
-            // An auth method may have the name under which the settings of a KV mount are stored.
-            found.retain(|found| !matches!(found.setting.kind(), AuthKind::SecretsMount | AuthKind::KvMount));
+            // An auth method may have the name under which quotas or the settings of a KV mount are stored.
+            found.retain(|found| {
+                !matches!(found.setting.kind(), AuthKind::SecretsMount | AuthKind::KvMount | AuthKind::Quotas)
+            });
         }
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;
         Ok(Effect::Swept(found.len() as u64).outcome())

@@ -4,7 +4,7 @@
 use super::{
     BeginAttempt, Command, ConfirmVersion, DeleteSecret, ExpediteRotation, FailRotation, PromoteVersion,
 };
-use crate::auth::AuthSetting;
+use crate::auth::{AuthKind, AuthSetting};
 use crate::name::{Author, SecretName};
 use crate::secret::SealedVersion;
 use crate::state::AccessRecord;
@@ -12,6 +12,7 @@ use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, ENGINES_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE,
     INERT_FIELDS_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, OWNERS_SINCE, PASSWORD_VERIFICATION_SINCE,
+QUOTAS_SINCE,
     RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE,
     WATCH_SINCE,
 };
@@ -22,6 +23,9 @@ impl Command {
     pub fn level(&self) -> u32 {
         if let Command::Conditional(conditional) = self {
             return conditional.command.level().max(self.first_level());
+        }
+        if self.refers_to_quotas() {
+            return QUOTAS_SINCE;
         }
         if self.needs_engines() || self.has_mysql_target() {
             return ENGINES_SINCE;
@@ -52,6 +56,18 @@ impl Command {
                     matches!(&**record, AccessRecord::AuthSetting(stored) if stored.engine_mount().is_some())
                 }
                 other => matches!(other, ContentRecord::EngineRow(_)),
+            }),
+            _ => false,
+        }
+    }
+
+    fn refers_to_quotas(&self) -> bool {
+        match self {
+            Command::PutAuthSetting(command) => command.setting.kind() == AuthKind::Quotas,
+            Command::DeleteAuthSetting(command) => command.kind == AuthKind::Quotas,
+            Command::StageRecords(command) => command.records.iter().any(|record| {
+                let ContentRecord::Access(record) = record else { return false };
+                matches!(&**record, AccessRecord::AuthSetting(stored) if stored.setting.kind() == AuthKind::Quotas)
             }),
             _ => false,
         }
