@@ -16,8 +16,8 @@ use super::journal::Journal;
 use super::log::Appended;
 use super::queue::{Jobs, PendingRecord, Work};
 use super::record::{Event, Record};
-use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
 use super::refusals::Count;
+use super::reserve::{ORDINARY_FLOOR_BYTES, Reserve};
 use super::shared::Shared;
 
 /// How often an idle writer retries after a failure and checks for external modification.

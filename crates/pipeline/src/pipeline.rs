@@ -32,7 +32,7 @@ use crate::freshness::{Consistency, ResultKind, X_VAULT_INDEX};
 use crate::frontend::Frontend;
 use crate::memory::reserved_until_sent;
 use crate::quota::Quota;
-use crate::route::{Admission, MatchedRoute, Route};
+use crate::route::{MatchedRoute, Route};
 use crate::{idempotency, trace};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -106,7 +106,11 @@ impl Pipeline {
         }
         let mut quota = Quota::default();
         let result = match quota.begin(self, frontend, route.as_deref().ok(), &mut call).and(client) {
-            Ok(_) => Arc::clone(&memory).scope(request::scope(quota.scope(self.admit(frontend, route, &mut call)))).await,
+            Ok(_) => {
+                Arc::clone(&memory)
+                    .scope(request::scope(quota.scope(self.admit(frontend, route, &mut call))))
+                    .await
+            }
             Err(error) => Err(error.into()),
         };
         let result = quota.finish(self, &mut call, result);

@@ -187,7 +187,7 @@ async fn open(
     unpack(release, name, &vault);
     vault.resume();
     ready(&vault).await;
-    record_manifest(release, name, manifest, &vault, auth).await;
+    record_manifest(release, name, manifest, &vault, filled).await;
     vault
 }
 

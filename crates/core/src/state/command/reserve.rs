@@ -114,7 +114,7 @@ impl PutAuthSetting {
     fn reserve_use(&self) -> ReserveUse {
         match &self.setting {
             AuthSetting::KvMount(mount) => ReserveUse::Removal.only_if(!mount.is_enabled()),
-            AuthSetting::Crl(_) => ReserveUse::Administration,
+            AuthSetting::Crl(_) | AuthSetting::Quotas(_) => ReserveUse::Administration,
             AuthSetting::Mount(_)
             | AuthSetting::SecretsMount(_)
             | AuthSetting::TokenRole(_)

@@ -7,6 +7,7 @@ use tokio::time::{Instant, timeout};
 use super::super::limits::{HANDSHAKE_TIMEOUT, HANDSHAKES_PER_ADDRESS_MAX};
 use super::*;
 use crate::message::frame::{self, ResponseError};
+use crate::network::TrafficClass;
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const NO_SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
@@ -87,7 +88,7 @@ async fn rejects_malformed_frame() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let to = callee.connection(TransportSecurity::Plain);
     let garbage = futures::stream::iter([Bytes::from_static(&[0xff; 100])]);
-    let mut responses = to.append(garbage).await.unwrap();
+    let mut responses = to.append(TrafficClass::Bulk, garbage).await.unwrap();
     let response = responses.next().await.unwrap().unwrap();
     let rejected = frame::read_response::<()>(&response);
     assert!(matches!(rejected, Err(ResponseError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
@@ -99,7 +100,8 @@ async fn rejects_malformed_frame() {
         Bytes::from_static(&[0xff; 100]),
         frame::message(append(1, 10)).unwrap(),
     ];
-    let responses: Vec<_> = to.append(futures::stream::iter(frames_sent)).await.unwrap().collect().await;
+    let responses: Vec<_> =
+        to.append(TrafficClass::Bulk, futures::stream::iter(frames_sent)).await.unwrap().collect().await;
     assert_eq!(responses.len(), 2, "{responses:?}");
     let rejected = frame::read_response::<()>(responses[1].as_ref().unwrap());
     assert!(matches!(rejected, Err(ResponseError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");

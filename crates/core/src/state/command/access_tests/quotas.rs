@@ -5,6 +5,7 @@ use crate::auth::{
     Allowance, AuthKind, AuthName, AuthSetting, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate,
     RateLimit,
 };
+use crate::time::Seconds;
 
 fn put() -> Command {
     let (text, path) = (|text| AuthName::parse(text).unwrap(), |text| QuotaPath::parse(text).unwrap());
