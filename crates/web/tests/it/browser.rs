@@ -30,7 +30,8 @@ const FRAMES: &str = "<!DOCTYPE html><iframe width=1280 height=800 src=/wide/0><
 const SILENCE_MAX: Duration = Duration::from_secs(90);
 
 const ARGUMENTS: &[&str] = &[
-    "--headless=new",
+    // Pages are too short-lived to repay optimizing their scripts.
+    "--js-flags=--max-opt=1",
     "--no-sandbox",
     "--disable-gpu",
     "--disable-dev-shm-usage",
@@ -95,7 +96,7 @@ async fn all_pages_are_accessible() {
 }
 
 fn launch_browser(profile: &Path, address: &str) -> Child {
-    let mut chromium = Command::from(prerequisite::command("chromium"));
+    let mut chromium = Command::from(prerequisite::command("chromium-headless-shell"));
     chromium.args(ARGUMENTS).arg(format!("--user-data-dir={}", profile.display())).arg(address);
     // The debugging port keeps headless Chromium running after the page loads.
     chromium.arg("--remote-debugging-port=0");

@@ -15,7 +15,11 @@ use tokio::time::Instant;
 
 /// Passes the pipes as file descriptors 3 and 4. `timeout` kills the browser if a test hangs, but leaves time for
 /// a long crawl.
-const LAUNCH: &str = "exec timeout 600 chromium --headless=new --no-sandbox --disable-gpu --disable-dev-shm-usage \
+///
+/// The headless shell is Chromium without its own user interface, and takes less than half of the CPU time. Unlike the
+/// full browser, it has no back/forward cache by default. Pages are too short-lived to repay optimizing their scripts.
+const LAUNCH: &str = "exec timeout 600 chromium-headless-shell --enable-bfcache --js-flags=--max-opt=1 \
+    --no-sandbox --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-default-apps --disable-sync \
     --no-proxy-server --host-resolver-rules='MAP vault.test 127.0.0.1' \
     --remote-debugging-pipe --user-data-dir=\"$1/profile\" about:blank 3<\"$1/in\" 4>\"$1/out\"";
@@ -37,7 +41,7 @@ pub(super) struct Browser {
 impl Browser {
     /// Launches the browser and opens one tab with the given viewport size.
     pub(super) fn start(width: u32, height: u32) -> Browser {
-        require_program("chromium");
+        require_program("chromium-headless-shell");
         let home = TempDir::new().unwrap();
         let pipes = ["in", "out"].map(|name| home.path().join(name));
         assert!(Command::new("mkfifo").args(&pipes).status().unwrap().success());
@@ -56,6 +60,8 @@ impl Browser {
             events: Vec::new(),
             _home: home,
         };
+        // The full browser grants this to every page.
+        browser.call("Browser.grantPermissions", json!({"permissions": ["clipboardSanitizedWrite"]}));
         let target = browser.call("Target.createTarget", json!({"url": "about:blank"}))["targetId"].clone();
         let attached = browser.call("Target.attachToTarget", json!({"targetId": target, "flatten": true}));
         browser.session = Some(attached["sessionId"].as_str().unwrap().to_owned());
