@@ -28,11 +28,11 @@ use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretI
 use hyperion_vault_core::policy::{Acl, ApiCall, Permit, Principal, Role};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
-use hyperion_vault_core::state::command::{PutAuthSetting, RaiseFeatureLevel};
+use hyperion_vault_core::state::command::PutAuthSetting;
 use hyperion_vault_core::state::table::Tag;
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
+use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_fixtures::entropy::TestEntropy;
@@ -83,7 +83,6 @@ impl Fixture {
     async fn new() -> Fixture {
         let env = TestEnv::new();
         let node = env.started().await;
-        env.disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
         let kubernetes = Arc::new(FakeKubernetes::default());
         let settings = Arc::new(AuthSettings::new(Arc::clone(&node.replica), Arc::clone(&node.grants)));
         let sealing = Arc::new(Sealing::new(Arc::clone(&env.kms) as Arc<_>, Arc::new(TestEntropy)));
