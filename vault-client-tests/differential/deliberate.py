@@ -25,6 +25,10 @@ def for_openbao(step: Step, world: World) -> Step:
         step = replace(step, spelling="")
     elif step.spelling.endswith("/") and step.method != "LIST":
         step = replace(step, spelling=step.spelling[:-1])
+    # Quota administration is always exempt. A shrunk sequence could otherwise block OpenBao's reset.
+    if (step.method, step.path) == ("POST", "sys/quotas/config"):
+        exempt = dict.fromkeys([*(step.field("rate_limit_exempt_paths") or ()), "sys/quotas/"])
+        return replace(step, body=(step.body or {}) | {"rate_limit_exempt_paths": list(exempt)})
     # A wrapping token is sufficient in the body too.
     if step.path == "sys/wrapping/unwrap" and not step.caller:
         return replace(step, caller=subject(step), body=None)

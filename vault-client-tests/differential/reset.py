@@ -15,6 +15,7 @@ class ResetError(Exception):
 
 def reset(client: Client) -> None:
     client.close()
+    _call(client, "POST", "sys/quotas/config", {"rate_limit_exempt_paths": ["sys/quotas/"]})
     _empty(client, "sys/quotas/rate-limit/")
     # A mount is destroyed only after its leases, and a sequence may have changed the password that revokes them.
     _call(client, "POST", "sys/leases/revoke-force/database")
