@@ -113,6 +113,8 @@ mod tests {
         let latch = FaultLatch::new(Arc::new(move |_| {
             seen.fetch_add(1, Ordering::SeqCst);
         }));
+        // While only one subscriber exists, tracing disables a statement that another test's thread reaches first.
+        let _second = tracing::Dispatch::new(PanickingSubscriber);
         let raise = || latch.raise(Fault::Log("injected disk failure".to_owned()));
         let first =
             catch_unwind(AssertUnwindSafe(|| tracing::subscriber::with_default(PanickingSubscriber, raise)));

@@ -5,8 +5,9 @@ use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU16, Ordering};
 
-use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, connect, socket};
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType, bind, connect, socket_with};
 use serde_json::json;
 
 use super::layers::{create, role_token};
@@ -18,11 +19,14 @@ const CREDENTIAL_BYTES_MAX: usize = 1 << 20;
 
 /// Requests a credential as systemd does. Returns the bytes received and whether the command succeeded.
 fn load(vault: &Vault, words: &[&str], unit: &str, id: &str) -> (Vec<u8>, bool) {
+    static REQUESTS: AtomicU16 = AtomicU16::new(0);
     let path = vault.home().join("socket");
     let _ = std::fs::remove_file(&path);
     let listener = UnixListener::bind(&path).unwrap();
-    let client = socket(AddressFamily::UNIX, SocketType::STREAM, None).unwrap();
-    let own = format!("{:x}/unit/{unit}/{id}", vault.pid());
+    let client = socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None).unwrap();
+    // Another test's new child process may briefly hold the previous socket, so no name is reused.
+    let request = REQUESTS.fetch_add(1, Ordering::Relaxed);
+    let own = format!("{:x}{request:04x}/unit/{unit}/{id}", std::process::id());
     bind(&client, &SocketAddrUnix::new_abstract_name(own.as_bytes()).unwrap()).unwrap();
     connect(&client, &SocketAddrUnix::new(&path).unwrap()).unwrap();
     let (connection, from): (UnixStream, SocketAddr) = listener.accept().unwrap();
