@@ -26,7 +26,7 @@ enum Match {
     Mount,
     Prefix { bytes: usize },
     Exact,
-    Role,
+    Role { has_same_case: bool },
 }
 
 impl ActiveLimit {
@@ -44,7 +44,9 @@ impl ActiveLimit {
         if pattern.is_empty() {
             Some(Match::Global)
         } else if !self.role().is_empty() {
-            (self.role() == role && path.starts_with(pattern)).then_some(Match::Role)
+            // A quota written for OpenBao names the role in lower case.
+            (self.role().eq_ignore_ascii_case(role) && path.starts_with(pattern))
+                .then_some(Match::Role { has_same_case: self.role() == role })
         } else if let Some(mount) = pattern.strip_suffix('/') {
             (path == mount || path.starts_with(pattern)).then_some(Match::Mount)
         } else if let Some(prefix) = pattern.strip_suffix('*') {

@@ -148,6 +148,19 @@ async fn role_quota_replaces_the_quota_of_its_mount() {
     }
 }
 
+/// Regression test: a quota that limits the role `CI` in OpenBao had no effect.
+#[tokio::test]
+async fn role_matches_in_any_case_and_prefers_its_own() {
+    let (api, admin) = start().await;
+    api.set("auth/approle/role/CI", json!({"role_id": "ci"})).await;
+    for (role, rate) in [("ci", 2), ("CI", 3)] {
+        let quota = json!({"path": "auth/approle", "role": role, "rate": rate, "interval": "1h"});
+        api.set(&format!("sys/quotas/rate-limit/{role}"), quota).await;
+        let login = r#"POST /v1/auth/approle/login {"role_id":"ci","secret_id":"x"}"#;
+        assert_eq!(served(&admin, login).await, rate);
+    }
+}
+
 #[tokio::test]
 async fn quota_follows_its_mount_and_is_restored() {
     let (api, admin) = start().await;
