@@ -25,7 +25,7 @@ pub(crate) const NEEDS: &[Need] = &[
     debian("softhsm2", "softhsm2-util", "the PKCS#11 tests"),
     debian("opensc", "pkcs11-tool", "the PKCS#11 tests"),
     debian("age", "age-keygen", "the recovery key tests"),
-    debian("chromium", "chromium", "the browser tests"),
+    debian("chromium-headless-shell", "chromium-headless-shell", "the browser tests"),
     debian("faketime", "faketime", "the tests of released data and of clock skew"),
     debian("iproute2", "ip", "the network partition tests"),
     debian("nftables", "nft", "the network partition tests"),
