@@ -30,7 +30,7 @@ def test_applies_plans_no_change_and_destroys(root: Caller, pki: Pki, tmp_path: 
             settings["TF_VAR_ttl"] = ttl
             assert summary in run(tmp_path, settings, "terraform", "apply", "-auto-approve")
             run(tmp_path, settings, "terraform", "plan", "-detailed-exitcode")
-        assert "35 destroyed" in run(tmp_path, settings, "terraform", "destroy", "-auto-approve")
+        assert "36 destroyed" in run(tmp_path, settings, "terraform", "destroy", "-auto-approve")
     assert root.get("sys/auth").data().keys() == mounts
     assert root.get("secret/data/unmanaged").data()["data"] == {"key": "kept"}
     root.get("secret/metadata/tf/database").expect_missing()
