@@ -40,6 +40,8 @@ pub struct NodeReport {
     pub last_contact_ms: Option<u64>,
     /// Round trip from the responding node, or `null` while the member is unreachable.
     pub round_trip_ms: Option<u64>,
+    /// Whether the node's disk is too full for ordinary writes.
+    pub disk_nearly_full: Option<bool>,
     /// Offset of the node's clock from cluster time. Positive means ahead.
     pub clock_skew_ms: Option<i64>,
     pub feature_level: Option<u32>,

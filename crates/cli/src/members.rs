@@ -108,8 +108,15 @@ fn members_table(cluster: &ClusterReport) -> String {
         Some(false) => ", COMMITS FAIL",
         None => "",
     };
+    let full = cluster.nodes.iter().filter(|node| node.disk_nearly_full == Some(true));
+    let warnings: Vec<String> = full
+        .map(|node| {
+            format!("\nwarning: the disk of node {} is nearly full, so writes may be refused", node.id)
+        })
+        .collect();
+    let warnings = warnings.concat();
     format!(
-        "{members}\ncluster {}, term {}, {quorum}{commits}",
+        "{members}\ncluster {}, term {}, {quorum}{commits}{warnings}",
         or_dash(cluster.cluster_id.as_ref()),
         cluster.term
     )

@@ -49,6 +49,8 @@ pub struct MemberStatus {
     pub round_trip: Option<Duration>,
     /// How far its clock is ahead of the cluster's, in milliseconds.
     pub clock_skew_ms: Option<i64>,
+    /// Whether its disk is nearly full.
+    pub disk_nearly_full: Option<bool>,
     /// The highest supported feature level.
     pub feature_level: Option<u32>,
     /// The release version.

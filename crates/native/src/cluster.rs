@@ -90,6 +90,7 @@ fn node_info(member: MemberStatus) -> NodeReport {
         lag: member.lag,
         last_contact_ms: member.last_contact.map(millis),
         round_trip_ms: member.round_trip.map(millis),
+        disk_nearly_full: member.disk_nearly_full,
         clock_skew_ms: member.clock_skew_ms,
         feature_level: member.feature_level,
         version: member.version,

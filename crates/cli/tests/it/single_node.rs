@@ -23,7 +23,7 @@ async fn single_node_is_leader() {
     let [node] = cluster["nodes"].as_array().unwrap().as_slice() else { panic!("{cluster}") };
     let known = ["id", "role", "voter", "lag", "clock_skew_ms", "version"].map(|member| node[member].clone());
     assert_eq!(json!(known), json!([1, "leader", true, 0, 0, env!("CARGO_PKG_VERSION")]));
-    assert_eq!(node.as_object().unwrap().len(), 13, "{node}");
+    assert_eq!(node.as_object().unwrap().len(), 14, "{node}");
     assert_eq!((&cluster["committing"], &node["round_trip_ms"]), (&json!(true), &json!(0)));
     assert_eq!(node["term"], cluster["term"]);
     // The server's startup writes may still be in flight.

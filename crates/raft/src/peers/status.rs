@@ -50,6 +50,7 @@ impl PeerTable {
                 last_contact,
                 round_trip: self.round_trip(*id).filter(|_| reachable),
                 clock_skew_ms: self.clock.skew_ms(*id),
+                disk_nearly_full: heartbeat.map(|heartbeat| heartbeat.is_full),
                 feature_level: heartbeat.map(|heartbeat| heartbeat.feature_level),
                 version: heartbeat.map(|heartbeat| heartbeat.version.clone()),
             }

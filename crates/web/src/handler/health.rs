@@ -314,6 +314,7 @@ fn node_alerts(member: &MemberStatus, now: Timestamp) -> Vec<Alert> {
     let round_trip = round_trip_ms(member).filter(|ms| *ms > ROUND_TRIP_MS_MAX);
     let lag = member.lag.filter(|entries| *entries > LAG_ENTRIES_MAX);
     let alerts = [
+        (member.disk_nearly_full == Some(true)).then_some(Alert::DiskNearlyFull { node }),
         skew.map(|skew_ms| Alert::ClockSkew { node, skew_ms }),
         round_trip.map(|round_trip_ms| Alert::SlowLink { node, round_trip_ms }),
         lag.map(|entries| Alert::NodeLagging { node, entries }),

@@ -53,6 +53,9 @@ pub enum Alert {
     /// The cluster cannot lose another voter and still have a quorum.
     QuorumAtRisk,
     CommitsFailing,
+    DiskNearlyFull {
+        node: u64,
+    },
     SlowLink {
         node: u64,
         round_trip_ms: u64,

@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::until;
-use crate::vault::Vault;
+use crate::vault::{ADMIN, Vault};
 
 const MIB: usize = 1 << 20;
 
@@ -42,12 +42,21 @@ async fn write(vault: &Vault, name: &str, bytes: usize) -> bool {
     is_written
 }
 
+fn status_warns_of_disk(vault: &Vault) -> bool {
+    let mut status = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
+    status.args(["cluster", "status"]).env_clear().env("VAULT_TOKEN", ADMIN);
+    let output = status.env("VAULT_ADDR", format!("http://{}", vault.address())).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stdout).contains("the disk of node 1 is nearly full")
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deletes_and_compaction_free_a_full_disk() {
     const LARGE_SECRETS: usize = 30;
     let mut vault = Vault::prepare(&[]);
     let Some(disk) = SmallDisk::mount(vault.data_dir()) else { return skip("root, to mount a tmpfs") };
     vault.resume();
+    assert!(!status_warns_of_disk(&vault));
     for name in ["a", "a", "a", "a", "b", "c", "kept"] {
         assert!(write(&vault, name, 1).await);
     }
@@ -60,6 +69,7 @@ async fn deletes_and_compaction_free_a_full_disk() {
     // Leaves less than the reserve, and too little for a second snapshot.
     std::fs::write(disk.0.join("filler"), vec![1; 45 * MIB]).unwrap();
     until("writes are refused", async || (!write(&vault, "probe", 1).await).then_some(())).await;
+    until("the status warns", async || status_warns_of_disk(&vault).then_some(())).await;
     for (method, path, body) in [
         (Method::DELETE, "secrets/a?version=1", Value::Null),
         (Method::POST, "secret/delete/a", json!({"versions": [2]})),
