@@ -16,7 +16,7 @@ pub const RETRY_AFTER: Seconds = Seconds::new(1);
 const CHANGE_UNCONFIRMED: &str = "the outcome is unknown: the cluster did not confirm the write, but may still apply \
     it; check the result before retrying, or retry with the same Idempotency-Key if you sent one";
 const NO_LEADER: &str = "the write was not applied: no leader is reachable; retry later or at another node";
-const DISK_FULL: &str = "the write was not applied: the leader's disk is nearly full; add disk space or permanently \
+const DISK_FULL: &str = "the write was not applied: a required node's disk is nearly full; add disk space or permanently \
     delete secrets";
 
 /// The message for KMS failures. It is part of the API contract and reveals no details.

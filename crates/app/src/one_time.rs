@@ -172,17 +172,21 @@ impl OneTimeStore {
         Ok(none_if_missing(self.replica.change(command, audit).await)?.is_some())
     }
 
-    fn owner(&self, new: &NewOneTime<'_>) -> Result<Option<Owner>, AppError> {
+    pub(crate) fn owner(
+        &self,
+        creator: &Creator<'_>,
+        wrapped: Option<Accessor>,
+    ) -> Result<Option<Owner>, AppError> {
         let view = self.replica.view();
         let of_token = |token| owners::for_creator(&*view, &Bearer::Service(Box::new(token)));
-        let mut owner = match new.creator {
+        let mut owner = match *creator {
             Creator::Unchanged(owner) => return Ok(owner.cloned()),
             Creator::UsedToken(token) => Some(of_token(token.clone())?),
             Creator::Token(token) => {
                 token.map_or(Ok(None), |token| owners::for_fingerprint(&*view, &token))?
             }
         };
-        if let (None, Some(accessor)) = (&owner, new.wrapped_accessor) {
+        if let (None, Some(accessor)) = (&owner, wrapped) {
             owner = service_tokens::get(&*view, &accessor)?.map(of_token).transpose()?;
         }
         Ok(Some(owner.unwrap_or_else(Owner::anonymous)))
@@ -202,7 +206,7 @@ impl OneTimeStore {
             path: truncated(new.path)?,
             created_by: truncated(new.created_by)?,
             wrapped_accessor: new.wrapped_accessor,
-            owner: self.owner(new)?,
+            owner: self.owner(&new.creator, new.wrapped_accessor)?,
         })
     }
 }

@@ -12,7 +12,7 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::rewrap::Pass;
 use hyperion_vault_core::state::{
-    CONDITIONS_SINCE, Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, StateFault, preview,
+    CONDITIONS_SINCE, Command, Effect, FIRST_FEATURE_LEVEL, Outcome, Refusal, ReserveUse, StateFault, preview,
 };
 use hyperion_vault_core::time::Timestamp;
 use tokio::sync::{Mutex, MutexGuard, watch};
@@ -270,7 +270,13 @@ impl Replica {
         self.wait_for_level(command.level()).await?;
         let previewed = self.check_state(|view| self.preview_effect(&command, view)).await?;
         audit_effect(&previewed, audit);
-        audit.set_reserve_use(command.reserve_use(&*self.view())?);
+        let class = command.reserve_use(&*self.view())?;
+        if class != ReserveUse::Removal
+            && let Some(refusal) = request::wrapping_refusal(&command, &*self.view())?
+        {
+            return Err(refusal.into());
+        }
+        audit.set_reserve_use(class);
         audit.record_before_change().await?;
         let schedules = schedules(command.inner());
         let outcome = self.propose(command).await?;

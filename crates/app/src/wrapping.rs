@@ -15,7 +15,7 @@ pub use crate::one_time::{Creator, IssuedOneTime, NewOneTime, OneTimeInfo};
 
 use crate::error::AppError;
 use crate::one_time::{FoundOneTime, Kind, OneTimeStore, none_if_missing, parse_code};
-use crate::replica::Replica;
+use crate::replica::{Replica, request};
 
 pub struct Wrapping(OneTimeStore);
 
@@ -23,6 +23,11 @@ impl Wrapping {
     #[must_use]
     pub fn new(replica: Arc<Replica>, entropy: Arc<dyn Entropy>) -> Wrapping {
         Wrapping(OneTimeStore { replica, entropy, kind: Kind::WrappedResponse })
+    }
+
+    /// Declares that the current request's response will be wrapped, so that it creates nothing if there is no room.
+    pub fn announce(&self, creator: &Creator<'_>) -> Result<(), AppError> {
+        self.0.owner(creator, None).map(request::expect_wrapping)
     }
 
     /// Stores a response. The audit record is that of the operation that produced it.

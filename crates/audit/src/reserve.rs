@@ -9,12 +9,13 @@ use hyperion_vault_core::state::ReserveUse;
 use hyperion_vault_core::time::Timestamp;
 
 use crate::disk::Disk;
-use crate::{Action, Event, Outcome};
+use crate::{Action, Actor, Event, Outcome};
 
 /// The free space that a record must leave. The lower two are just below the floors of their commands.
 pub(super) const ORDINARY_FLOOR_BYTES: u64 = 8 << 20;
-const INSPECTION_FLOOR_BYTES: u64 = 6 << 20;
-const ADMINISTRATION_FLOOR_BYTES: u64 = 3 << 20;
+const SUPPORT_FLOOR_BYTES: u64 = 6 << 20;
+const LOOKUP_FLOOR_BYTES: u64 = 4 << 20;
+const ADMINISTRATION_FLOOR_BYTES: u64 = 2_560 << 10;
 const REMOVAL_FLOOR_BYTES: u64 = 1 << 20;
 /// A smaller file system has no reserve, which would take too much of it.
 const DISK_BYTES_MIN: u64 = 4 * ORDINARY_FLOOR_BYTES;
@@ -33,16 +34,22 @@ pub(super) struct Claim {
 
 impl Claim {
     pub(super) fn floor_bytes(&self, event: &Event, follows_record: bool) -> u64 {
-        // Admins must be able to see the alert, begin a single sign-on and find what to remove.
-        let is_inspection = self.is_admin
-            || (event.outcome == Outcome::Ok
-                && matches!(event.action, Action::MetricsRead | Action::LogIn | Action::SessionBegin));
+        let is_login = matches!(event.action, Action::LogIn | Action::SessionBegin);
+        let is_trusted = self.is_admin || is_login || matches!(event.actor, Actor::System(_));
+        // Applications may hold admin tokens too.
+        let is_workload =
+            matches!(event.action, Action::SecretRead | Action::SecretBatchRead | Action::Engine(_));
+        // Alerts need the metrics, and a single sign-on begins before its user is known.
+        let is_support = event.outcome == Outcome::Ok && (is_login || event.action == Action::MetricsRead);
         match self.change {
             // Without its correction, the earlier record would report a change that did not happen.
             _ if follows_record && event.outcome != Outcome::Ok => REMOVAL_FLOOR_BYTES,
             Some(ReserveUse::Removal) => REMOVAL_FLOOR_BYTES,
-            Some(ReserveUse::Administration) => ADMINISTRATION_FLOOR_BYTES,
-            None if is_inspection => INSPECTION_FLOOR_BYTES,
+            Some(ReserveUse::Administration) if is_trusted => ADMINISTRATION_FLOOR_BYTES,
+            Some(ReserveUse::Administration) => SUPPORT_FLOOR_BYTES,
+            // Clients look up a mount or a secret's metadata before they delete.
+            None if self.is_admin && !is_workload => LOOKUP_FLOOR_BYTES,
+            None if self.is_admin || is_support => SUPPORT_FLOOR_BYTES,
             Some(ReserveUse::Upkeep | ReserveUse::Login | ReserveUse::None) | None => ORDINARY_FLOOR_BYTES,
         }
     }

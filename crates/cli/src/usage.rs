@@ -65,6 +65,10 @@ pub(crate) fn run(args: &UsageArgs) -> anyhow::Result<()> {
             UsageCommand::Free(FreeArgs { resource, owner, yes, format }) => {
                 confirm(*yes, &format!("This permanently {} of {owner}.", effect(*resource)), "free")?;
                 let freed = client.free_usage(resource.as_str(), owner).await.map_err(with_hint)?;
+                anyhow::ensure!(
+                    freed.removed > 0 || freed.remaining > 0,
+                    "{owner} holds none of this resource; check its name with `hyperion-vault usage list`"
+                );
                 output::print(format, &freed, |freed| {
                     let row = [freed.removed.to_string(), amount(freed.remaining, resource.unit())];
                     table(["REMOVED", "STILL HELD"], [row])

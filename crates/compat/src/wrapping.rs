@@ -63,12 +63,14 @@ pub(crate) async fn wrap_reply(
         ttl,
         path: &path,
         created_by: &created_by,
-        creator: call
-            .used_token()
-            .map_or(Creator::Token(call.token().map(TokenFingerprint::of)), Creator::UsedToken),
+        creator: creator(call),
         wrapped_accessor: accessor,
     };
     Ok(info(&api.wrapping.wrap(new).await?))
+}
+
+pub(crate) fn creator(call: &Call) -> Creator<'_> {
+    call.used_token().map_or(Creator::Token(call.token().map(TokenFingerprint::of)), Creator::UsedToken)
 }
 
 fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hyperion_vault_core::identity::ResolvedEntity;
+use hyperion_vault_core::identity::{Identity, ResolvedEntity};
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Acl, Policy, Role, TemplateValues};
+use hyperion_vault_core::policy::{Acl, Capability, Policy, Role, TemplateValues};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::TokenPurpose;
@@ -15,7 +15,7 @@ use hyperion_vault_core::state::table::roles;
 use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
-use crate::identity::identity_policies;
+use crate::identity::{IdentityReader, identity_policies};
 use crate::ports::View;
 
 /// The cache is cleared when it is full.
@@ -36,6 +36,12 @@ struct Names {
 }
 
 impl Names {
+    fn new(policies: &PolicyNames, roles: &[RoleName], entity: Option<&ResolvedEntity>) -> Names {
+        let mut identity_policies = entity.map(identity_policies).unwrap_or_default();
+        identity_policies.retain(|name| !policies.contains(name));
+        Names { policies: policies.clone(), roles: roles.to_vec(), identity_policies }
+    }
+
     fn all_policies(&self) -> impl Iterator<Item = &PolicyName> {
         self.policies.iter().chain(&self.identity_policies)
     }
@@ -65,9 +71,7 @@ impl ServiceAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
-        let mut identity_policies = entity.map(identity_policies).unwrap_or_default();
-        identity_policies.retain(|name| !policies.contains(name));
-        let names = Names { policies: policies.clone(), roles: roles.to_vec(), identity_policies };
+        let names = Names::new(policies, roles, entity);
         let Some(compiled) = self.compiled(names, view, grants)? else { return Ok(None) };
         match (&compiled.templated, entity) {
             (Some(templated), Some(entity)) => self.templated.of(templated, entity, view, grants).map(Some),
@@ -75,15 +79,24 @@ impl ServiceAcls {
         }
     }
 
-    /// Classifies a login. Its entity is irrelevant, because inherited policies never make a token an admin.
+    /// Classifies a login. `entity` may not be stored yet. A login whose rights can't be determined gets no reserve.
     pub(crate) fn login_purpose(
         &self,
         grant: &TokenGrant,
+        entity: Option<Identity>,
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<TokenPurpose, AppError> {
-        let acl = self.of((&grant.policies, &grant.roles), None, view, grants)?;
-        Ok(if acl.is_some_and(|acl| acl.is_admin()) { TokenPurpose::AdminLogin } else { TokenPurpose::Login })
+        let reader = IdentityReader::new(view, grants);
+        let entity = entity
+            .and_then(|entity| Some(ResolvedEntity { groups: reader.groups_of(&entity).ok()?, entity }));
+        let compiled =
+            self.compiled(Names::new(&grant.policies, &grant.roles, entity.as_ref()), view, grants)?;
+        Ok(if compiled.is_some_and(|compiled| may_revoke_others(&compiled.acl)) {
+            TokenPurpose::AdminLogin
+        } else {
+            TokenPurpose::Login
+        })
     }
 
     fn compiled(
@@ -115,6 +128,13 @@ impl ServiceAcls {
         cached.insert(names, Arc::clone(&compiled));
         Ok(Some(compiled))
     }
+}
+
+/// `sys/leases/revoke` does not count, because applications use it for their own leases.
+fn may_revoke_others(acl: &Acl) -> bool {
+    acl.is_admin()
+        || acl.permits("auth/token/revoke-accessor", Capability::Update)
+        || acl.grants_under("sys/leases/revoke-prefix/", Capability::Update)
 }
 
 impl Sources {

@@ -103,7 +103,6 @@ impl Logins {
         audit: &mut AuditContext,
         command: impl Fn(IssueServiceToken) -> Command,
     ) -> Result<Effect, ChangeError> {
-        let purpose = self.acls.login_purpose(grant, &self.replica.view(), &self.grants)?;
         for _ in 0..LOGIN_TRIES_MAX {
             let (entity, entity_change) = login.plan(&self.replica, &self.grants, &*self.entropy)?;
             if let Some(entity) = &entity {
@@ -113,7 +112,8 @@ impl Logins {
                     return Err(entity_disabled(audit).into());
                 }
             }
-            let grant = TokenGrant { entity: entity.map(|entity| entity.id), ..grant.clone() };
+            let grant = TokenGrant { entity: entity.as_ref().map(|entity| entity.id), ..grant.clone() };
+            let purpose = self.acls.login_purpose(&grant, entity, &self.replica.view(), &self.grants)?;
             let charge = TokenCharge {
                 ownership: owners::of_login(&grant, mounted.name(), mounted.method()),
                 purpose,

@@ -7,9 +7,11 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use hyperion_vault_cluster::PROPOSE_TIMEOUT;
-use hyperion_vault_core::state::command::Conditional;
+use hyperion_vault_core::limits::CHARGED_BYTES_MIN;
+use hyperion_vault_core::state::command::{Conditional, PutOneTime};
 use hyperion_vault_core::state::table::receipts::IdempotencyKey;
-use hyperion_vault_core::state::{Command, Outcome, Refusal};
+use hyperion_vault_core::state::{Command, Outcome, Refusal, Rows, StateFault};
+use hyperion_vault_core::usage::Owner;
 use tokio::time::Instant;
 
 use crate::error::AppError;
@@ -24,6 +26,8 @@ struct Request {
     key: Option<IdempotencyKey>,
     seen_revision: Option<String>,
     expected_revision: Option<String>,
+    /// The owner of the response, if it will be wrapped and the request has changed nothing yet.
+    wraps_for: Option<Owner>,
 }
 
 /// How current the state is from which a request makes its decisions.
@@ -49,6 +53,7 @@ pub fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
         key: None,
         seen_revision: None,
         expected_revision: None,
+        wraps_for: None,
     };
     REQUEST.scope(RefCell::new(request), work)
 }
@@ -90,6 +95,25 @@ pub fn expect_revision(revision: Option<String>) {
 
 pub(crate) fn take_expected_revision() -> Option<String> {
     with(|request| request.expected_revision.take())?
+}
+
+pub(crate) fn expect_wrapping(owner: Option<Owner>) {
+    with(|request| request.wraps_for = owner);
+}
+
+/// Refuses a request's first change if its response can't be wrapped, since the client would never get what it created.
+pub(super) fn wrapping_refusal(command: &Command, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
+    let Some(mut owner) = with(|request| request.wraps_for.take()).flatten() else { return Ok(None) };
+    // A rewrap needs no more room.
+    if matches!(command.inner(), Command::PutOneTime(_)) {
+        return Ok(None);
+    }
+    if owner == Owner::anonymous()
+        && let Some(charge) = command.token_issue().and_then(|issue| issue.charge.clone())
+    {
+        owner = charge.ownership.creates_for.unwrap_or(charge.ownership.owner);
+    }
+    PutOneTime::room_refusal(rows, Some(&owner), CHARGED_BYTES_MIN)
 }
 
 /// How long the request may still wait for the cluster. Time spent on its body or on the KMS does not count.

@@ -21,6 +21,7 @@ use crate::auth_settings::auth_name;
 use crate::authentication::ServiceAcls;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
+use crate::identity::IdentityReader;
 use crate::mounts::TOKEN_MOUNT;
 use crate::replica::{ChangeError, Replica};
 use crate::tokens::marked_token;
@@ -152,9 +153,11 @@ impl ServiceTokens {
         }
         // A session acts for the token that signed in, even an admin's.
         ownership.creates_for = None;
+        let resolved = grant.entity.and_then(|id| IdentityReader::new(&view, &self.grants).resolve(id).ok());
+        let entity = resolved.map(|resolved| resolved.entity);
         Ok(TokenCharge {
             ownership,
-            purpose: ServiceAcls::default().login_purpose(grant, &view, &self.grants)?,
+            purpose: ServiceAcls::default().login_purpose(grant, entity, &view, &self.grants)?,
         })
     }
 

@@ -15,8 +15,9 @@ use crate::error::AppError;
 use crate::replica::Replica;
 use crate::usage::SMALL_BATCH_ITEMS;
 
-/// Delay when nothing is due. The supervisor caps it.
-const IDLE_DELAY: Duration = Duration::from_secs(3_600);
+/// Short, because expired records count towards quotas until they are removed.
+const IDLE_DELAY: Duration = Duration::from_secs(1);
+const FAILURE_DELAY: Duration = Duration::from_secs(15);
 
 pub struct AccessSweep {
     pub replica: Arc<Replica>,
@@ -35,7 +36,7 @@ impl Job for AccessSweep {
     async fn round(&self) -> Duration {
         self.sweep().await.unwrap_or_else(|error| {
             tracing::error!(detail = error.detail(), "failed to remove expired credentials: {error}");
-            IDLE_DELAY
+            FAILURE_DELAY
         })
     }
 }

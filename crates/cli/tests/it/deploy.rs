@@ -38,6 +38,7 @@ fn registered() -> String {
         "server/src/adapters/kms_metrics.rs",
         "server/src/server/observed_metrics.rs",
         "server/src/server/observed_metrics/limits.rs",
+        "server/src/server/request_limits.rs",
     ]
     .map(|path| file(&format!("crates/{path}")))
     .concat()

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::agreement::caller::Caller;
-use crate::engines::{create_token, mount, send, token_with, wait_until};
+use crate::engines::{mount, send, token_with, wait_until};
 use crate::postgres_server::Server;
 use crate::small_disk::SmallDisk;
 use crate::usage::{app_role, log_in, metric};
@@ -69,11 +69,15 @@ async fn leases_are_revoked() {
         let [username, password] = ["username", "password"].map(|key| lease["data"][key].as_str().unwrap());
         assert!(server.can_log_in(username, password));
         send(&vault, token, request, body, 204).await;
-        wait_until(request, async || !server.can_log_in(username, password)).await;
+        let account = format!("SELECT rolname FROM pg_roles WHERE rolname = '{username}'");
+        wait_until(request, async || server.sql(&account).is_empty()).await;
     }
 }
 
-const SETUP: [&str; 9] = [
+const SETUP: [&str; 12] = [
+    r#"POST /v1/secret/data/a {"data":{"a":"b"}}"#,
+    r#"POST /v1/secret/data/b {"data":{"a":"b"}}"#,
+    r#"PUT /v1/sys/policies/acl/on-call {"policy":"path \"auth/token/*\" { capabilities = [\"update\"] }"}"#,
     r#"POST /v1/sys/auth/approle {"type":"approle"}"#,
     r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#,
     r#"POST /v1/auth/userpass/users/ada {"password":"correct horse battery"}"#,
@@ -106,6 +110,15 @@ const REMOVALS: [&str; 10] = [
     r#"POST /v1/admin/usage/free {"resource":"one-time","owner":"token:bootstrap-admin"}"#,
 ];
 
+/// Creates a role that may revoke tokens only through an identity group.
+async fn operator_role(vault: &Vault) -> Value {
+    let role = app_role(vault, "operator", json!({})).await;
+    let token = send(vault, &log_in(vault, &role, 200).await, "GET auth/token/lookup-self", NONE, 200).await;
+    let group = json!({"name": "on-call", "policies": ["on-call"], "member_entity_ids": [token["data"]["entity_id"]]});
+    send(vault, ADMIN, "POST identity/group", group, 200).await;
+    role
+}
+
 /// Slow because the server measures each level of free space only after up to a second.
 #[tokio::test]
 async fn reserve_goes_to_removals_last() {
@@ -119,7 +132,8 @@ async fn reserve_goes_to_removals_last() {
     let admins = app_role(&vault, "admins", json!({"token_roles": "admin"})).await;
     let client = log_in(&vault, &app, 200).await;
     send(&vault, &client, "POST cubbyhole/a", json!({"a": "b"}), 204).await;
-    let last = create_token(&vault, ADMIN, json!({"policies": ["default"]})).await;
+    let last = token_with(&vault, "deleter", &[("secret/data/a", "delete")]).await;
+    let operator = operator_role(&vault).await;
 
     leave(&vault, &disk, 28 * MIB).await;
     for request in ADDITIONS {
@@ -135,10 +149,20 @@ async fn reserve_goes_to_removals_last() {
     send(&vault, &client, "POST auth/token/renew-self", NONE, 503).await;
     let admin = Caller::sign_in(&vault, &log_in(&vault, &admins, 200).await).await;
     admin.expect("GET /ui/usage", 200).await;
+    log_in(&vault, &operator, 200).await;
     for request in REMOVALS {
         admin.json(request).await;
     }
     wait_until("the cubbyhole is erased", async || metric(&vault, "owner_cubbyhole_bytes").await == 0).await;
+
+    wait_until("admins can't read values", async || {
+        disk.leave(5 * MIB);
+        admin.send("GET /v1/secrets/b").await.0 == 503
+    })
+    .await;
+    admin.json("GET /v1/sys/internal/ui/mounts/secret/b").await;
+    let deleted = crate::terminal::run(&vault, &["delete", "b", "--yes"]);
+    assert!(deleted.status.success(), "{deleted:?}");
 
     wait_until("the audit log refuses reads", async || {
         disk.leave(3 * MIB);
@@ -147,6 +171,10 @@ async fn reserve_goes_to_removals_last() {
     .await;
     send(&vault, &last, "GET auth/token/lookup-self", NONE, 503).await;
     send(&vault, &last, "DELETE sys/mounts/transit", NONE, 503).await;
+    // The second request has nothing to remove.
+    for status in [204, 503] {
+        send(&vault, &last, "DELETE secret/data/a", NONE, status).await;
+    }
     assert_eq!(vault.request(Method::GET, "/readyz").send().await.unwrap().status(), 503);
     send(&vault, &last, "POST auth/token/revoke-self", NONE, 204).await;
 

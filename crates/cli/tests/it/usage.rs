@@ -97,8 +97,29 @@ async fn wrapping_and_shares_are_limited_per_owner() {
     assert_eq!(serde_json::from_slice::<Value>(&freed).unwrap(), json!({"removed": 2, "remaining": 0}));
     send(&vault, ADMIN, "POST sys/wrapping/unwrap", json!({"token": second["token"]}), 400).await;
     send(&vault, ADMIN, "POST sys/wrapping/unwrap", kept, 200).await;
+    assert!(!run(&vault, &["usage", "free", "tokens", "token:typo", "--yes"]).status.success());
     free(&vault, "disk", owner, 400).await;
     free(&vault, "tokens", "approle/ci", 400).await;
+}
+
+/// Regression test: the token was issued and the secret ID spent before the wrapping was refused.
+#[tokio::test]
+async fn request_that_cannot_be_wrapped_creates_nothing() {
+    let vault = start().await;
+    let role = app_role(&vault, "ci", json!({"secret_id_num_uses": 2, "token_roles": "admin"})).await;
+    let token = log_in(&vault, &role, 200).await;
+    for _ in 0..2 {
+        wrap(&vault, &token, 200).await;
+    }
+    let wrapped = |path: &str| vault.request(Method::POST, path).header("x-vault-wrap-ttl", "1h");
+    for request in [
+        wrapped("/v1/auth/approle/login").json(&role),
+        wrapped("/v1/auth/token/create").header("x-vault-token", &token),
+    ] {
+        assert!(expect(request, 400).await.to_string().contains("would exceed its quota"));
+    }
+    assert_eq!(metric(&vault, "service_tokens").await, 1);
+    log_in(&vault, &role, 200).await;
 }
 
 #[tokio::test]

@@ -47,12 +47,15 @@ pub enum TokenPurpose {
     /// A login or a web UI session.
     #[n(1)]
     Login,
+    /// A login of an admin, or of an operator who may revoke the tokens or leases of others.
     #[n(2)]
     AdminLogin,
 }
 
 impl Command {
-    pub(super) fn token_issue(&self) -> Option<&IssueServiceToken> {
+    /// The token that the command issues, if any.
+    #[must_use]
+    pub fn token_issue(&self) -> Option<&IssueServiceToken> {
         match self.inner() {
             Command::IssueServiceToken(issue) => Some(issue),
             Command::LoginWithSecretId(login) => Some(&login.issue),

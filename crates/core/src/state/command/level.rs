@@ -207,9 +207,8 @@ impl Command {
             | Command::AbandonRestore(_)
             | Command::SweepRestore(_) => RESTORE_SINCE,
             Command::AdoptPassword(_) | Command::ConfirmVersion(_) => PASSWORD_VERIFICATION_SINCE,
-            Command::RecoverAdmin(_) | Command::IssueMarkedToken(_) | Command::RemoveStaleTokens(_) => {
-                KNOWN_TOKENS_SINCE
-            }
+            Command::RecoverAdmin(_) | Command::IssueMarkedToken(_) => KNOWN_TOKENS_SINCE,
+            Command::RemoveStaleTokens(_) => KNOWN_TOKENS_SINCE,
             Command::HideSecret(_)
             | Command::UndeleteSecret(_)
             | Command::PurgeSecrets(_)

@@ -2,13 +2,15 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::limits::{ONE_TIME_BYTES_MAX, ONE_TIME_RESPONSES_BYTES_MAX, ONE_TIME_RESPONSES_MAX};
+use crate::limits::{
+    CHARGED_BYTES_MIN, ONE_TIME_BYTES_MAX, ONE_TIME_RESPONSES_BYTES_MAX, ONE_TIME_RESPONSES_MAX,
+};
 use crate::state::table::holdings;
 use crate::state::table::one_time::{self, OneTimeResponse};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
-use crate::usage::{Resource, charged_bytes};
+use crate::usage::{Owner, Resource};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PutOneTime {
@@ -44,14 +46,23 @@ impl PutOneTime {
 
     /// Checks an additional response against its owner's quota and the cluster's limits.
     pub fn limit_refusal(&self, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
-        let charge = charged_bytes(&self.response.sealed);
-        if let Some(owner) = &self.response.owner
+        PutOneTime::room_refusal(rows, self.response.owner.as_ref(), self.response.sealed.len() as u64)
+    }
+
+    /// Like [`PutOneTime::limit_refusal`], for a response of which only the size is known.
+    pub fn room_refusal(
+        rows: &dyn Rows,
+        owner: Option<&Owner>,
+        bytes: u64,
+    ) -> Result<Option<Refusal>, StateFault> {
+        let charge = bytes.max(CHARGED_BYTES_MIN);
+        if let Some(owner) = owner
             && let Some(refusal) = holdings::refusal(rows, Resource::OneTime, owner, charge, 0)?
         {
             return Ok(Some(refusal));
         }
         let totals = one_time::totals(rows)?;
-        let bytes = totals.bytes.saturating_add(self.response.sealed.len() as u64);
+        let bytes = totals.bytes.saturating_add(bytes);
         let fits = bytes <= ONE_TIME_RESPONSES_BYTES_MAX && totals.responses < ONE_TIME_RESPONSES_MAX;
         Ok((!fits).then_some(Refusal::TooManyOneTime))
     }

@@ -3,13 +3,17 @@
 //! No match here has a wildcard arm, so a new command or setting does not compile until it declares this.
 
 use super::{
-    ChangeEngineRows, ChangeIdentities, Command, EngineCommand, IssueServiceToken, PutAuthSetting, PutPolicy,
-    RowChange, SetEnginePause, Setting, TokenPurpose, UpdateSecret, UsageCommand,
+    ChangeEngineRows, ChangeIdentities, ChangeVersions, Command, EngineCommand, IssueServiceToken,
+    PutAuthSetting, PutPolicy, RowChange, SetEnginePause, Setting, TokenPurpose, UpdateSecret, UsageCommand,
+    UseServiceToken,
 };
 use crate::auth::AuthSetting;
 use crate::identity::StoredIdentity;
-use crate::state::table::policies;
+use crate::state::table::{identities, meta, policies, secrets, service_tokens, versions};
 use crate::state::{Rows, StateFault};
+
+/// A token with more uses left than this could spend the reserve on counting them.
+const REMOVAL_USES_MAX: u64 = 100;
 
 /// Each class may use more of the reserve than the one before, so no amount of one can block a later one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +26,7 @@ pub enum ReserveUse {
     Upkeep,
     /// An admin's login, or an edit of an existing record that may take access away or allow a deletion.
     Administration,
-    /// Only removes access or data.
+    /// Only removes access or data. It can't be repeated without limit, because it needs something to remove.
     Removal,
 }
 
@@ -34,7 +38,7 @@ impl ReserveUse {
             ReserveUse::None => None,
             ReserveUse::Login => Some(20 << 20),
             ReserveUse::Upkeep => Some(12 << 20),
-            ReserveUse::Administration => Some(4 << 20),
+            ReserveUse::Administration => Some(3 << 20),
             // Enough for a new log segment and a checkpoint.
             ReserveUse::Removal => Some(2 << 20),
         }
@@ -52,20 +56,21 @@ impl Command {
         use Command as C;
         Ok(match self {
             C::Conditional(conditional) => conditional.command.reserve_use(rows)?,
-            C::ChangeVersions(change) => ReserveUse::Removal.only_if(change.undelete.is_empty()),
+            C::ChangeVersions(change) => change.reserve_use(rows)?,
+            C::UseServiceToken(used) => used.reserve_use(rows)?,
             C::UpdateSecret(update) => update.reserve_use(),
             C::IssueServiceToken(issue) => issue.reserve_use(),
             C::LoginWithSecretId(login) => login.issue.reserve_use(),
             C::PutPolicy(put) => put.reserve_use(rows)?,
             C::PutAuthSetting(put) => put.reserve_use(),
-            C::ChangeIdentities(change) => change.reserve_use(),
+            C::ChangeIdentities(change) => change.reserve_use(rows)?,
             C::Engine(command) => command.reserve_use(),
             C::Usage(command) => command.reserve_use(),
 
             C::DeleteSecret(_) | C::HideSecret(_) | C::PurgeSecrets(_) | C::PurgeMount(_) | C::RemoveExpired(_)
             | C::AbandonRestore(_) | C::SweepRestore(_) | C::DeleteRole(_) | C::DeletePolicy(_)
             | C::DeleteAuthSetting(_) | C::DeleteAuthMount(_) | C::RemoveSecretId(_) | C::RevokeToken(_)
-            | C::RevokeServiceToken(_) | C::OrphanTokens(_) | C::UseServiceToken(_) | C::RemoveStaleTokens(_)
+            | C::RevokeServiceToken(_) | C::OrphanTokens(_) | C::RemoveStaleTokens(_)
             | C::SweepAccess(_) | C::TakeOneTime(_) => ReserveUse::Removal,
 
             // Old audit segments are deleted only after an anchor.
@@ -83,6 +88,38 @@ impl Command {
             | C::BeginRewrap(_) | C::RewrapKeys(_) | C::EndRewrap(_) | C::StoreRecoveryCopies(_) | C::BeginRestore(_)
             | C::StageRecords(_) | C::SwitchRestore(_) | C::KeepChanges(_) => ReserveUse::None,
         })
+    }
+}
+
+impl ChangeVersions {
+    fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {
+        if !self.undelete.is_empty() {
+            return Ok(ReserveUse::None);
+        }
+        let Some(secret) = secrets::get(rows, &self.name)? else { return Ok(ReserveUse::Upkeep) };
+        let now = meta::clock(rows)?;
+        // The command skips a pending version.
+        for version in versions::history(rows, &secret, now)?
+            .versions
+            .iter()
+            .filter(|version| version.number <= secret.current)
+        {
+            let number = version.number;
+            if (self.delete.contains(&number) && version.state(&secret, now).is_readable())
+                || (self.destroy.contains(&number) && versions::get(rows, &self.name, number)?.is_some())
+            {
+                return Ok(ReserveUse::Removal);
+            }
+        }
+        Ok(ReserveUse::Upkeep)
+    }
+}
+
+impl UseServiceToken {
+    /// The use is counted before it is known whether the request is a removal.
+    fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {
+        let left = service_tokens::get(rows, &self.accessor)?.and_then(|token| token.uses_left());
+        Ok(if left > Some(REMOVAL_USES_MAX) { ReserveUse::Upkeep } else { ReserveUse::Removal })
     }
 }
 
@@ -132,13 +169,17 @@ impl PutAuthSetting {
 }
 
 impl ChangeIdentities {
-    fn reserve_use(&self) -> ReserveUse {
-        // Disabling a person who has never logged in creates their entity.
-        if self.new.iter().all(|new| new.identity.is_disabled) {
-            return ReserveUse::Removal;
+    fn reserve_use(&self, rows: &dyn Rows) -> Result<ReserveUse, StateFault> {
+        let mut class = ReserveUse::Removal;
+        for StoredIdentity { identity, .. } in &self.new {
+            class = class.min(match identities::get(rows, identity.kind, identity.id)? {
+                Some(old) if identity.is_disabled && !old.identity.is_disabled => ReserveUse::Removal,
+                Some(_) => ReserveUse::Administration,
+                // Disabling a person who has never logged in creates their entity.
+                None => ReserveUse::Administration.only_if(identity.is_disabled),
+            });
         }
-        let exists = |new: &StoredIdentity| self.old.iter().any(|old| old.id == new.identity.id);
-        ReserveUse::Administration.only_if(self.new.iter().all(exists))
+        Ok(class)
     }
 }
 
