@@ -12,8 +12,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use hyperion_vault_core::identity::IdentityId;
+use hyperion_vault_core::usage::Owner;
 use pool::{Holding, Pool};
+use sha2::{Digest, Sha256};
 
 use crate::error::AppError;
 
@@ -42,10 +43,15 @@ tokio::task_local! {
 /// The client whose share a request uses.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemoryOwner {
-    Entity(IdentityId),
-    /// By the fingerprint of the tree's root.
-    TokenTree([u8; 32]),
+    /// The hash of a token's [`Owner`], which is cheaper to copy than its name.
+    Token([u8; 32]),
     Network(IpAddr),
+}
+
+impl MemoryOwner {
+    pub(crate) fn of(owner: &Owner) -> MemoryOwner {
+        MemoryOwner::Token(Sha256::digest(owner.to_string().as_bytes()).into())
+    }
 }
 
 pub struct MemoryBudget {
@@ -117,7 +123,9 @@ impl RequestMemory {
     /// # Errors
     /// [`exhausted`] after `wait_max`, or at once if too many requests are waiting.
     pub async fn reserve(&self, bytes: usize, wait_max: Duration) -> Result<(), AppError> {
-        self.outcome(self.holding_for(bytes).take(bytes, wait_max).await)
+        self.outcome(self.holding_for(bytes).take(bytes, wait_max).await)?;
+        yield_before(bytes).await;
+        Ok(())
     }
 
     /// Reserves memory for building a listing. Must precede other reservations, which would be held while it waits.
@@ -140,7 +148,12 @@ impl RequestMemory {
 
     /// Replaces all reservations with the size of the response.
     pub fn keep_response(&self, bytes: usize) {
-        let (small, large) = if bytes <= SMALL_BYTES_MAX { (bytes, 0) } else { (0, bytes) };
+        let (small, large) = if bytes <= SMALL_BYTES_MAX {
+            (bytes, 0)
+        } else {
+            // With a low limit, one unread response can exceed the pool. It must leave room for other clients.
+            (0, bytes.min(self.budget.large.capacity() / 4 * 3))
+        };
         self.small.set(small);
         self.large.set(large);
         self.listing.set(0);
@@ -175,7 +188,7 @@ impl RequestMemory {
 #[must_use]
 pub fn exhausted() -> AppError {
     let message =
-        "this client's share of the node's request memory is in use; retry with fewer concurrent requests";
+        "the node has no memory left for this request; retry later, or with fewer concurrent requests";
     AppError::unavailable(message, EXHAUSTED)
 }
 
@@ -183,6 +196,14 @@ pub fn exhausted() -> AppError {
 #[must_use]
 pub fn working_bytes(bytes: usize) -> usize {
     2 * bytes + (2 * bytes).min(IN_PROGRESS_BYTES_MAX)
+}
+
+/// Lets other requests run before `bytes` are processed, if that is many. Large requests that ran straight through would
+/// never reach their share, and small ones would wait behind all of them for a thread.
+pub(crate) async fn yield_before(bytes: usize) {
+    if bytes > SMALL_BYTES_MAX {
+        tokio::task::yield_now().await;
+    }
 }
 
 /// Reserves memory for processing stored values. The caller should hold neither the values nor a lock.

@@ -17,7 +17,7 @@ use hyperion_vault_app::memory::{self, MemoryBudget};
 use hyperion_vault_app::quotas::RateLimits;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::replica::request::{self, Basis};
-use hyperion_vault_audit::{AuditContext, AuditLog, Completion, Outcome};
+use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Outcome};
 use hyperion_vault_core::client_address::{ProxyTrust, resolve};
 use hyperion_vault_http::serve::Peer;
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -146,8 +146,9 @@ impl Pipeline {
             other => other?,
         }
         let route = self.reroute(frontend, route, call).await?;
-        call.check_lockout(Some(route.admission))?;
+        // Waiting after the check would let queued guesses through a lockout that began meanwhile.
         call.reserve_listing(route).await?;
+        call.check_lockout(Some(route.admission))?;
         let mut result = self.run_handler(frontend, route.endpoint, call).await;
         let kind = ResultKind::of(&result, call);
         if self.must_restart(kind, started_at).await? {
@@ -239,9 +240,13 @@ impl Call {
     /// Returns whether the request is known to have disclosed nothing and spent no use of a token. The status alone does
     /// not show that: a partly failed Transit batch returns plaintexts with a status of the caller's choice.
     fn is_refused_by(&self, response: &Response) -> bool {
+        let (status, is_anonymous) = (response.status(), self.audit.is_anonymous());
+        // A permitted request that finds nothing was answered, not refused.
+        let reads_by_address =
+            self.audit.action() == Action::SecretRead && self.guard.access.allows_tokenless_read(self.client);
+        let is_miss = status == StatusCode::NOT_FOUND && (!is_anonymous || reads_by_address);
         let is_error_only = response.extensions().get::<ErrorOnly>().is_some();
-        self.used_token.is_none()
-            && (is_error_only || (self.audit.is_anonymous() && response.status().is_client_error()))
+        self.used_token.is_none() && !is_miss && (is_error_only || (is_anonymous && status.is_client_error()))
     }
 
     /// Stores the matched route and sets the audit action, so that rejected requests are audited too.

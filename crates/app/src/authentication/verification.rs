@@ -13,7 +13,7 @@ use hyperion_vault_core::policy::{Acl, Principal};
 use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
 use hyperion_vault_core::state::table::{revocations, roles, token_fingerprints, tokens};
 use hyperion_vault_core::state::{
-    Authenticated, Bearer, BearerRefusal, StateFault, authenticate, login_sources_valid,
+    Authenticated, Bearer, BearerRefusal, StateFault, authenticate, login_sources_valid, owners,
 };
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -34,6 +34,7 @@ const END_OF_TIME: Timestamp = Timestamp::from_unix_ms(u64::MAX);
 pub(super) struct Verified {
     principal: Principal,
     found: Authenticated,
+    memory_owner: MemoryOwner,
     /// The token's login source or entity is accepted only for now, for example shortly after a restore.
     is_provisional: bool,
 }
@@ -49,14 +50,6 @@ struct Attempt {
 impl Verified {
     fn admits(&self, Attempt { client, now, .. }: Attempt) -> bool {
         self.found.chain().all(|bearer| bearer.admits(client, now).is_ok())
-    }
-
-    fn memory_owner(&self) -> MemoryOwner {
-        match (&self.principal.entity, self.found.ancestors.last().unwrap_or(&self.found.bearer)) {
-            (Some(entity), _) => MemoryOwner::Entity(entity.id),
-            (None, Bearer::Named(root)) => MemoryOwner::TokenTree(*root.fingerprint.as_bytes()),
-            (None, Bearer::Service(root)) => MemoryOwner::TokenTree(*root.grant.fingerprint.as_bytes()),
-        }
     }
 
     pub(super) fn has_use_limit(&self) -> bool {
@@ -79,7 +72,7 @@ impl Authenticator {
     pub fn memory_owner(&self, token: Option<&[u8]>, client: IpAddr) -> MemoryOwner {
         match token.and_then(|token| self.verify_cached(token, client).ok()) {
             Some((verified, _)) if verified.principal.token.as_str() != BOOTSTRAP_TOKEN_NAME => {
-                verified.memory_owner()
+                verified.memory_owner
             }
             _ => MemoryOwner::Network(client_network(client).addr()),
         }
@@ -131,7 +124,8 @@ impl Authenticator {
             mount: Mount::default(),
         };
         let found = Authenticated { bearer: Bearer::Named(Box::new(token)), ancestors: Vec::new() };
-        Ok(Verified { principal, found, is_provisional: false })
+        let memory_owner = MemoryOwner::of(&owners::for_creator(&**view, &found.bearer)?);
+        Ok(Verified { principal, found, memory_owner, is_provisional: false })
     }
 
     /// Returns `None` if no service token has this fingerprint.
@@ -165,7 +159,8 @@ impl Authenticator {
             self.service_acls.of((&grant.policies, &grant.roles), resolved.as_ref(), view, &self.grants)?;
         let principal = principal(acl.ok_or(TokenError::Refused("altered policy or role row"))?);
         let is_provisional = !has_lasting_source || (grant.entity.is_some() && resolved.is_none());
-        Ok(Some(Verified { principal, found, is_provisional }))
+        let memory_owner = MemoryOwner::of(&owners::for_creator(&**view, &found.bearer)?);
+        Ok(Some(Verified { principal, found, memory_owner, is_provisional }))
     }
 
     /// Classifies a token that has no row.

@@ -44,6 +44,10 @@ impl Pool {
         Pool(Mutex::new(State { capacity, ..State::default() }))
     }
 
+    pub(super) fn capacity(&self) -> usize {
+        self.lock().capacity
+    }
+
     pub(super) fn add_to(&self, stats: &mut MemoryStats) {
         let state = self.lock();
         stats.budget_bytes = stats.budget_bytes.saturating_add(state.capacity);

@@ -19,12 +19,16 @@ fn budget() -> Arc<MemoryBudget> {
 }
 
 async fn take(budget: &Arc<MemoryBudget>, owner: u8, bytes: usize) -> Option<Arc<RequestMemory>> {
-    let account = budget.account(MemoryOwner::TokenTree([owner; 32]));
+    let account = budget.account(MemoryOwner::Token([owner; 32]));
     account.reserve(bytes, WAIT_MAX).await.is_ok().then_some(account)
 }
 
 fn fill(budget: &Arc<MemoryBudget>, owner: u8) -> Vec<Arc<RequestMemory>> {
-    std::iter::from_fn(|| take(budget, owner, MIB).now_or_never().flatten()).collect()
+    std::iter::from_fn(|| {
+        let account = budget.account(MemoryOwner::Token([owner; 32]));
+        account.large.try_take(MIB).then_some(account)
+    })
+    .collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,6 +67,26 @@ async fn a_response_without_a_reservation_needs_room() {
     let _held = fill(&budget, 1);
     assert_eq!(take(&budget, 1, 0).await.unwrap().admit_response(MIB), Err(exhausted()));
     assert_eq!(take(&budget, 2, 0).await.unwrap().admit_response(MIB), Ok(()));
+}
+
+#[tokio::test]
+async fn a_large_request_lets_others_run_once_it_has_reserved() {
+    let budget = budget();
+    let mut large = Box::pin(take(&budget, 1, MIB));
+    assert!((&mut large).now_or_never().is_none());
+    assert_eq!(budget.stats().reserved_bytes, MIB);
+    assert!(large.await.is_some());
+}
+
+/// Regression test: such a response blocked every other client's large requests.
+#[tokio::test(start_paused = true)]
+async fn an_unread_response_larger_than_the_pool_blocks_only_its_owner() {
+    let budget = budget();
+    let unread = take(&budget, 1, 0).await.unwrap();
+    unread.keep_response(200 * MIB);
+    assert!(take(&budget, 1, MIB).await.is_none());
+    assert!(take(&budget, 2, 200 * MIB).await.is_none());
+    assert!(take(&budget, 2, 4 * MIB).await.is_some());
 }
 
 proptest! {

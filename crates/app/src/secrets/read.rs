@@ -171,10 +171,7 @@ impl Secrets {
             .buffered(CONCURRENT_UNWRAPS)
             .try_fold((all, 0), async |(mut all, bytes), next| {
                 let added = next.as_ref().map_or(0, |opened| opened.payload.bytes());
-                if added > memory::SMALL_BYTES_MAX {
-                    // With cached keys, nothing else would let other requests use this thread.
-                    tokio::task::yield_now().await;
-                }
+                memory::yield_before(added).await;
                 let bytes = bytes + added;
                 if bytes > BATCH_RESPONSE_BYTES_MAX {
                     return Err(batch_too_large());

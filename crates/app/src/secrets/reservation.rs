@@ -8,7 +8,7 @@ use hyperion_vault_core::state::table::{secrets, versions};
 
 use super::Secrets;
 use crate::error::AppError;
-use crate::memory::{Checkpoint, reserve_values, try_reserve_values};
+use crate::memory::{Checkpoint, reserve_values, try_reserve_values, yield_before};
 use crate::ports::View;
 
 /// Measuring a batch loads its values. Beyond this, the remaining ones are assumed to have the maximum size.
@@ -22,6 +22,7 @@ pub(super) async fn load_reserved(load: impl Fn() -> Result<Version, AppError>) 
     let version = load()?;
     let bytes = version.sealed.ciphertext.len();
     if try_reserve_values(bytes) {
+        yield_before(bytes).await;
         return Ok(version);
     }
     drop(version);

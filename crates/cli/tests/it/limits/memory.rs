@@ -7,7 +7,6 @@ use reqwest::{Body, Client, Method, RequestBuilder, Response};
 use serde_json::json;
 
 use super::{create, metric};
-use crate::callers::token_with_permissions;
 use crate::connection::Connection;
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -19,8 +18,15 @@ async fn start(limit_bytes: usize) -> (Vault, String) {
     for (name, bytes) in [("small", 1), ("large", MIB)] {
         create(&vault, json!({"name": name, "kind": "manual", "value": "x".repeat(bytes)}), 201).await;
     }
-    let token = token_with_permissions(&vault, "other", &[("*", "*")]).await;
+    let token = create_token(&vault).await;
     (vault, token)
+}
+
+/// Tokens that one admin creates belong to different clients.
+async fn create_token(vault: &Vault) -> String {
+    let created =
+        vault.expect(Method::POST, "/v1/auth/token/create", json!({"policies": ["root"]}), 200).await;
+    created["auth"]["client_token"].as_str().unwrap().to_owned()
 }
 
 async fn wait_for(vault: &Vault, name: &str, is_reached: impl Fn(usize) -> bool) {
@@ -32,10 +38,10 @@ async fn wait_for(vault: &Vault, name: &str, is_reached: impl Fn(usize) -> bool)
     tokio::time::timeout(Duration::from_secs(30), reached).await.expect(name);
 }
 
-async fn expect_others_are_served(vault: &Vault, token: &str) {
+async fn expect_others_are_served(vault: &Vault, token: &str, greedy: &str) {
     expect(vault.request(Method::GET, "/v1/secrets/large").bearer_auth(token), 200).await;
     // Even the greedy client's own small requests are served.
-    for token in [token, ADMIN] {
+    for token in [token, greedy] {
         for path in ["/v1/secrets/small", "/v1/secret/data/small", "/v1/secrets"] {
             expect(vault.request(Method::GET, path).bearer_auth(token), 200).await;
         }
@@ -51,10 +57,16 @@ fn is_refusal(response: &Response) -> bool {
 #[tokio::test]
 async fn unread_batches_stay_within_half_of_the_limit() {
     let (vault, token) = start(1_024 * MIB).await;
-    let batch = |_| vault.admin(Method::POST, "/v1/batch/secrets").json(&json!({"names": vec!["large"; 32]}));
+    let greedy = create_token(&vault).await;
+    let batch = |_| {
+        vault
+            .request(Method::POST, "/v1/batch/secrets")
+            .bearer_auth(&greedy)
+            .json(&json!({"names": vec!["large"; 32]}))
+    };
     let others = async {
         wait_for(&vault, "request_memory_waiting", |waiting| waiting > 0).await;
-        expect_others_are_served(&vault, &token).await;
+        expect_others_are_served(&vault, &token, &greedy).await;
     };
     let (responses, ()) = tokio::join!(join_all((0..32).map(batch).map(RequestBuilder::send)), others);
     let (refused, unread): (Vec<_>, Vec<_>) = responses.into_iter().map(Result::unwrap).partition(is_refusal);
@@ -96,7 +108,7 @@ async fn stalled_uploads_use_up_their_clients_share_in_every_frontend() {
         form.header("content-type", "application/x-www-form-urlencoded").body(body),
     ];
     let sent = join_all(requests.map(RequestBuilder::send));
-    let (responses, ()) = tokio::join!(sent, expect_others_are_served(&vault, &token));
+    let (responses, ()) = tokio::join!(sent, expect_others_are_served(&vault, &token, ADMIN));
     for response in responses {
         assert!(response.as_ref().is_ok_and(is_refusal), "{response:?}");
     }
