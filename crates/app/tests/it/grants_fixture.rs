@@ -20,12 +20,13 @@ use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::name::{RoleName, SecretName, TokenName};
 use hyperion_vault_core::policy::{Action as Right, AdminPermit, PathPattern, Principal, Role, Rule};
 use hyperion_vault_core::state::command::RaiseFeatureLevel;
-use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
+use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{DataKey, EncryptionContext, MasterKey};
 use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
+use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_kms::{
     CurrentKey, GeneratedDataKey, KeyProvider, KmsError, LocalProvider, Outage, WrappedDataKey,
 };
@@ -121,11 +122,8 @@ impl TestEnv {
     pub(crate) fn new() -> TestEnv {
         let dir = TempDir::new().unwrap();
         let audit_path = log_path(dir.path());
-        let disk = Arc::new(Disk::default());
-        // A real leader does this, and the first start waits for it.
-        disk.apply(Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL }));
         TestEnv {
-            disk,
+            disk: Arc::new(Disk::default()),
             kms: FakeKms::with_master_key(1),
             audit: Arc::new(open(&AuditConfig::at(&audit_path))),
             audit_path,
@@ -172,7 +170,12 @@ impl TestEnv {
     /// Starts and bootstraps a node.
     pub(crate) async fn started(&self) -> Node {
         let node = self.node();
-        node.bootstrap().run().await.unwrap();
+        // A real leader raises the level once the cluster is initialized, and the first start waits for that.
+        let raise_level = until("the cluster is initialized", async || {
+            let raise = Command::RaiseFeatureLevel(RaiseFeatureLevel { level: FEATURE_LEVEL });
+            matches!(self.disk.apply(raise), Outcome::Applied(_)).then_some(())
+        });
+        tokio::join!(async { node.bootstrap().run().await.unwrap() }, raise_level);
         node
     }
 
