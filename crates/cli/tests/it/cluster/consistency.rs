@@ -1,6 +1,7 @@
 //! Consistency of reads and writes across nodes.
 
 use futures::future::join_all;
+use hyperion_vault_fixtures::runner::run_alone;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -63,6 +64,7 @@ async fn wait_for_index_times_out() {
 async fn concurrent_updates_all_succeed() {
     const CLIENTS: u64 = 9;
     const CHANGES: u64 = 5;
+    run_alone();
     let cluster = Cluster::start(3).await;
     create_many(&cluster.client(), "shared", 1, 1, 0).await;
     let changing = (0..CLIENTS).map(|client| {
