@@ -116,6 +116,9 @@ impl VaultApi {
             call.set_mount(cubbyhole(call.token()));
         }
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
+        if wrap_ttl.is_some() {
+            self.wrapping.announce(&wrapping::creator(call))?;
+        }
         // The handler of engines does this itself, so that a rejection is audited under the right name.
         if endpoint.engine.is_none() {
             constraints::supply_parameters(endpoint, call).await?;

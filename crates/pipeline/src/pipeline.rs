@@ -17,7 +17,7 @@ use hyperion_vault_app::memory::{self, MemoryBudget};
 use hyperion_vault_app::quotas::RateLimits;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::replica::request::{self, Basis};
-use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Outcome};
+use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completion, Outcome};
 use hyperion_vault_core::client_address::{ProxyTrust, resolve};
 use hyperion_vault_http::serve::Peer;
 use hyperion_vault_telemetry::metrics::Metrics;
@@ -215,6 +215,9 @@ impl Pipeline {
             Ok(()) => response,
             Err(error) => {
                 self.metrics.unrecorded();
+                if error == AuditError::Reserved {
+                    return error_response(frontend, &AppError::from(error).into());
+                }
                 let message = "the audit log can't be written, so the response is withheld";
                 error_response(frontend, &AppError::unavailable(message, error).into())
             }

@@ -48,6 +48,7 @@ pub(crate) fn heartbeat(node_id: u64) -> HeartbeatResponse {
         feature_level: 2,
         version: "1.0.0".to_owned(),
         is_full: false,
+        free_bytes: None,
         has_leader_exited: false,
         has_stalled_commits: false,
     }

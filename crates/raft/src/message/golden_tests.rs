@@ -64,6 +64,7 @@ fn heartbeat() -> HeartbeatResponse {
         feature_level: 2,
         version: "0.1.0".to_owned(),
         is_full: false,
+        free_bytes: None,
         has_leader_exited: false,
         has_stalled_commits: false,
     }

@@ -42,6 +42,8 @@ pub(crate) struct HeartbeatResponse {
     pub(crate) version: String,
     /// Whether the node's disk is nearly full.
     pub(crate) is_full: bool,
+    /// The free space on the node's disk. Older releases don't report it.
+    pub(crate) free_bytes: Option<u64>,
     /// Whether the node has evidence that the process of the leader in `vote` has exited.
     pub(crate) has_leader_exited: bool,
     /// Whether the node leads, but has been unable to commit for several seconds.
@@ -83,6 +85,8 @@ pub(crate) struct HeartbeatRecord {
     /// Omitted when false, and by older releases.
     #[n(13)]
     has_stalled_commits: Option<bool>,
+    #[n(14)]
+    free_bytes: Option<u64>,
 }
 
 #[derive(Encode, Decode)]
@@ -141,6 +145,7 @@ impl WireMessage for HeartbeatResponse {
             feature_level: self.feature_level,
             version: self.version,
             is_full: self.is_full.then_some(true),
+            free_bytes: self.free_bytes,
             has_leader_exited: self.has_leader_exited.then_some(true),
             has_stalled_commits: self.has_stalled_commits.then_some(true),
         }
@@ -163,6 +168,7 @@ impl WireMessage for HeartbeatResponse {
             feature_level: record.feature_level,
             version: record.version,
             is_full: record.is_full == Some(true),
+            free_bytes: record.free_bytes,
             has_leader_exited: record.has_leader_exited == Some(true),
             has_stalled_commits: record.has_stalled_commits == Some(true),
         })

@@ -118,7 +118,7 @@ impl Core {
         let consensus_config = Arc::new(consensus_config(config)?);
         let policy = FlushPolicy { changes_bytes_max: config.checkpoint_bytes_max };
         let free_space = Arc::new(FreeSpace::new(Arc::clone(stats)));
-        free_space.measure(disk);
+        free_space.measure(disk, None);
         let (health, entries) = (storage.state.health(), storage.log.entries());
         let spawn_error = |error: io::Error| StartError::Raft(error.to_string());
         let (state, state_writer) =
@@ -314,7 +314,8 @@ fn spawn_maintenance(
     ));
     tasks.spawn(clock_stall::watch(core.state.clone(), Arc::clone(&core.clock)));
     tasks.spawn(checkpoint_at_intervals(core.state.clone(), config.checkpoint_interval));
-    tasks.spawn(Arc::clone(&core.free_space).monitor(Arc::clone(disk)));
+    let peers = Arc::clone(&core.peers);
+    tasks.spawn(Arc::clone(&core.free_space).monitor(Arc::clone(disk), move || peers.quorum_free_bytes()));
 }
 
 fn watch_catch_up(

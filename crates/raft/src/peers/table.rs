@@ -236,6 +236,17 @@ impl PeerTable {
         furthest.map(|(id, _)| id)
     }
 
+    /// Returns the free space that enough reachable voters have to form a quorum with this node, if that is known.
+    pub(crate) fn quorum_free_bytes(&self) -> Option<u64> {
+        let membership = self.membership();
+        let others_needed = membership.membership().voter_ids().count() / 2;
+        let voters = self.reachable().into_iter().filter(|(id, _)| is_voter(membership.membership(), *id));
+        let mut free: Vec<u64> =
+            voters.map(|(_, peer)| peer.heartbeat.free_bytes.unwrap_or(u64::MAX)).collect();
+        free.sort_unstable();
+        free.into_iter().nth_back(others_needed.checked_sub(1)?)
+    }
+
     /// Polls a non-member until the returned guard is dropped. Discards its last heartbeat, which may predate a disk
     /// wipe.
     pub(crate) fn probe(self: &Arc<Self>, node_id: u64, address: String) -> Probe {

@@ -99,29 +99,35 @@ impl FreeSpace {
         self.is_low.load(Ordering::Relaxed)
     }
 
-    /// Refreshes the budgets. If the free space is unknown, it is treated as unlimited.
-    pub(crate) fn measure(&self, disk: &dyn Disk) {
+    /// Refreshes the budgets. If the free space is unknown, it is treated as unlimited. Followers store whatever the leader
+    /// sends, so the budgets are also limited to the space that a quorum has.
+    pub(crate) fn measure(&self, disk: &dyn Disk, quorum_free_bytes: Option<u64>) {
         let free = disk.free_bytes().unwrap_or(u64::MAX);
         if self.is_frozen.load(Ordering::Relaxed) {
             return;
         }
         self.free_bytes.store(free, Ordering::Relaxed);
-        self.unclaimed_bytes.store(free, Ordering::Relaxed);
+        let usable = quorum_free_bytes.map_or(free, |quorum| quorum.min(free));
+        self.unclaimed_bytes.store(usable, Ordering::Relaxed);
         let state_bytes = self.stats.state_file_bytes.get();
         let reserve = DISK_RESERVE_BYTES.saturating_add(flush_bytes_max(state_bytes));
-        self.left_bytes.store(free.saturating_sub(reserve), Ordering::Relaxed);
+        self.left_bytes.store(usable.saturating_sub(reserve), Ordering::Relaxed);
         let largest = (PROPOSAL_BYTES_MAX as u64).saturating_mul(DISK_BYTES_PER_BYTE);
         self.is_low.store(free.saturating_sub(reserve) < largest, Ordering::Relaxed);
         self.set_full(free, reserve);
     }
 
     /// Measures periodically. Dropping the future releases its reference to the disk.
-    pub(crate) async fn monitor(self: Arc<Self>, disk: Arc<dyn Disk>) {
+    pub(crate) async fn monitor(
+        self: Arc<Self>,
+        disk: Arc<dyn Disk>,
+        quorum_free_bytes: impl Fn() -> Option<u64>,
+    ) {
         let mut ticks = interval(MEASURE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            self.measure(&*disk);
+            self.measure(&*disk, quorum_free_bytes());
         }
     }
 

@@ -262,6 +262,23 @@ async fn quorum_loss_blocks_writes_but_not_local_reads() {
     back.await.unwrap();
 }
 
+/// Regression: a leader with space filled the disks of its followers, which stopped and took the quorum with them.
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_keeps_the_reserve_of_a_quorum() {
+    let cluster = TestCluster::formed().await;
+    let leader = cluster.leader().await;
+    let followers: Vec<_> = cluster.free_bytes.iter().filter(|(id, _)| **id != leader).collect();
+    followers[0].1.store(5 << 20, Ordering::Relaxed);
+    let deadline = Instant::now() + TIMEOUT;
+    for (free, expected) in [(5 << 20, Some(ProposeError::DiskFull)), (1 << 30, None)] {
+        followers[1].1.store(free, Ordering::Relaxed);
+        while put(cluster.node(leader), 6).await.err() != expected {
+            assert!(Instant::now() < deadline, "{expected:?}");
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+}
+
 /// Regression: a leader with a full disk refused all writes although its followers had space.
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_with_full_disk_transfers_leadership() {
