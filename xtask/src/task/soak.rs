@@ -101,6 +101,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "lead_after_snapshot_install"],
     },
     Soak {
+        name: "slow-links",
+        description: "real processes catch up at 10 Mbit/s and survive failures on distant links",
+        needs: &[],
+        step: TESTS,
+        args: &["--package", "hyperion-vault", "--run-ignored", "only", "cluster::slow_links"],
+    },
+    Soak {
         name: "crawl",
         description: "no control of the web UI fails in 400 random clicks by each of three users",
         needs: NEEDS,

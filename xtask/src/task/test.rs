@@ -25,6 +25,8 @@ const HAS_NEXTEST: Step = Step::cargo(&["nextest", "--version"]);
 /// Runs each test in its own process. Concurrency is set in `.config/nextest.toml`.
 const NEXTEST: Step = Step::cargo(&["nextest", "run", "--locked", "--tests", "--no-fail-fast"]);
 const PLAIN_TESTS: Step = Step::cargo(&["test", "--locked", "--tests", "--no-fail-fast"]);
+/// Many tests wait, so one thread per core would leave a small machine idle.
+const TEST_THREADS: &str = "--test-threads=4";
 const LIST: Step = Step::cargo(&["test", "--locked", "--tests", "--quiet"]);
 
 /// Installs the prerequisites and runs the tests that match `filters`. Prints the duration of each step, the slowest
@@ -54,7 +56,7 @@ fn run_tests(root: &Path, selection: &Selection<'_>, skipped: &SkipLog) -> anyho
         // Unlike nextest, `cargo test` succeeds if a filter matches nothing.
         let listed = LIST.output_with(&[&arguments[..], &["--list"]].concat(), root)?;
         anyhow::ensure!(!listed.is_empty(), selection.no_match());
-        return PLAIN_TESTS.run_with(&arguments, &env, root);
+        return PLAIN_TESTS.run_with(&[&arguments[..], &[TEST_THREADS]].concat(), &env, root);
     }
     slowest::remove_report(root);
     let succeeded = NEXTEST.run_with(&arguments, &env, root)?;
