@@ -23,6 +23,7 @@ use std::path::Path;
 
 use database::Database;
 use exchange::Exchange;
+use futures::future::join_all;
 use hyperion_vault_audit::{Hash, Head, verify};
 use nodes::Nodes;
 use reqwest::{Method, StatusCode};
@@ -162,10 +163,11 @@ async fn opens_data_of_cluster() {
         let mut nodes = Nodes::prepare(&manifest, &[]);
         nodes.unpack(&release);
         nodes.start().await;
-        for (node, id) in nodes.all().iter().zip(1..) {
+        let checks = nodes.all().iter().zip(1..).map(async |(node, id)| {
             assert_reads_replay(&release, &manifest, node).await;
             assert_audit_log_intact(node, id).await;
-        }
+        });
+        join_all(checks).await;
         assert_changes_replay(&release, &manifest, nodes.node(2)).await;
         expect_write(nodes.node(2), "team/today").await;
         if let Some(database) = Database::connect(&manifest, nodes.node(2)).await {
