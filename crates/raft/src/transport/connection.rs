@@ -237,7 +237,11 @@ async fn open_grpc(
         .header(CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
         .body(body)
         .map_err(|error| unreachable(&error))?;
-    let response = dial::send(link, request).await.map_err(|error| unreachable(&error))?;
+    let response =
+        dial::send(link, request).await.map_err(|error| match std::error::Error::source(&error) {
+            Some(cause) => unreachable(&format!("{error}: {cause}")),
+            None => unreachable(&error),
+        })?;
     if let Some(status) = Status::from_header_map(response.headers()) {
         return Err(status.into());
     }
