@@ -6,9 +6,10 @@ use sha2::{Digest, Sha256};
 
 use crate::backup::format::{BackupWriter, Counts, FormatError, Header, read_all};
 
-const RELEASED: [&[u8]; 2] = [
+const RELEASED: [&[u8]; 3] = [
     include_bytes!("../../crates/cli/tests/released/a63a323/backup.jsonl"),
     include_bytes!("../../crates/cli/tests/released/53bdfd7/backup.jsonl"),
+    include_bytes!("../../crates/cli/tests/released/9e2d066/backup.jsonl"),
 ];
 
 /// Also decodes `input` as a bare record, because base64 hides the records of a file from the fuzzer's mutations.
