@@ -18,6 +18,8 @@ const CHANGE_UNCONFIRMED: &str = "the outcome is unknown: the cluster did not co
 const NO_LEADER: &str = "the write was not applied: no leader is reachable; retry later or at another node";
 const DISK_FULL: &str = "the write was not applied: a required node's disk is nearly full; add disk space or permanently \
     delete secrets";
+const AUDIT_DISK_FULL: &str =
+    "request rejected: the audit log's disk is nearly full; add disk space or permanently delete secrets";
 
 /// The message for KMS failures. It is part of the API contract and reveals no details.
 pub const KEYS_UNAVAILABLE: &str = "key management unavailable";
@@ -106,6 +108,12 @@ impl AppError {
             self,
             AppError::Unavailable { .. } | AppError::Unconfirmed { .. } | AppError::Misconfigured { .. }
         )
+    }
+
+    /// Returns whether the request was refused to keep the reserve of the audit log's disk.
+    #[must_use]
+    pub fn is_audit_disk_full(&self) -> bool {
+        matches!(self, AppError::Unavailable { message, .. } if message == AUDIT_DISK_FULL)
     }
 
     /// Returns whether the leader's disk had no room for the change. A smaller one may fit.
@@ -221,9 +229,7 @@ impl From<MembershipError> for AppError {
 impl From<AuditError> for AppError {
     fn from(unavailable: AuditError) -> AppError {
         let message = match unavailable {
-            AuditError::Reserved => {
-                "request rejected: the audit log's disk is nearly full; add disk space or permanently delete secrets"
-            }
+            AuditError::Reserved => AUDIT_DISK_FULL,
             _ => "request rejected: the audit log cannot be written",
         };
         AppError::unavailable(message, unavailable)

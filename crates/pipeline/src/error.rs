@@ -119,6 +119,8 @@ impl RequestError {
             }
             // Clients can cause this at will. The audit log names them.
             _ if detail == memory::EXHAUSTED => {}
+            // The server log often shares that disk. `/readyz` and the metrics report the condition.
+            _ if error.is_audit_disk_full() => {}
             _ if status.is_server_error() => {
                 tracing::error!(status = status_code, error = reason, detail, "request failed");
             }

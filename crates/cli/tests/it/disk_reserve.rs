@@ -178,6 +178,7 @@ async fn reserve_goes_to_removals_last() {
     assert_eq!(vault.request(Method::GET, "/readyz").send().await.unwrap().status(), 503);
     send(&vault, &last, "POST auth/token/revoke-self", NONE, 204).await;
 
+    assert!(!vault.log().contains("the audit log's disk is nearly full"), "refusals flood the server log");
     vault.kill();
     disk.free();
     vault.resume();
