@@ -26,6 +26,8 @@ pub const WAIT_MAX: Duration = Duration::from_secs(5);
 pub const EXHAUSTED: &str = "request memory exhausted";
 /// Requests that need no more than this never wait behind larger ones.
 pub const SMALL_BYTES_MAX: usize = 64 << 10;
+/// Encoding or zeroizing more than this on a request thread would hold up other requests.
+pub const INLINE_BYTES_MAX: usize = 2 << 20;
 
 /// The pools' fractions of the process's limit. The rest is for storage, caches, connections and the allocator.
 const SMALL_DIVISOR: u64 = 32;

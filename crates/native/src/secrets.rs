@@ -136,7 +136,7 @@ pub(crate) async fn batch_read(secrets: &Secrets, call: &mut Call) -> HandlerRes
     let permits = names.iter().map(|name| reader.permit(name)).collect::<Result<Vec<_>, _>>()?;
     let opened = secrets.read_batch(permits).await?;
     let versions: Vec<_> = opened.iter().map(|opened| Some(opened.as_ref()?.version.get())).collect();
-    let response = response::values(opened)?;
+    let response = response::values(opened).await?;
     call.audit.versions(versions);
     Ok(response)
 }

@@ -8,7 +8,9 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::StreamExt;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::memory::{RequestMemory, SMALL_BYTES_MAX, WAIT_MAX, exhausted, working_bytes};
+use hyperion_vault_app::memory::{
+    INLINE_BYTES_MAX, RequestMemory, SMALL_BYTES_MAX, WAIT_MAX, exhausted, working_bytes,
+};
 use hyperion_vault_audit::Action;
 use zeroize::Zeroizing;
 
@@ -95,7 +97,7 @@ pub(crate) async fn reserved_until_sent(response: Response, memory: Arc<RequestM
     let (head, body) = response.into_parts();
     // The connection drops a body as soon as it has taken the bytes, so they must own the reservation. Nothing is copied.
     let body = match to_bytes(body, length).await {
-        Ok(bytes) => Body::from(Bytes::from_owner(Reserved { bytes, _memory: memory })),
+        Ok(bytes) => Body::from(Bytes::from_owner(Reserved { bytes, memory })),
         Err(error) => Body::from_stream(futures::stream::iter([Err::<Bytes, _>(error)])),
     };
     Response::from_parts(head, body)
@@ -107,11 +109,22 @@ fn exact_bytes(body: &Body) -> Option<usize> {
 
 struct Reserved {
     bytes: Bytes,
-    _memory: Arc<RequestMemory>,
+    memory: Arc<RequestMemory>,
 }
 
 impl AsRef<[u8]> for Reserved {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
+    }
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        if self.bytes.len() > INLINE_BYTES_MAX
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let parts = (std::mem::take(&mut self.bytes), Arc::clone(&self.memory));
+            runtime.spawn_blocking(|| drop(parts));
+        }
     }
 }

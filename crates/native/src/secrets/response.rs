@@ -11,6 +11,7 @@ use hyperion_vault_api::secrets::{MaterialText, SecretMetadata, SecretValue, Ver
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::memory::INLINE_BYTES_MAX;
 use hyperion_vault_app::secrets::{
     DescribedSecret, ListedVersion, OpenedSecret, Page, VersionTag, batch_too_large,
 };
@@ -93,7 +94,15 @@ pub(crate) fn value(status: StatusCode, opened: OpenedSecret) -> HandlerResult {
     Ok(with_etag(respond::secret_json(status, bytes), version))
 }
 
-pub(super) fn values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
+pub(super) async fn values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
+    let bytes: usize = opened.iter().flatten().map(|opened| opened.payload.bytes()).sum();
+    if bytes <= INLINE_BYTES_MAX {
+        return encode_values(opened);
+    }
+    tokio::task::spawn_blocking(|| encode_values(opened)).await.map_err(AppError::internal)?
+}
+
+fn encode_values(opened: Vec<Option<OpenedSecret>>) -> HandlerResult {
     let values = opened.into_iter().flatten().map(value_body).collect::<Result<Vec<_>, _>>()?;
     if values.iter().map(SecretAnswer::json_bytes_max).sum::<usize>() > BATCH_RESPONSE_BYTES_MAX {
         return Err(batch_too_large().into());
