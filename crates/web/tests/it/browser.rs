@@ -11,7 +11,7 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{Html, IntoResponse, Response};
-use hyperion_vault_fixtures::{prerequisite, tools};
+use hyperion_vault_fixtures::{prerequisite, signal, tools};
 use hyperion_vault_web::{HEADERS, asset};
 use serde::Deserialize;
 use tokio::net::TcpListener;
@@ -81,10 +81,10 @@ async fn all_pages_are_accessible() {
     let mut browser = launch_browser(profile.path(), &address);
     tokio::select! {
         done = run.done.acquire_many(2) => drop(done.unwrap()),
-        status = browser.wait() => panic!("Chromium exited unexpectedly: {status:?}"),
+        status = browser.0.wait() => panic!("Chromium exited unexpectedly: {status:?}"),
         pages = run.stalled() => panic!("Chromium hung after {pages} pages"),
     }
-    browser.kill().await.unwrap();
+    drop(browser);
     server.abort();
     let problems = run.problems.lock().unwrap();
     assert_eq!(problems.len(), 2 * run.pages.len());
@@ -95,13 +95,24 @@ async fn all_pages_are_accessible() {
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-fn launch_browser(profile: &Path, address: &str) -> Child {
+/// Kills its whole process group on drop, because Debian starts Chromium as the child of a script.
+struct Browser(Child);
+
+impl Drop for Browser {
+    fn drop(&mut self) {
+        if let Some(group) = self.0.id() {
+            signal::try_send(&format!("-{group}"), "KILL");
+        }
+    }
+}
+
+fn launch_browser(profile: &Path, address: &str) -> Browser {
     let mut chromium = Command::from(prerequisite::command("chromium-headless-shell"));
     chromium.args(ARGUMENTS).arg(format!("--user-data-dir={}", profile.display())).arg(address);
     // The debugging port keeps headless Chromium running after the page loads.
     chromium.arg("--remote-debugging-port=0");
-    chromium.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
-    chromium.spawn().expect("failed to start Chromium")
+    chromium.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    Browser(chromium.spawn().expect("failed to start Chromium"))
 }
 
 async fn handle_request(State(run): State<Arc<Run>>, method: Method, uri: Uri, body: String) -> Response {
