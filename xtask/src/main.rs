@@ -44,6 +44,10 @@ fn main() -> ExitCode {
         ["pictures"] => task::pictures(root),
         ["compat", arguments @ ..] => task::compat(root, arguments),
         ["tidy"] => tidy::run(root),
+        ["--help" | "-h"] => {
+            print_line(USAGE);
+            Ok(true)
+        }
         _ => {
             print_line(USAGE);
             return ExitCode::from(2);

@@ -63,6 +63,7 @@ pub(crate) const NEEDS: &[Need] = &[
 
 /// Prerequisites of `cargo xtask lint`. mypy reads the types of the Vault clients.
 pub(crate) const LINT_NEEDS: &[Need] = &[
+    debian("git", "git", "listing the files to check"),
     PIP.tool("linters", "xtask/linters.txt", "the Python checks"),
     VAULT_CLIENTS,
     Need {

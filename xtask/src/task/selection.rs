@@ -47,13 +47,22 @@ impl<'a> Selection<'a> {
     }
 
     pub(super) fn no_match(&self) -> String {
-        format!("no test has a name that contains `{}`", self.filters.join("` or `"))
+        format!(
+            "no test outside `cargo xtask soak` has a name that contains `{}`",
+            self.filters.join("` or `")
+        )
     }
 }
 
-/// A test's name consists of module and function names, each of which appears in its package's source.
+/// A test's name consists of the names of modules and a function.
 fn may_match(sources: &str, filter: &str) -> bool {
-    filter.split(':').all(|part| sources.contains(part))
+    // A macro can take such a name from anywhere.
+    let has_generated_names = sources.lines().any(|line| line.trim_start().starts_with("fn $"));
+    let is_in_name = |(at, _): (usize, &str)| {
+        let before = sources.split_at(at).0.trim_end_matches(|c: char| c.is_alphanumeric() || c == '_');
+        has_generated_names || before.ends_with("fn ") || before.ends_with("mod ")
+    };
+    filter.split(':').all(|part| sources.match_indices(part).any(is_in_name))
 }
 
 /// Concatenates the Rust files below `directory`.
@@ -84,9 +93,19 @@ mod tests {
     }
 
     #[test]
+    fn matches_only_declared_names() {
+        let sources = "mod disk_loss; fn wiped_node_rejoins() { lockout() }";
+        assert!(may_match(sources, "loss::wiped") && may_match(sources, "disk_loss::"));
+        assert!(!may_match(sources, "lockout"));
+    }
+
+    #[test]
     fn refuses_filter_that_matches_nothing() {
         let filter = "no_such_test".to_uppercase();
         let error = Selection::new(crate::workspace_root(), &[&filter]).err().unwrap();
-        assert_eq!(error.to_string(), format!("no test has a name that contains `{filter}`"));
+        assert_eq!(
+            error.to_string(),
+            format!("no test outside `cargo xtask soak` has a name that contains `{filter}`")
+        );
     }
 }

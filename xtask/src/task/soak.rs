@@ -67,10 +67,15 @@ const SOAKS: &[Soak] = &[
             ("PROPTEST_CASES", "20000"),
             // The limit on discarded cases does not grow with the number of cases.
             ("PROPTEST_MAX_GLOBAL_REJECTS", "20000"),
-            // An unoptimized run takes hours. Debug assertions and overflow checks stay on.
-            ("CARGO_PROFILE_DEV_OPT_LEVEL", "2"),
         ]),
-        args: &["--package", "hyperion-vault-core", "--package", "hyperion-vault-crypto"],
+        // An unoptimized run takes hours. Debug assertions and overflow checks stay on.
+        args: &[
+            "--config=profile.dev.package.hyperion-vault-core.opt-level=2",
+            "--config=profile.dev.package.hyperion-vault-crypto.opt-level=2",
+            "--config=profile.dev.package.proptest.opt-level=2",
+            "--package=hyperion-vault-core",
+            "--package=hyperion-vault-crypto",
+        ],
     },
     Soak {
         name: "formats",
@@ -323,7 +328,8 @@ pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     for soak in chosen {
         print_line(&format!("\n{}: {}", soak.name, soak.description));
         let (succeeded, elapsed) = timed(|| run(soak, &env, root));
-        results.push((soak, succeeded?, elapsed));
+        let succeeded = succeeded.inspect_err(|error| print_line(&format!("error: {error:#}")));
+        results.push((soak, succeeded.unwrap_or(false), elapsed));
     }
     let table = format!("{}\n{}\n", table(&results, &seed), skipped.summary()?);
     print_line(&format!("\n{table}"));

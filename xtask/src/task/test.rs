@@ -16,7 +16,8 @@ use crate::terminal::print_line;
 const USAGE: &str = "\
 cargo xtask test [FILTER...]
 
-Runs the tests whose names contain any FILTER, such as `lockout` or `cluster::formation`. Without one, runs them all.";
+Runs the tests whose names contain any FILTER, such as `lockout` or `cluster::formation`. Without one, runs them all.
+For options such as --nocapture, use `cargo test -p CRATE`, which shares the build.";
 
 /// `--tests` leaves out the examples, benchmarks and fuzzers, which `cargo xtask lint` checks.
 const BUILD: Step = Step::cargo(&["test", "--locked", "--tests", "--no-run"]);
@@ -53,9 +54,9 @@ pub(crate) fn test(root: &Path, filters: &[&str]) -> anyhow::Result<bool> {
 fn run_tests(root: &Path, selection: &Selection<'_>, skipped: &SkipLog) -> anyhow::Result<bool> {
     let (arguments, env) = (selection.arguments(), [skipped.variable()]);
     if !HAS_NEXTEST.succeeds(root) {
-        // Unlike nextest, `cargo test` succeeds if a filter matches nothing.
-        let listed = LIST.output_with(&[&arguments[..], &["--list"]].concat(), root)?;
-        anyhow::ensure!(!listed.is_empty(), selection.no_match());
+        // Unlike nextest, `cargo test` succeeds if a filter matches nothing, or only ignored tests.
+        let list = |options: &[&str]| LIST.output_with(&[&arguments[..], options].concat(), root);
+        anyhow::ensure!(list(&["--list"])? != list(&["--list", "--ignored"])?, selection.no_match());
         return PLAIN_TESTS.run_with(&[&arguments[..], &[TEST_THREADS]].concat(), &env, root);
     }
     slowest::remove_report(root);
