@@ -161,7 +161,7 @@ async fn reserve_goes_to_removals_last() {
     })
     .await;
     admin.json("GET /v1/sys/internal/ui/mounts/secret/b").await;
-    let deleted = crate::terminal::run(&vault, &["delete", "b", "--yes"]);
+    let deleted = crate::terminal::run(&vault, &["secret", "delete", "b", "--yes"]);
     assert!(deleted.status.success(), "{deleted:?}");
 
     wait_until("the audit log refuses reads", async || {
