@@ -107,15 +107,20 @@ fn heartbeat_encoding() {
     assert_golden_response(heartbeat(), golden!("beat_1"));
 }
 
-/// Older releases rely on the same decoder to skip `has_leader_exited` and `has_stalled_commits`.
+/// Older releases rely on the same decoder to skip `has_leader_exited` and the fields after it.
 #[test]
 fn heartbeat_decoder_skips_later_fields() {
-    let exited = HeartbeatResponse { has_leader_exited: true, has_stalled_commits: true, ..heartbeat() };
+    let exited = HeartbeatResponse {
+        has_leader_exited: true,
+        has_stalled_commits: true,
+        free_bytes: Some(7),
+        ..heartbeat()
+    };
     let mut record = minicbor::to_vec(exited.clone().into_record()).unwrap();
     assert_eq!(
-        (record[0], &record[record.len() - 3..]),
-        (0x8e, &[0xf6, 0xf5, 0xf5][..]),
-        "14 fields: .., null, true, true"
+        (record[0], &record[record.len() - 4..]),
+        (0x8f, &[0xf6, 0xf5, 0xf5, 7][..]),
+        "15 fields: .., null, true, true, 7"
     );
     record[0] += 1;
     record.push(0xf5);
