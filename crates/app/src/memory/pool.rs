@@ -11,6 +11,8 @@ use super::{MemoryOwner, MemoryStats};
 
 pub(super) const OWNER_WAITERS_MAX: usize = 512;
 const WAITERS_MAX: usize = 2_048;
+/// A request this small, such as a login, passes its owner's queue if it fits. Clients behind one address share a queue.
+const UNQUEUED_BYTES_MAX: usize = 8 << 10;
 
 pub(super) struct Pool(Mutex<State>);
 
@@ -160,7 +162,9 @@ impl Holding {
             return true;
         }
         let (claim, mut state) = (self.claim(bytes), self.pool.lock());
-        let is_granted = (claim.held > 0 || !state.queues.contains_key(&self.owner)) && state.fits(claim);
+        let is_next =
+            claim.held > 0 || bytes <= UNQUEUED_BYTES_MAX || !state.queues.contains_key(&self.owner);
+        let is_granted = is_next && state.fits(claim);
         if is_granted {
             state.resize(self.owner, 0, bytes);
             self.bytes.fetch_add(bytes, Ordering::Relaxed);

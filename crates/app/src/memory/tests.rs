@@ -89,6 +89,16 @@ async fn an_unread_response_larger_than_the_pool_blocks_only_its_owner() {
     assert!(take(&budget, 2, 4 * MIB).await.is_some());
 }
 
+/// Regression test: stalled uploads delayed the logins of every client at their address.
+#[tokio::test(start_paused = true)]
+async fn a_tiny_request_passes_the_queue() {
+    let budget = budget();
+    let _stalled: Vec<_> = std::iter::from_fn(|| take(&budget, 1, 64_000).now_or_never()).collect();
+    let mut queued = Box::pin(take(&budget, 1, 64_000));
+    assert!((&mut queued).now_or_never().is_none());
+    assert!(take(&budget, 1, 200).now_or_never().flatten().is_some());
+}
+
 proptest! {
     #[test]
     fn growing_requests_finish_and_exceed_the_pool_by_at_most_one(
