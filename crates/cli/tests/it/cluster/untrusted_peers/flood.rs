@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
+use hyperion_vault_fixtures::wait::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -125,7 +126,9 @@ async fn member_rejoins_during_connection_flood() {
     fixture.cluster.wait_voter(follower).await;
     drop(floods);
     let heartbeat = frames::heartbeat(&newcomer(OUTSIDER, leader));
-    let stream = dialler_for(OUTSIDER).connect(fixture.port(leader)).await.unwrap();
+    // The flood's tasks end asynchronously, and the node has yet to see their connections close.
+    let (outsider, port) = (dialler_for(OUTSIDER), fixture.port(leader));
+    let stream = until("a handshake slot is released", async || outsider.connect(port).await.ok()).await;
     assert!(call_over(stream, &heartbeat).await.is_ok(), "handshake slots were not released");
     let others = fixture.cluster.others(&[follower]);
     fixture.end_with(&others).await;
