@@ -2,21 +2,16 @@
 //! data.
 //!
 //! The stored key ID is `pkcs11:` followed by the key's label. It omits the token, whose label may differ between
-//! replicas of an HSM. A wrapped key is:
-//!
-//! ```text
-//! format u8 | IV, 12 bytes | encrypted key, 32 bytes | tag, 16 bytes
-//! ```
+//! replicas of an HSM.
 
 mod failure;
+mod gcm;
 mod token;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cryptoki::mechanism::Mechanism;
-use cryptoki::mechanism::aead::GcmParams;
 use cryptoki::object::ObjectHandle;
 use cryptoki::session::Session;
 use hyperion_vault_core::ports::Entropy;
@@ -25,6 +20,7 @@ use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
 
 use self::failure::{Failure, may_be_wrong_tag};
+use self::gcm::{Encryptor, IV_BYTES, decrypt};
 use self::token::Token;
 use crate::observe::Operation;
 use crate::provider::{
@@ -32,10 +28,6 @@ use crate::provider::{
 };
 
 const KEY_ID_PREFIX: &str = "pkcs11:";
-const FORMAT: u8 = 1;
-const IV_BYTES: usize = 12;
-const TAG_BYTES: usize = 16;
-const TAG_BITS: u32 = 128;
 /// Domain separator for the associated data.
 const DOMAIN: &[u8] = b"hyperion-vault pkcs11 data key, v1\0";
 /// Maximum number of concurrent calls, and so of sessions. A call cannot be cancelled, so this also bounds the threads
@@ -58,6 +50,7 @@ pub struct Pkcs11Provider {
     token: Arc<Token>,
     key_label: String,
     slots: Arc<Semaphore>,
+    encryptor: Arc<Encryptor>,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -69,6 +62,7 @@ impl Pkcs11Provider {
             token: Arc::new(Token::new(config.module, config.token_label, &config.pin)),
             key_label: config.key_label,
             slots: Arc::new(Semaphore::new(SESSIONS_MAX)),
+            encryptor: Arc::default(),
             entropy,
         }
     }
@@ -117,11 +111,18 @@ impl KeyProvider for Pkcs11Provider {
     ) -> Result<DataKey, KmsError> {
         let label = wrapped.key_id.strip_prefix(KEY_ID_PREFIX).unwrap_or(&wrapped.key_id);
         let (bytes, aad, test_iv) = (wrapped.bytes.clone(), associated_data(context), self.random_iv());
+        let encryptor = Arc::clone(&self.encryptor);
         self.with_key(label, move |session, key| match decrypt(session, key, &aad, &bytes) {
             // Modules report a wrong tag with general error codes too. If the key works and the data
             // fails a second time, the data is at fault.
             Err(Failure::Call(error)) if may_be_wrong_tag(&error) => {
-                let sample = encrypt(session, key, test_iv, DOMAIN, &DataKey::from_bytes(&[0; KEY_BYTES]))?;
+                let sample = encryptor.encrypt(
+                    session,
+                    key,
+                    test_iv,
+                    DOMAIN,
+                    &DataKey::from_bytes(&[0; KEY_BYTES]),
+                )?;
                 decrypt(session, key, DOMAIN, &sample)?;
                 decrypt(session, key, &aad, &bytes).map_err(|failure| match failure {
                     Failure::Call(error) if may_be_wrong_tag(&error) => Failure::Tampered,
@@ -166,7 +167,8 @@ impl Backend for Pkcs11Provider {
     ) -> Result<WrappedDataKey, KmsError> {
         let (data_key, aad, iv) =
             (DataKey::from_bytes(key.expose()), associated_data(context), self.random_iv());
-        let wrap = move |session: &Session, key| encrypt(session, key, iv, &aad, &data_key);
+        let encryptor = Arc::clone(&self.encryptor);
+        let wrap = move |session: &Session, key| encryptor.encrypt(session, key, iv, &aad, &data_key);
         Ok(WrappedDataKey { key_id: self.key_id(), bytes: self.with_key(&self.key_label, wrap).await? })
     }
 
@@ -181,31 +183,4 @@ impl Backend for Pkcs11Provider {
 
 fn associated_data(context: &EncryptionContext) -> Vec<u8> {
     [DOMAIN, &context.encode()].concat()
-}
-
-/// Stores the IV as it is after the call, because some HSMs replace it with their own.
-fn encrypt(
-    session: &Session,
-    key: ObjectHandle,
-    mut iv: [u8; IV_BYTES],
-    aad: &[u8],
-    data_key: &DataKey,
-) -> Result<Vec<u8>, Failure> {
-    let encrypted = session.encrypt(&aes_gcm(&mut iv, aad)?, key, data_key.expose())?;
-    if encrypted.len() != KEY_BYTES + TAG_BYTES {
-        return Err(Failure::Setup("the module's AES-GCM output has a non-standard layout".to_owned()));
-    }
-    Ok([&[FORMAT], iv.as_slice(), &encrypted].concat())
-}
-
-fn decrypt(session: &Session, key: ObjectHandle, aad: &[u8], wrapped: &[u8]) -> Result<DataKey, Failure> {
-    let parts = wrapped.strip_prefix(&[FORMAT]).and_then(<[u8]>::split_first_chunk::<IV_BYTES>);
-    let parts = parts.filter(|(_, encrypted)| encrypted.len() == KEY_BYTES + TAG_BYTES);
-    let (&(mut iv), encrypted) = parts.ok_or(Failure::Tampered)?;
-    let plaintext = Zeroizing::new(session.decrypt(&aes_gcm(&mut iv, aad)?, key, encrypted)?);
-    plaintext.as_slice().try_into().map(DataKey::from_bytes).map_err(|_| Failure::Tampered)
-}
-
-fn aes_gcm<'a>(iv: &'a mut [u8], aad: &'a [u8]) -> Result<Mechanism<'a>, Failure> {
-    Ok(Mechanism::AesGcm(GcmParams::new(iv, aad, std::ffi::c_ulong::from(TAG_BITS).into())?))
 }

@@ -110,7 +110,7 @@ fn advice(code: RvError) -> &'static str {
         RvError::PinLocked | RvError::PinExpired | RvError::UserPinNotInitialized => "reset the user PIN",
         RvError::KeyFunctionNotPermitted => "the key must allow CKA_ENCRYPT and CKA_DECRYPT",
         RvError::MechanismInvalid | RvError::MechanismParamInvalid | RvError::KeyTypeInconsistent => {
-            "the token and key must support CKM_AES_GCM with a 12-byte IV and associated data"
+            "the token and key must support CKM_AES_GCM with associated data"
         }
         _ => "see the HSM's documentation for this error",
     }

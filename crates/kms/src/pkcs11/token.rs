@@ -115,7 +115,7 @@ impl Token {
             [] => return Err(Failure::NoToken(self.label.clone())),
             _ => return Err(Failure::Setup(format!("several tokens have the label {:?}", self.label))),
         };
-        let login = module.open_ro_session(slot)?;
+        let login = open_session(&module, slot)?;
         ignoring(RvError::UserAlreadyLoggedIn, login.login(UserType::User, Some(&self.pin)))?;
         Ok(Connection {
             module,
@@ -135,7 +135,7 @@ impl Connection {
         operation: &impl Fn(&Session, ObjectHandle) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let idle = lock(&self.idle).pop();
-        let session = idle.map_or_else(|| self.module.open_ro_session(self.slot), Ok)?;
+        let session = idle.map_or_else(|| open_session(&self.module, self.slot), Ok)?;
         let result = operation(&session, self.key(&session, key_label)?)?;
         lock(&self.idle).push(session);
         Ok(result)
@@ -158,10 +158,17 @@ impl Connection {
     }
 }
 
+/// CloudHSM has no read-only sessions.
+fn open_session(module: &Pkcs11, slot: Slot) -> Result<Session, Error> {
+    module.open_ro_session(slot).or_else(|error| module.open_rw_session(slot).map_err(|_| error))
+}
+
 /// A session that was logged out finds no private keys, which must not be reported as a missing key.
 fn missing_key(session: &Session) -> Result<Failure, Error> {
     Ok(match session.get_session_info()?.session_state() {
-        SessionState::RoPublic => Error::Pkcs11(RvError::UserNotLoggedIn, Function::FindObjects).into(),
+        SessionState::RoPublic | SessionState::RwPublic => {
+            Error::Pkcs11(RvError::UserNotLoggedIn, Function::FindObjects).into()
+        }
         _ => Failure::Setup("the token has no AES key with this label".to_owned()),
     })
 }

@@ -116,3 +116,33 @@ async fn rejected_pin_is_not_tried_again() {
     hsm.set_removed(true);
     assert_eq!(provider.health().await, Err(rejected));
 }
+
+/// Returns a provider whose module is `hsm_shim.c` with `behavior`.
+fn behind_shim(hsm: &Hsm, behavior: &str) -> Pkcs11Provider {
+    let module = hsm.tokens.with_file_name(format!("{behavior}.so"));
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", &format!("-D{behavior}"), &format!("-DMODULE={MODULE:?}")]);
+    compiler.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/hsm_shim.c"), "-ldl", "-o"]).arg(&module);
+    assert!(compiler.status().unwrap().success());
+    Pkcs11Provider::new(Pkcs11Config { module, ..config(KEY_LABELS[0]) }, entropy())
+}
+
+#[tokio::test]
+async fn module_may_generate_the_iv() {
+    let Some(hsm) = Hsm::in_subprocess("pkcs11::module_may_generate_the_iv") else { return };
+    let (plain, other, context) = (hsm.provider(KEY_LABELS[0]), context("b", 1), context("a", 1));
+    for (behavior, format) in [("OVERWRITES", 1), ("APPENDS", 2)] {
+        let provider = behind_shim(&hsm, behavior);
+        let first = provider.generate_data_key(&context).await.unwrap();
+        let second = provider.rewrap_data_key(&first.wrapped, &context).await.unwrap();
+        assert_eq!(second.bytes[0], format);
+        assert_ne!(first.wrapped.bytes, second.bytes, "{behavior} repeated an IV");
+        assert_eq!(
+            plain.unwrap_data_key(&second, &context).await.unwrap().expose(),
+            first.plaintext.expose()
+        );
+        assert!(matches!(provider.unwrap_data_key(&second, &other).await, Err(KmsError::Tampered { .. })));
+    }
+    let refused = behind_shim(&hsm, "KEEPS_ZEROS").health().await.unwrap_err();
+    assert!(refused.to_string().contains("does not generate one"), "{refused}");
+}
