@@ -86,6 +86,20 @@ groups:
         annotations:
           summary: The KMS is unreachable; reads succeed only while their data keys are cached
           action: See docs/key-management.md.
+      - alert: VaultStoredKeyUnreadable
+        expr: hyperion_vault_kms_unreadable_keys > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The KMS refuses to unwrap a stored key
+          action: Don't restart the node. Run hyperion-vault kms verify. See docs/key-verification.md.
+      - alert: VaultCompactionPending
+        expr: hyperion_vault_compaction_pending == 1
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: A node has not erased replaced data from its files
+          action: Check its log and free disk space. See docs/key-verification.md.
       - alert: VaultRecoveryIncomplete
         expr: hyperion_vault_recovery_pending_versions > 0
         for: 6h

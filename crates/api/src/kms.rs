@@ -98,3 +98,51 @@ pub struct RecoveryCoverage {
     pub outdated_versions: u64,
     pub integrity_key_covered: bool,
 }
+
+/// `POST` and `GET /v1/admin/kms/verify`: what the members have observed in the latest verification.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyVerification {
+    /// `null` if no member has run a verification since it started.
+    pub started_at: Option<String>,
+    /// Whether a member is still working. Poll until this is false.
+    pub running: bool,
+    /// Whether every member has unwrapped every stored key.
+    pub verified: bool,
+    pub nodes: Vec<NodeVerification>,
+    pub keys: Vec<MasterKeyUse>,
+    /// While there are any, nothing is safe to retire.
+    pub blockers: Vec<String>,
+    /// What the verification cannot know, and what to do about unreadable keys.
+    pub notes: Vec<String>,
+}
+
+/// One member's progress. The counts include the integrity key.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeVerification {
+    pub node_id: u64,
+    pub verified: bool,
+    pub total_keys: u64,
+    pub tested_keys: u64,
+    pub unreadable_keys: u64,
+    pub problems: Vec<String>,
+}
+
+/// What depends on a master key, or on one of its versions.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MasterKeyUse {
+    pub key_id: String,
+    /// `null` stands for the whole key.
+    pub version: Option<u64>,
+    /// `current`, `in_use`, `unproven`, `needed_by_backups` or `safe_to_retire`. It covers all earlier versions too.
+    pub status: String,
+    pub stored_keys: u64,
+    pub unreadable_keys: u64,
+    /// The scheduled backups that need this version or an earlier one.
+    pub backups: Vec<String>,
+}

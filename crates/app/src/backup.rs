@@ -8,11 +8,15 @@ mod directory;
 mod engines;
 pub mod format;
 mod grants;
+mod mount_keys;
+mod needed_keys;
+mod offline;
 mod plan;
+mod readable;
 mod recover;
 mod restore;
+mod retention;
 mod rotations;
-mod s3;
 mod schedule;
 mod spool;
 mod take;
@@ -27,16 +31,18 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::time::Seconds;
+use hyperion_vault_engine::Engine;
 use hyperion_vault_kms::KeyProvider;
 use tokio::sync::{Mutex, Semaphore};
 
 pub use check::RequiredKmsKey;
 pub use directory::BackupDirectory;
-pub use plan::{Difference, Names, PLAN_NAMES_MAX, Plan};
+pub use offline::{OfflineError, back_up_offline};
+pub use plan::{Difference, Kind, Names, PLAN_NAMES_MAX, Plan};
 pub use recover::{RecoverError, RecoveryReport, Unrecoverable, recover, verify_recoverable};
 pub use restore::{PAUSE_WARNING, Preview, SHARED_TARGET_WARNING};
 pub use rotations::RotationSummary;
-pub use s3::{S3Backups, S3Location};
 pub use schedule::{BackupName, BackupStore, Schedule, StoreError};
 pub use spool::{SPOOL_IDLE_MAX, SpooledBackup};
 pub use take::BackupStream;
@@ -49,13 +55,17 @@ use crate::replica::Replica;
 /// Maximum concurrent backups per node. Each one prevents the database from reusing the pages of its view.
 const BACKUPS_MAX: usize = 4;
 
+#[derive(Clone)]
 pub struct BackupDependencies {
     pub replica: Arc<Replica>,
     pub grants: Arc<GrantVerifier>,
+    /// Must not be cached, because a cached data key says nothing about its master key.
     pub keys: Arc<dyn KeyProvider>,
     pub entropy: Arc<dyn Entropy>,
     /// Directory that holds uploads while they are verified and staged.
     pub spool_dir: PathBuf,
+    /// Their declarations name their rows in a preview.
+    pub engines: Vec<Arc<dyn Engine>>,
 }
 
 /// Creates and restores backups.
@@ -63,6 +73,8 @@ pub struct Backups {
     dependencies: BackupDependencies,
     taking: Arc<Semaphore>,
     restoring: Mutex<()>,
+    /// How long a disabled mount can be recovered.
+    retention: Seconds,
 }
 
 /// The scope and options of a restore.
@@ -137,7 +149,23 @@ impl RestoreRequest {
 impl Backups {
     #[must_use]
     pub fn new(dependencies: BackupDependencies) -> Backups {
-        Backups { dependencies, taking: Arc::new(Semaphore::new(BACKUPS_MAX)), restoring: Mutex::new(()) }
+        Backups {
+            dependencies,
+            taking: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            restoring: Mutex::new(()),
+            retention: Seconds::ZERO,
+        }
+    }
+
+    /// Sets how long a restored mount that is disabled can be recovered.
+    #[must_use]
+    pub fn with_deleted_retention(self, retention: Seconds) -> Backups {
+        Backups { retention, ..self }
+    }
+
+    /// Whether this node is checking or staging a restore.
+    pub(crate) fn is_restoring(&self) -> bool {
+        self.restoring.try_lock().is_err()
     }
 
     /// Returns the name that a backup taken now would have.

@@ -9,6 +9,7 @@ use hyperion_vault_kms::{KeyProvider, ProviderKind};
 
 use crate::error::AppError;
 use crate::key_move::{KeyMove, UnconfirmedNode};
+use crate::key_verification::KeyVerifier;
 use crate::recovery_key::{Coverage, RecoveryKeys};
 use crate::replica::Replica;
 use crate::rewrap::sealing_key_id;
@@ -21,6 +22,7 @@ pub struct KeyStatus {
     pub key_move: Option<Arc<KeyMove>>,
     /// `None` without recovery recipients.
     pub recovery: Option<Arc<RecoveryKeys>>,
+    pub verifier: Arc<KeyVerifier>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 pub use hyperion_vault_cluster::{
-    ClusterStatus, MemberChange, MemberStatus, MembershipError, ProposeError, Role,
+    ClusterStatus, CompactionStatus, MemberChange, MemberStatus, MembershipError, ProposeError, Role,
 };
 pub use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_core::state::{Command, Outcome, Rows};
@@ -79,6 +79,11 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// Checks that this node can serve both reads and writes.
     fn check_ready(&self) -> Result<(), String>;
+
+    /// Returns this node's progress with the compaction requests in the replicated state.
+    fn compaction(&self) -> CompactionStatus {
+        CompactionStatus::default()
+    }
 
     /// Fails if low disk space means that clients should use another node.
     fn check_disk_space(&self) -> Result<(), String> {

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::AppError;
+use crate::key_guard::explained;
 use crate::key_move::KeyMove;
 use crate::ports::{ProposeError, View};
 use crate::replica::{ChangeError, Replica};
@@ -81,9 +82,9 @@ impl RewrapPasses {
         // Check first to avoid an unnecessary KMS call.
         self.replica.check_state(may_begin).await?;
         if let Some(key_move) = &self.key_move {
-            key_move.confirm().await?;
+            key_move.confirm().await.map_err(explained)?;
         }
-        let current = self.keys.current_key().await?;
+        let current = self.keys.current_key().await.map_err(explained)?;
         let pending = rewrap::pending_under(&*self.replica.view(), Some(&current.key_id))?;
         let rotation_at = match current.rotated_at {
             // Without the rotation time, we cannot be sure that nothing needs rewrapping.
@@ -136,8 +137,19 @@ impl RewrapPasses {
             Err(_) => (None, None),
         };
         let view = self.replica.view();
-        let (rewrap_state, pending) =
-            (rewrap::get(&*view)?, rewrap::pending_under(&*view, key_id.as_deref())?);
+        let rewrap_state = rewrap::get(&*view)?;
+        let recorded = rewrap_state.as_ref().map(|state| &state.target);
+        let pending = match (key_id, rotated_at.flatten()) {
+            // No pass has targeted this rotation yet.
+            (Some(kms_key_id), rotation_at @ Some(_))
+                if recorded.is_none_or(|target| {
+                    target.kms_key_id != kms_key_id || target.rotation_at < rotation_at
+                }) =>
+            {
+                rewrap::pending_at(&*view, &WrapEpoch { kms_key_id, rotation_at })?
+            }
+            (key_id, _) => rewrap::pending_under(&*view, key_id.as_deref())?,
+        };
         let known = || rewrap_state.as_ref().and_then(|rewrap_state| rewrap_state.target.rotation_at);
         let latest_rotation_at = rotated_at.unwrap_or_else(known);
         Ok(RewrapProgress { enabled: self.enabled, rewrap_state, pending, latest_rotation_at })

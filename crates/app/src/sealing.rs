@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hyperion_vault_core::generator::Generator;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretId, VersionNumber};
-use hyperion_vault_core::state::table::rewrap;
+use hyperion_vault_core::state::table::{meta, rewrap};
 use hyperion_vault_crypto::{
     AssociatedData, EncryptionContext, GENERATED_RANDOM_BYTES, NONCE_BYTES, Plaintext, SecretPayload,
     generate_from_alphabet, generate_with_required, generated_value, open, seal,
@@ -88,7 +88,10 @@ impl Sealing {
     ) -> Result<SealedVersion, AppError> {
         meter::charge_value(aad.name)?;
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
-        let known = rewrap::get(&**view)?.map(|rewrap| rewrap.target);
+        let known = match rewrap::get(&**view)? {
+            Some(rewrap) => Some(rewrap.target),
+            None => meta::integrity_key(&**view)?.map(|key| key.epoch()),
+        };
         let plaintext = payload.encode().map_err(AppError::internal)?;
         let context = EncryptionContext::for_version(aad.name, aad.version);
         let data_key = self.wrapping_provider(view)?.generate_data_key(&context).await?;

@@ -72,7 +72,7 @@ pub(crate) fn run(args: &ClusterArgs) -> anyhow::Result<()> {
 }
 
 /// The state file in `data_dir`, honouring `VAULT_DB_PATH` as the server does.
-fn state_file_in(data_dir: &Path) -> PathBuf {
+pub(crate) fn state_file_in(data_dir: &Path) -> PathBuf {
     let db_path = environment()
         .find(|(name, _)| name == settings_table::DB_PATH.name)
         .map(|(_, path)| PathBuf::from(path));

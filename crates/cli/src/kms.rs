@@ -1,5 +1,8 @@
 //! `hyperion-vault kms`: KMS checks, status and rewrapping.
 
+mod keys;
+mod verify;
+
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -29,7 +32,10 @@ enum KmsCommand {
     Rewrap(RewrapArgs),
     RewrapStatus(RewrapStatusArgs),
     Status(StatusArgs),
+    Verify(verify::VerifyArgs),
     Check(CheckArgs),
+    Keys(keys::KeysArgs),
+    ReplaceKey(keys::ReplaceKeyArgs),
 }
 
 /// Test the KMS configuration and permissions.
@@ -80,6 +86,9 @@ struct RewrapStatusArgs {
 pub(crate) fn run(args: &KmsArgs) -> anyhow::Result<ExitCode> {
     match &args.command {
         KmsCommand::Check(CheckArgs {}) => check(),
+        KmsCommand::Verify(args) => verify::run(args).map(|()| ExitCode::SUCCESS),
+        KmsCommand::Keys(args) => keys::show(args).map(|()| ExitCode::SUCCESS),
+        KmsCommand::ReplaceKey(args) => keys::replace(args).map(|()| ExitCode::SUCCESS),
         KmsCommand::Status(args) => status(args).map(|()| ExitCode::SUCCESS),
         KmsCommand::Rewrap(args) => rewrap(args).map(|()| ExitCode::SUCCESS),
         KmsCommand::RewrapStatus(args) => rewrap_status(args).map(|()| ExitCode::SUCCESS),

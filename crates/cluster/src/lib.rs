@@ -10,4 +10,4 @@ mod status;
 pub use lineage::LineageId;
 pub use membership::{MemberChange, MembershipError, node_list};
 pub use proposal::{PROPOSE_TIMEOUT, ProposeError};
-pub use status::{ClusterStatus, MemberStatus, Role};
+pub use status::{ClusterStatus, CompactionStatus, MemberStatus, Role};

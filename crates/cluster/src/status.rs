@@ -71,3 +71,12 @@ pub enum Role {
     /// Has shut down.
     Stopped,
 }
+
+/// One node's progress with the requests to erase replaced data from its files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CompactionStatus {
+    /// The number of the last completed request.
+    pub completed: u64,
+    /// Why the last attempt failed. The node tries again by itself.
+    pub obstacle: Option<String>,
+}

@@ -22,6 +22,16 @@ pub struct WrapEpoch {
     pub rotation_at: Option<Timestamp>,
 }
 
+/// A master key, or one of its versions.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct KeyVersion {
+    #[n(0)]
+    pub key_id: String,
+    /// `None` stands for the whole key.
+    #[n(1)]
+    pub version: Option<u64>,
+}
+
 /// A unique, fixed-size epoch identifier for use in row keys.
 pub type WrapEpochId = [u8; 16];
 

@@ -72,6 +72,11 @@ pub trait Backend: KeyProvider {
 
     /// Renews credentials that are about to expire. Call this about once a second, also while the vault is idle.
     async fn renew_credentials(&self) {}
+
+    /// Returns the cluster ID that the KMS reports, if it is a vault.
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        Ok(None)
+    }
 }
 
 /// A type of KMS.
@@ -111,8 +116,24 @@ impl ProviderKind {
         }
     }
 
+    /// Whether a key ID is only a name, so that it can come to stand for other key material.
+    #[must_use]
+    pub fn has_reusable_ids(self) -> bool {
+        match self {
+            ProviderKind::Pkcs11 | ProviderKind::Transit => true,
+            ProviderKind::Aws | ProviderKind::Local => false,
+        }
+    }
+
+    /// Whether keys have versions that a wrapped key does not reveal.
+    #[must_use]
+    pub fn hides_versions(self) -> bool {
+        self == ProviderKind::Aws
+    }
+
     /// Explains how to make a master key of this kind available for unwrapping.
-    pub(crate) fn setup_advice(self) -> &'static str {
+    #[must_use]
+    pub fn setup_advice(self) -> &'static str {
         match self {
             ProviderKind::Aws => "set VAULT_KMS_KEY_ID to use AWS KMS",
             ProviderKind::Pkcs11 => "set VAULT_PKCS11_MODULE and the related settings to use the HSM",
@@ -131,6 +152,17 @@ pub struct WrappedDataKey {
     pub key_id: String,
     /// Opaque ciphertext.
     pub bytes: Vec<u8>,
+}
+
+impl WrappedDataKey {
+    /// Returns the version of the master key. Only Transit reveals it, in the prefix `vault:vN:`.
+    #[must_use]
+    pub fn key_version(&self) -> Option<u64> {
+        let text = std::str::from_utf8(&self.bytes)
+            .ok()
+            .filter(|_| ProviderKind::of(&self.key_id) == ProviderKind::Transit)?;
+        text.strip_prefix("vault:v")?.split_once(':')?.0.parse().ok()
+    }
 }
 
 /// A new data key in plaintext and wrapped form.
@@ -275,5 +307,9 @@ impl<P: Backend + ?Sized> Backend for Arc<P> {
 
     async fn renew_credentials(&self) {
         (**self).renew_credentials().await;
+    }
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        (**self).cluster_id().await
     }
 }

@@ -294,4 +294,8 @@ impl<P: Backend> Backend for RetryingKeyProvider<P> {
     async fn renew_credentials(&self) {
         self.provider.renew_credentials().await;
     }
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        self.call(&self.service, Operation::CurrentKey, || self.provider.cluster_id()).await
+    }
 }

@@ -1,12 +1,17 @@
-//! Handlers for the KMS status and for rewrapping data keys.
+//! Handlers for the KMS status, and for verifying and rewrapping data keys.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::kms::{EndedRewrapPass, KmsStatus, RewrapAnswer, RewrapPass, RewrapStatus};
+use hyperion_vault_api::kms::{
+    EndedRewrapPass, KeyVerification, KmsStatus, MasterKeyUse, NodeVerification, RewrapAnswer, RewrapPass,
+    RewrapStatus,
+};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::key_status::{KeyReport, KeyStatus};
+use hyperion_vault_app::key_verification::{KeyVerdict, NodeVerdict, Retirement, Verification};
 use hyperion_vault_app::rewrap::{RewrapPasses, RewrapProgress};
 use hyperion_vault_core::state::table::rewrap::{EndedPass, Pass};
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
@@ -27,6 +32,53 @@ pub(crate) async fn rewrap_status(rewrap_passes: &RewrapPasses, call: &mut Call)
 pub(crate) async fn key_status(key_status: &KeyStatus, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     Ok(respond::json(StatusCode::OK, &kms_status(key_status.report(permit).await?)))
+}
+
+pub(crate) async fn verify(key_status: &KeyStatus, call: &mut Call) -> HandlerResult {
+    let permit = call.admin()?;
+    let [compact] = call.query(["compact"])?;
+    let compact = parse_flag("compact", compact.as_deref())?;
+    let started = key_status.verifier.start(permit, compact, &mut call.audit).await?;
+    Ok(respond::json(StatusCode::OK, &key_verification(started)))
+}
+
+pub(crate) async fn verification(key_status: &KeyStatus, call: &mut Call) -> HandlerResult {
+    let permit = call.admin()?;
+    Ok(respond::json(StatusCode::OK, &key_verification(key_status.verifier.report(permit).await?)))
+}
+
+fn key_verification(verification: Verification) -> KeyVerification {
+    let Verification { started_at, nodes, keys, blockers, notes } = verification;
+    let mut report = KeyVerification::default();
+    (report.started_at, report.blockers, report.notes) = (time(started_at), blockers, notes);
+    report.running = nodes.iter().any(|node| node.is_running);
+    report.verified = nodes.iter().all(|node| node.is_verified);
+    report.nodes = nodes.into_iter().map(node_verification).collect();
+    report.keys = keys.into_iter().map(master_key_use).collect();
+    report
+}
+
+fn node_verification(verdict: NodeVerdict) -> NodeVerification {
+    let mut node = NodeVerification::default();
+    (node.node_id, node.verified, node.problems) = (verdict.node_id, verdict.is_verified, verdict.problems);
+    (node.total_keys, node.tested_keys, node.unreadable_keys) =
+        (verdict.total, verdict.tested, verdict.unreadable);
+    node
+}
+
+fn master_key_use(verdict: KeyVerdict) -> MasterKeyUse {
+    let status = match verdict.retirement {
+        Retirement::Current => "current",
+        Retirement::InUse => "in_use",
+        Retirement::Unproven => "unproven",
+        Retirement::NeededByBackups => "needed_by_backups",
+        Retirement::Safe => "safe_to_retire",
+    };
+    let mut key = MasterKeyUse::default();
+    (key.key_id, key.version, key.status) = (verdict.key.key_id, verdict.key.version, status.to_owned());
+    (key.stored_keys, key.unreadable_keys) = (verdict.stored, verdict.unreadable);
+    key.backups = verdict.backups.into_iter().collect();
+    key
 }
 
 fn kms_status(report: KeyReport) -> KmsStatus {

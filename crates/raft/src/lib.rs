@@ -57,7 +57,10 @@ mod types;
 
 pub use config::{NodeConfig, RANDOM_ID_BYTES, RandomIds};
 pub use consensus::Leadership;
-pub use disk::{DataDir, DataDirError, DatabaseFile, Disk, FileSystem, OpenFile, PresenceCheck, Quarantine};
+pub use disk::{
+    DataDir, DataDirError, DatabaseFile, Disk, FileSystem, OpenFile, PresenceCheck, Quarantine,
+    StateReplacement,
+};
 pub use executor::{Executor, with_executor};
 pub use fault::{Fault, OnFault};
 pub use identity::{Boot, LineageId};
@@ -70,7 +73,8 @@ pub use proposal::ProposeError;
 pub use state::{Applied, StateView};
 pub use stats::{Counter, StorageStats};
 pub use storage::{
-    CheckReport, RecoverError, Recovery, SalvageError, check, inspect_offline, recover, salvage,
+    CheckReport, RecoverError, Recovery, SalvageError, check, inspect_offline, recover, replay_offline,
+    salvage,
 };
 
 /// Entry points for the fuzz targets. Each panics if its input violates an invariant.

@@ -1,7 +1,10 @@
 //! Storage statistics for metrics and tests.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+use hyperion_vault_cluster::CompactionStatus;
 
 /// A monotonic counter.
 #[derive(Debug, Default)]
@@ -86,4 +89,18 @@ pub struct StorageStats {
     pub log_file_bytes: Gauge,
     /// Length of the state file, in bytes.
     pub state_file_bytes: Gauge,
+    compaction: Mutex<CompactionStatus>,
+}
+
+impl StorageStats {
+    /// Returns the progress of requested compactions.
+    #[must_use]
+    pub fn compaction(&self) -> CompactionStatus {
+        self.compaction.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_compaction(&self, completed: u64, obstacle: Option<String>) {
+        *self.compaction.lock().unwrap_or_else(PoisonError::into_inner) =
+            CompactionStatus { completed, obstacle };
+    }
 }

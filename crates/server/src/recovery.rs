@@ -2,14 +2,16 @@
 
 use std::path::Path;
 
+use hyperion_vault_app::backup::{OfflineError, back_up_offline};
 use hyperion_vault_app::recovery::{AdminRecoveryError, write_admin_recovery};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_kms::KeyProvider;
+use hyperion_vault_kms::{Identities, KeyProvider};
 use hyperion_vault_raft::{
-    DataDir, DataDirError, Disk, RecoverError, SalvageError, check, inspect_offline, recover, salvage,
+    DataDir, DataDirError, Disk, RecoverError, SalvageError, check, inspect_offline, recover, replay_offline,
+    salvage,
 };
 use zeroize::Zeroizing;
 
@@ -33,6 +35,8 @@ pub enum RecoveryError {
     NotPrepared,
     #[error(transparent)]
     Admin(#[from] AdminRecoveryError),
+    #[error(transparent)]
+    Backup(#[from] OfflineError),
 }
 
 /// Turns a stopped node into a single-member cluster with a new lineage, which its former peers cannot join. Blocks the
@@ -46,6 +50,20 @@ pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery
 /// Discards the secrets of a stopped single node that have no intact copy, and returns their names. Blocks.
 pub fn salvage_node(state_file: &Path) -> Result<Vec<SecretName>, RecoveryError> {
     Ok(salvage(&open_existing(state_file)?)?)
+}
+
+/// Writes a backup of a stopped node, including the entries that are only in its log. Needs a recovery key instead of
+/// the KMS, and changes no file of the node. Blocks.
+pub fn back_up_node(
+    state_file: &Path,
+    identities: &Identities,
+    out: impl std::io::Write,
+) -> Result<(), RecoveryError> {
+    if !DataDir::exists_for_state_file(state_file)? {
+        return Err(RecoveryError::Missing(state_file.display().to_string()));
+    }
+    let files = DataDir::for_state_file(state_file)?;
+    replay_offline(&files, |view, index| Ok(back_up_offline(&view, index, identities, out)?))
 }
 
 fn open_existing(state_file: &Path) -> Result<DataDir, RecoveryError> {

@@ -259,6 +259,7 @@ impl Components {
         let consensus = Arc::new(RaftConsensus(Arc::clone(&node)));
         let replica = Arc::new(Replica::new(consensus, node.cluster_clock()));
         let (grants, peers) = (Arc::new(GrantVerifier::default()), Arc::new(RaftPeers(Arc::clone(&node))));
+        replica.use_keys(&grants);
         let keys = KeyManagement::new(&mut settings.keys, &entropy, observer, (&replica, peers), &grants);
         let sealing = Sealing::new(Arc::clone(&keys.cached) as Arc<_>, Arc::clone(&entropy));
         let sealing =
@@ -266,8 +267,7 @@ impl Components {
         let secrets =
             Secrets::new(Arc::clone(&replica), Arc::clone(&sealing), settings.workers.rotation_enabled)
                 .with_deleted_retention(settings.workers.deleted_keep);
-        let backups =
-            Arc::new(backups::backups(&settings.storage, &replica, &grants, &keys.cached, &entropy));
+        let backups = Arc::new(backups::backups(settings, &replica, &grants, &keys.ring, &entropy));
         let request_ids = RequestIds::new(Arc::clone(&entropy));
         let retention = secrets.deleted_retention();
         let kv_mounts = Arc::new(KvMounts::new(
@@ -327,6 +327,7 @@ impl Components {
                 .bootstrap_token
                 .take()
                 .map(|token| TokenFingerprint::of(token.expose().as_bytes())),
+            tracks_rotations: settings.workers.rewrap.enabled,
             admin_recovery_file: admin_recovery_path(&settings.storage.state_file),
             ephemeral_master_key,
         }
@@ -353,6 +354,7 @@ impl Components {
         let stop = CancellationToken::new();
         let address = listener.local_addr().unwrap_or(SocketAddr::from(([0, 0, 0, 0], 0)));
         self.node.set_peer_handler(Arc::new(PeerHandler {
+            verifier: Arc::downgrade(self.key_verifier(&stop)),
             audit_trail: LocalAuditTrail::new(Arc::clone(&self.audit_log)),
             keys: Arc::clone(&self.keys.ring) as Arc<_>,
         }));

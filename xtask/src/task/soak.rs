@@ -53,6 +53,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "kill::"],
     },
     Soak {
+        name: "key-retirement",
+        description: "everything stays readable in 600 random steps that retire whatever `kms verify` calls safe in OpenBao",
+        needs: NEEDS,
+        step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "600")]),
+        args: &["--package", "hyperion-vault", "cluster::key_retirement"],
+    },
+    Soak {
         name: "crash-images",
         description: "no acknowledged write is lost after a kill or power loss at any point of a run",
         needs: &[],

@@ -1,34 +1,34 @@
 //! Verifies a backup's checksum and MAC before a restore, and finds the master keys needed to decrypt its values.
 
-use std::collections::BTreeMap;
 use std::io::BufRead;
 
 use hyperion_vault_core::limits::{PREFIX_RESTORE_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
-use hyperion_vault_core::state::content::{ContentRecord, StoredVersion};
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_crypto::{EncryptionContext, IntegrityKey};
-use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
+use hyperion_vault_crypto::IntegrityKey;
+use hyperion_vault_kms::KmsError;
 
 use super::engines::schedules_external_work;
-use super::format::{FormatError, KmsKeyUse, Verified, authenticated, read_all};
+use super::format::{FormatError, Verified, authenticated, read_all};
+use super::readable::Readability;
+use super::retention::Retention;
 use super::rotations::RotationSummary;
-use super::{RestoreRequest, SpooledBackup};
+use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
-use crate::grants::unwrap_integrity_key;
-
-/// Maximum number of master keys to test for access.
-const TRIED_KEYS_MAX: usize = 16;
+use crate::grants::{KeySet, unwrap_integrity_key};
 
 /// A backup that passed verification.
 pub(super) struct CheckedBackup {
     pub(super) file: SpooledBackup,
     pub(super) verified: Verified,
     /// The key that signed the backup and its grants.
-    pub(super) integrity_key: IntegrityKey,
+    pub(super) keys: KeySet,
     pub(super) rotations: RotationSummary,
     /// Whether the selected records include leases or engine rotations that act on external systems.
     pub(super) has_external_work: bool,
-    samples: BTreeMap<String, StoredVersion>,
+    pub(super) readability: Readability,
+    pub(super) retention: Retention,
 }
 
 /// A master key required to decrypt values in a backup.
@@ -44,37 +44,60 @@ pub struct RequiredKmsKey {
 /// [`AppError::Invalid`] if verification fails, or [`AppError::Unavailable`] if the KMS is unreachable.
 pub(super) async fn check(
     file: SpooledBackup,
-    keys: &dyn KeyProvider,
+    backups: &Backups,
     request: &RestoreRequest,
     now: Timestamp,
 ) -> Result<CheckedBackup, AppError> {
-    let (request, is_partial) = (request.clone(), request.prefix.is_some());
+    let (selection, is_partial) = (request.clone(), request.prefix.is_some());
     let read = tokio::task::spawn_blocking(move || {
-        let scanned = file.reader().map_err(FormatError::Io).and_then(|input| scan(input, &request, now));
+        let scanned = file.reader().map_err(FormatError::Io).and_then(|input| scan(input, &selection, now));
         (file, scanned)
     });
     let (file, scanned) = read.await.map_err(AppError::internal)?;
-    let ScannedBackup { verified, samples, covered, rotations, has_external_work } =
-        scanned.map_err(refused)?;
+    let ScannedBackup { verified, covered, rotations, has_external_work } = scanned.map_err(refused)?;
     if is_partial {
         check_prefix(&covered)?;
     }
-    let header = &verified.header;
-    let opened = unwrap_integrity_key(keys, header.integrity_key.clone(), &header.cluster_id).await;
-    let integrity_key = opened.map_err(|error| unwrap_error(&header.integrity_key.kms_key_id, error))?;
-    if !integrity_key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac) {
-        return Err(AppError::Invalid(
-            "backup authentication failed: the file was modified or forged".to_owned(),
-        ));
+    let keys = KeySet::open(
+        authenticate(&verified, backups).await?.into(),
+        verified.header.integrity_key.ring.as_ref(),
+    );
+    let keys = keys.ok_or_else(|| {
+        AppError::Invalid("backup authentication failed: its key ring was modified".to_owned())
+    })?;
+    let readability = backups.test_keys(&file, request).await?;
+    let retention = Retention { taken_at: verified.header.time, now, period: backups.retention };
+    Ok(CheckedBackup { file, verified, keys, rotations, has_external_work, readability, retention })
+}
+
+/// Returns the key that signed the backup.
+async fn authenticate(verified: &Verified, backups: &Backups) -> Result<IntegrityKey, AppError> {
+    let (header, keys) = (&verified.header, &*backups.dependencies.keys);
+    let has_signed =
+        |key: &IntegrityKey| key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac);
+    let error = match unwrap_integrity_key(keys, header.integrity_key.clone(), &header.cluster_id).await {
+        Ok(key) if has_signed(&key) => return Ok(key),
+        Ok(_) => {
+            return Err(AppError::Invalid(
+                "backup authentication failed: the file was modified or forged".to_owned(),
+            ));
+        }
+        Err(error) => error,
+    };
+    // This cluster may hold the same key under a newer master key.
+    let live = meta::integrity_key(&*backups.dependencies.replica.view())?;
+    if let Some(live) = live.filter(|live| live.wrapped != header.integrity_key.wrapped)
+        && let Ok(key) = unwrap_integrity_key(keys, live, &header.cluster_id).await
+        && has_signed(&key)
+    {
+        return Ok(key);
     }
-    Ok(CheckedBackup { file, verified, integrity_key, rotations, has_external_work, samples })
+    Err(unwrap_error(&header.integrity_key.kms_key_id, error))
 }
 
 /// The result of scanning all records.
 struct ScannedBackup {
     verified: Verified,
-    /// One sample version per master key.
-    samples: BTreeMap<String, StoredVersion>,
     covered: RestoreSize,
     rotations: RotationSummary,
     has_external_work: bool,
@@ -89,8 +112,7 @@ struct RestoreSize {
 }
 
 fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result<ScannedBackup, FormatError> {
-    let (mut samples, mut covered, mut rotations) =
-        (BTreeMap::new(), RestoreSize::default(), RotationSummary::default());
+    let (mut covered, mut rotations) = (RestoreSize::default(), RotationSummary::default());
     let mut has_external_work = false;
     let verified = read_all(input, |_, record| {
         has_external_work |= request.prefix.is_none() && schedules_external_work(&record);
@@ -99,20 +121,14 @@ fn scan(input: impl BufRead, request: &RestoreRequest, now: Timestamp) -> Result
                 covered.secrets += 1;
                 rotations.observe(&secret, now);
             }
-            ContentRecord::Version(stored) => {
-                if request.covers_name(&stored.name) {
-                    covered.bytes = covered.bytes.saturating_add(stored.version.sealed.ciphertext.len());
-                }
-                if samples.len() < TRIED_KEYS_MAX {
-                    let key_id = stored.version.sealed.kms_key_id.clone();
-                    samples.entry(key_id).or_insert(*stored);
-                }
+            ContentRecord::Version(stored) if request.covers_name(&stored.name) => {
+                covered.bytes = covered.bytes.saturating_add(stored.version.sealed.ciphertext.len());
             }
             _ => {}
         }
         Ok::<(), FormatError>(())
     })?;
-    Ok(ScannedBackup { verified, samples, covered, rotations, has_external_work })
+    Ok(ScannedBackup { verified, covered, rotations, has_external_work })
 }
 
 /// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single
@@ -154,29 +170,6 @@ fn unwrap_error(key_id: &str, error: KmsError) -> AppError {
              this is the right backup and that this vault can use that key, or use `backup recover` with a recovery key: {error}"
         )),
     }
-}
-
-impl CheckedBackup {
-    /// Returns the required master keys and whether this node can use each one.
-    pub(super) async fn kms_keys(&self, keys: &dyn KeyProvider) -> Vec<RequiredKmsKey> {
-        let mut needs = Vec::new();
-        for KmsKeyUse { key_id, versions } in self.verified.trailer.kms_keys.clone() {
-            let usable = match self.samples.get(&key_id) {
-                Some(sample) => Some(can_unwrap(sample, keys).await),
-                None => None,
-            };
-            needs.push(RequiredKmsKey { key_id, versions, usable });
-        }
-        needs
-    }
-}
-
-async fn can_unwrap(sample: &StoredVersion, keys: &dyn KeyProvider) -> bool {
-    let sealed = &sample.version.sealed;
-    let wrapped =
-        WrappedDataKey { key_id: sealed.kms_key_id.clone(), bytes: sealed.wrapped_data_key.clone() };
-    let context = EncryptionContext::for_version(&sample.name, sample.number);
-    keys.unwrap_data_key(&wrapped, &context).await.is_ok()
 }
 
 #[cfg(test)]

@@ -51,6 +51,11 @@ impl BackupStore for BackupDirectory {
         .await
     }
 
+    async fn get(&self, name: &str, _: &Path) -> Result<SpooledBackup, StoreError> {
+        let path = self.directory.join(name);
+        blocking(move || SpooledBackup::open(&path)).await
+    }
+
     async fn remove(&self, name: &str) -> Result<(), StoreError> {
         let path = self.directory.join(name);
         blocking(move || fs::remove_file(path)).await

@@ -1,6 +1,7 @@
 //! Opens a backup with a recovery key instead of the KMS. Runs offline, never in the server.
 
 use std::io::{self, BufRead, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -12,6 +13,7 @@ use hyperion_vault_crypto::{AssociatedData, DataKey, EncryptionContext, Integrit
 use hyperion_vault_kms::{Backend, Identities, KmsError, Outage, WrappedDataKey};
 
 use super::format::{BackupReader, BackupWriter, FormatError, Header, Verified, authenticated};
+use crate::grants::KeySet;
 
 /// Maximum number of unrecoverable versions that a report names.
 const NAMED_VERSIONS_MAX: usize = 20;
@@ -76,8 +78,13 @@ pub async fn recover(
     let header = opened.reader.header().clone();
     let WrappedDataKey { key_id, bytes } =
         wrap(kms, &data_key, &EncryptionContext::for_integrity_key(&header.cluster_id)).await?;
-    let integrity_key =
-        WrappedIntegrityKey { kms_key_id: key_id, wrapped: bytes, wrapped_rotation_at: None, recovery: None };
+    let integrity_key = WrappedIntegrityKey {
+        kms_key_id: key_id,
+        wrapped: bytes,
+        wrapped_rotation_at: None,
+        recovery: None,
+        ring: header.integrity_key.ring.clone(),
+    };
     let mut writer = BackupWriter::begin(out, &Header { integrity_key, ..header })?;
     let mut records = stream::iter(std::iter::from_fn(|| opened.next_record().transpose()))
         .map(async |next| {
@@ -129,7 +136,7 @@ async fn wrap(
 struct OpenedBackup<'a, R> {
     reader: BackupReader<R>,
     identities: &'a Identities,
-    integrity_key: IntegrityKey,
+    keys: KeySet,
     /// The ID of the secret whose versions come next.
     secret_id: Option<SecretId>,
     unrecoverable: Unrecoverable,
@@ -139,13 +146,14 @@ impl<'a, R: BufRead> OpenedBackup<'a, R> {
     /// Also returns the data key from which the integrity key is derived.
     fn begin(input: R, identities: &'a Identities) -> Result<(OpenedBackup<'a, R>, DataKey), RecoverError> {
         let reader = BackupReader::begin(input)?;
-        let Header { integrity_key, cluster_id, .. } = reader.header();
-        let copy = integrity_key.recovery.as_ref().ok_or(RecoverError::NoCopies)?;
-        let recovered = decrypt(identities, copy).ok_or(RecoverError::WrongIdentity)?;
-        let data_key = recovered.authenticate_integrity_key(cluster_id).ok_or(RecoverError::Forged)?;
-        let integrity_key = IntegrityKey::from_data_key(&data_key);
+        let data_key = recover_integrity_key(reader.header(), identities)?;
+        let keys = KeySet::open(
+            Arc::new(IntegrityKey::from_data_key(&data_key)),
+            reader.header().integrity_key.ring.as_ref(),
+        )
+        .ok_or(RecoverError::Forged)?;
         let unrecoverable = Unrecoverable::default();
-        Ok((OpenedBackup { reader, identities, integrity_key, secret_id: None, unrecoverable }, data_key))
+        Ok((OpenedBackup { reader, identities, keys, secret_id: None, unrecoverable }, data_key))
     }
 
     /// Returns the next record, with its data key if it is a recoverable version.
@@ -169,7 +177,10 @@ impl<'a, R: BufRead> OpenedBackup<'a, R> {
         let StoredVersion { name, number, version } = stored;
         let copy = version.sealed.recovery.as_ref().ok_or("it has no recovery copy")?;
         let recovered = decrypt(self.identities, copy).ok_or("its recovery copy is for other recipients")?;
-        let key = recovered.authenticate(&EncryptionContext::for_version(name, *number), &self.integrity_key);
+        // After a replacement of the integrity key, the backfill takes a while to renew the copies.
+        let context = EncryptionContext::for_version(name, *number);
+        let signer = self.keys.all().find(|signer| recovered.is_authentic(&context, signer));
+        let key = signer.and_then(|signer| recovered.authenticate(&context, signer));
         let key = key.ok_or("its recovery copy belongs to another cluster or version")?;
         let secret_id = self.secret_id.as_ref().ok_or("it has no secret")?;
         let aad = AssociatedData { secret_id, name, version: *number };
@@ -179,7 +190,7 @@ impl<'a, R: BufRead> OpenedBackup<'a, R> {
 
     fn finish(self) -> Result<RecoveryReport, RecoverError> {
         let verified = self.reader.verified()?;
-        if !self.integrity_key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac) {
+        if !self.keys.current.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac) {
             return Err(RecoverError::Forged);
         }
         Ok(RecoveryReport { verified, unrecoverable: self.unrecoverable })
@@ -193,6 +204,15 @@ impl Unrecoverable {
             self.examples.push(format!("{} version {}: {cause}", stored.name, stored.number.get()));
         }
     }
+}
+
+pub(super) fn recover_integrity_key(
+    header: &Header,
+    identities: &Identities,
+) -> Result<DataKey, RecoverError> {
+    let copy = header.integrity_key.recovery.as_ref().ok_or(RecoverError::NoCopies)?;
+    let recovered = decrypt(identities, copy).ok_or(RecoverError::WrongIdentity)?;
+    recovered.authenticate_integrity_key(&header.cluster_id).ok_or(RecoverError::Forged)
 }
 
 fn decrypt(identities: &Identities, copy: &RecoveryCopy) -> Option<RecoveredKey> {

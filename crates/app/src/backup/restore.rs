@@ -17,8 +17,10 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
+use super::engines::disable_displaced_mounts;
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::adopt;
+use super::mount_keys::MountKeys;
 use super::plan::{Plan, plan};
 use super::rotations::{RotationSummary, rescheduled};
 use super::{Backups, RestoreRequest, SpooledBackup};
@@ -70,7 +72,7 @@ impl Backups {
         let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
         let (checked, needs) = self.examine(file, request).await?;
         if !request.overrides.unreadable {
-            refuse_unreadable(&needs)?;
+            checked.readability.refuse_unreadable()?;
         }
         let with_target = checked.rotations.with_target;
         if with_target > 0 && !self.is_own(&checked.verified)? {
@@ -97,9 +99,8 @@ impl Backups {
         let (checked, kms_keys) = self.examine(file, request).await?;
         let (rotations, is_own) = (checked.rotations, self.is_own(&checked.verified)?);
         let pauses_engines = self.pauses_engines(&checked)?;
-        let view = self.dependencies.replica.view();
-        let now = self.dependencies.replica.now(&view)?;
-        let changes = plan(checked, kms_keys, (view, now), request.clone(), caller.clone()).await?;
+        let changes =
+            plan(checked, kms_keys, self.dependencies.clone(), request.clone(), caller.clone()).await?;
         Ok(Preview { changes, rotations, is_own, pauses_engines })
     }
 
@@ -109,11 +110,10 @@ impl Backups {
         file: SpooledBackup,
         request: &RestoreRequest,
     ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
-        let keys = &*self.dependencies.keys;
         let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
-        let checked = check(file, keys, request, now).await?;
+        let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
-        let needs = checked.kms_keys(keys).await;
+        let needs = checked.readability.required(&checked.verified.trailer.kms_keys);
         Ok((checked, needs))
     }
 
@@ -182,8 +182,13 @@ impl Backups {
         }
         let mut chunks = self.stage(id, checked, request).await?;
         if request.prefix.is_none() {
-            for records in self.disable_displaced_mounts()?.chunks(DISPLACED_CHUNK_MOUNTS).map(<[_]>::to_vec)
-            {
+            let view = self.dependencies.replica.view();
+            let displaced = disable_displaced_mounts(
+                &*view,
+                self.dependencies.replica.now(&view)?,
+                &self.dependencies.grants,
+            )?;
+            for records in displaced.chunks(DISPLACED_CHUNK_MOUNTS).map(<[_]>::to_vec) {
                 self.step(Command::StageRecords(StageRecords { id, chunk: chunks, records })).await?;
                 chunks += 1;
             }
@@ -217,16 +222,20 @@ impl Backups {
         checked: CheckedBackup,
         request: &RestoreRequest,
     ) -> Result<u64, AppError> {
-        let CheckedBackup { file, verified, integrity_key, .. } = checked;
+        let CheckedBackup { file, verified, keys, readability, retention, .. } = checked;
+        let own_keys = self.dependencies.grants.keys_for(&*self.dependencies.replica.view())?;
+        let mut mount_keys = MountKeys::new(&self.dependencies);
         let (sender, mut chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         let request = request.clone();
         let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
         let mut count = 0;
         while let Some(chunk) = chunks.recv().await {
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
-            let records = chunk.into_iter().map(|record| rescheduled(record, now));
-            let records = records.map(|record| adopt(record, &integrity_key, &self.dependencies.grants));
+            let records = chunk.into_iter().map(|record| rescheduled(readability.with_live_key(record), now));
+            let records = records.map(|record| adopt(record, &keys, &own_keys));
+            let records = records.map(|record| self.restart_retention(record?, retention));
             let records = records.collect::<Result<_, _>>()?;
+            let records = mount_keys.convert(records).await?;
             self.step(Command::StageRecords(StageRecords { id, chunk: count, records })).await?;
             if count == 0 {
                 reached("restore", "staging").await;
@@ -272,20 +281,6 @@ impl Backups {
     }
 }
 
-/// Prevents replacing readable values with ones that this vault cannot decrypt.
-fn refuse_unreadable(needs: &[RequiredKmsKey]) -> Result<(), AppError> {
-    let unusable = needs.iter().filter(|need| need.usable == Some(false));
-    let unusable: Vec<_> = unusable.map(|need| need.key_id.as_str()).collect();
-    if unusable.is_empty() {
-        return Ok(());
-    }
-    Err(AppError::Invalid(format!(
-        "the backup contains values encrypted under master keys that this vault cannot use: {}; grant access to \
-         those keys, or restore with unreadable=true",
-        unusable.join(", ")
-    )))
-}
-
 /// Sends the selected records in chunks. Returns `None` if the receiver was dropped.
 fn read_chunks(
     file: &SpooledBackup,
@@ -314,11 +309,15 @@ fn read_chunks(
     reader.verified().map(Some)
 }
 
-fn is_restored(record: &ContentRecord, request: &RestoreRequest) -> bool {
+pub(super) fn is_restored(record: &ContentRecord, request: &RestoreRequest) -> bool {
     match record {
         ContentRecord::Secret(secret) => request.covers(secret),
         ContentRecord::History(history) => request.covers_name(&history.name),
         ContentRecord::Version(stored) => request.covers_name(&stored.name),
-        _ => request.prefix.is_none(),
+        ContentRecord::Role(_)
+        | ContentRecord::Token(_)
+        | ContentRecord::Bootstrap(_)
+        | ContentRecord::Access(_)
+        | ContentRecord::EngineRow(_) => request.prefix.is_none(),
     }
 }

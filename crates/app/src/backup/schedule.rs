@@ -32,6 +32,9 @@ pub trait BackupStore: Send + Sync + 'static {
     /// Stores a file atomically and durably, then reads it back to verify it.
     async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError>;
 
+    /// Opens a file. A remote store downloads it to `spool_dir`.
+    async fn get(&self, name: &str, spool_dir: &std::path::Path) -> Result<SpooledBackup, StoreError>;
+
     async fn remove(&self, name: &str) -> Result<(), StoreError>;
 }
 
@@ -41,7 +44,7 @@ pub trait BackupStore: Send + Sync + 'static {
 pub struct StoreError(pub String);
 
 impl StoreError {
-    pub(super) fn of(error: impl std::fmt::Display) -> StoreError {
+    pub fn of(error: impl std::fmt::Display) -> StoreError {
         StoreError(error.to_string())
     }
 }
@@ -129,7 +132,7 @@ impl Schedule {
 }
 
 /// The backups of the same cluster, oldest first.
-fn cluster_backups(name: &BackupName, names: &[String]) -> Vec<BackupName> {
+pub(super) fn cluster_backups(name: &BackupName, names: &[String]) -> Vec<BackupName> {
     let mut own: Vec<_> = names.iter().filter_map(|name| BackupName::parse(name)).collect();
     own.retain(|other| other.is_same_cluster(name));
     own.sort();

@@ -49,6 +49,11 @@ impl SpooledBackup {
         Ok(SpooledBackup { file })
     }
 
+    /// Uses an existing file in place.
+    pub(super) fn open(path: &Path) -> io::Result<SpooledBackup> {
+        Ok(SpooledBackup { file: File::open(path)? })
+    }
+
     /// Creates a temporary file and fills it with `write`. Blocks the calling thread.
     pub(super) fn write<T>(
         directory: &Path,
@@ -63,12 +68,12 @@ impl SpooledBackup {
         Ok(SpooledBackup { file })
     }
 
-    pub(super) fn bytes(&self) -> io::Result<u64> {
+    pub fn bytes(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
     }
 
     /// Returns a reader at the start of the file. Readers share the file offset, so use only one at a time.
-    pub(super) fn reader(&self) -> io::Result<BufReader<File>> {
+    pub fn reader(&self) -> io::Result<BufReader<File>> {
         let mut file = self.file.try_clone()?;
         file.rewind()?;
         Ok(BufReader::with_capacity(READ_BUFFER_BYTES, file))

@@ -212,6 +212,7 @@ impl Node {
             bootstrap_token: Some(TokenFingerprint::of(ADMIN.as_bytes())),
             admin_recovery_file: self.admin_recovery_file.clone(),
             ephemeral_master_key: false,
+            tracks_rotations: false,
         }
     }
 

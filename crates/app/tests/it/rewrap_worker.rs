@@ -44,6 +44,25 @@ async fn first_poll_adopts_baseline_without_rewrapping() {
     assert_eq!(node.actions(), ["kms.adopt_rotation"]);
 }
 
+/// Regression: the status showed nothing pending, and retiring the old version broke reads.
+#[tokio::test(start_paused = true)]
+async fn wraps_older_than_the_baseline_are_pending_until_a_pass() {
+    let cluster = Cluster::new();
+    cluster.seal("app/", 3);
+    cluster.kms.rotate_at(ROTATED_MS);
+    let node = Node::of(&cluster, 1, enabled());
+    for _ in 0..2 {
+        let pending = node.overview().await.pending;
+        assert_eq!((pending.versions, pending.integrity_key), (3, true));
+        node.work().await;
+    }
+    assert_eq!(cluster.kms.calls(), 0);
+    cluster.kms.rotate_at(ROTATED_MS + 1);
+    tokio::time::advance(POLL).await;
+    node.work().await;
+    assert!(node.overview().await.pending.is_empty());
+}
+
 /// Regression: a new key was adopted as the baseline, so data keys under the old one were never rewrapped.
 #[tokio::test(start_paused = true)]
 async fn first_poll_rewraps_versions_under_other_key() {

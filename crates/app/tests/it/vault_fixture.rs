@@ -142,7 +142,7 @@ impl KeyProvider for MockKms {
 
 pub(crate) struct Vault {
     pub(crate) keys: Arc<MockKms>,
-    cluster: Arc<Member>,
+    pub(crate) cluster: Arc<Member>,
     secrets: Secrets,
     audit: Arc<AuditLog>,
     _dir: TempDir,

@@ -9,11 +9,13 @@ use hyperion_vault_app::backup::{RecoveryReport, Unrecoverable, recover, verify_
 use hyperion_vault_core::text_file;
 use hyperion_vault_kms::{Identities, PRIVATE_KEY_PREFIX};
 use hyperion_vault_server::hardening::harden_process;
+use hyperion_vault_server::recovery::back_up_node;
 use hyperion_vault_server::server::current_provider;
 use indicatif::ProgressBar;
 
 use super::{create_partial, persist, print_verified};
 use crate::backup_file::{self, StripCarriageReturns};
+use crate::cluster::state_file_in;
 use crate::input::{display_name, read_bytes};
 use crate::output::{bytes_bar, ignore_broken_pipe, line, printable};
 use crate::remote::block_on;
@@ -23,7 +25,7 @@ const IDENTITY_FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The start of an encrypted identity file, whose remainder is not text.
 const AGE_HEADER: &str = "age-encryption.org/v1";
 
-/// Convert a backup to another KMS with a recovery key, after its own KMS was lost.
+/// Convert a backup or a stopped node's data to another KMS with a recovery key, after its own KMS was lost.
 ///
 /// Decrypts the data keys with the private key and wraps them with the KMS in the server settings in the environment.
 /// Restore the output into a vault that uses that KMS. No vault is contacted, and no value is written unencrypted.
@@ -32,8 +34,11 @@ const AGE_HEADER: &str = "age-encryption.org/v1";
   VAULT_KMS_KEY_ID=alias/new hyperion-vault backup recover vault.jsonl --identity recovery.key --output new.jsonl")]
 pub(super) struct RecoverArgs {
     /// Backup file
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    #[arg(value_name = "FILE", required_unless_present = "data_dir")]
+    file: Option<PathBuf>,
+    /// Read a stopped node's data directory instead, without changing it; VAULT_DB_PATH also applies
+    #[arg(long, value_name = "DIR", conflicts_with = "file")]
+    data_dir: Option<PathBuf>,
     /// File with an age private key, or `-` for standard input; may be repeated
     #[arg(long, short, value_name = "FILE", required = true)]
     identity: Vec<PathBuf>,
@@ -66,11 +71,21 @@ pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
         bail!("VAULT_LOCAL_MASTER_KEY is not set, so no vault could read the recovered backup");
     }
     let (kms, partial) = (current_provider(settings.keys), create_partial(&args.output)?);
-    let (input, progress) = open(&args.file)?;
+    let source =
+        args.file.as_ref().or(args.data_dir.as_ref()).context("specify a backup file or --data-dir")?;
+    let (input, progress) = match &args.data_dir {
+        Some(directory) => {
+            // The open file outlives its name.
+            let backup = create_partial(&args.output)?;
+            back_up_node(&state_file_in(directory), &identities, BufWriter::new(backup.as_file()))?;
+            open(backup.path())?
+        }
+        None => open(source)?,
+    };
     let report =
         block_on(async { Ok(recover(input, &identities, &*kms, BufWriter::new(partial.as_file())).await?) });
     progress.finish_and_clear();
-    let report = report.with_context(|| args.file.display().to_string())?;
+    let report = report.with_context(|| source.display().to_string())?;
     let (versions, lost) = (report.verified.header.counts.versions, report.unrecoverable.count);
     if lost > 0 && !args.partial {
         let unrecoverable = describe_unrecoverable(&report);
@@ -106,7 +121,7 @@ fn read_identities(files: &[PathBuf]) -> anyhow::Result<Identities> {
     Ok(identities)
 }
 
-fn open(file: &Path) -> anyhow::Result<(impl BufRead, ProgressBar)> {
+fn open(file: &Path) -> anyhow::Result<(impl BufRead + use<>, ProgressBar)> {
     let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
     let progress = bytes_bar(opened.metadata().ok().map(|metadata| metadata.len()));
     Ok((BufReader::new(StripCarriageReturns(progress.wrap_read(opened))), progress))

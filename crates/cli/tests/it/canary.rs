@@ -397,6 +397,8 @@ async fn cluster(run: &mut Run) {
 }
 
 async fn rewrap(run: &mut Run) {
+    run.send_public(run.admin(Method::POST, "/v1/admin/kms/verify"), 200).await;
+    run.send_public(run.admin(Method::GET, "/v1/admin/kms/verify"), 200).await;
     run.send_public(run.admin(Method::POST, "/v1/admin/kms/rewrap"), 200).await;
     run.send_public(run.admin(Method::GET, "/v1/admin/kms/rewrap/status"), 200).await;
 }
@@ -417,7 +419,7 @@ async fn people(run: &mut Run) {
         let request = run.request(Method::POST, "/v1/account/password").json(&change);
         run.send_public(request.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), status).await;
     }
-    for (action, status) in [("disable", 204), ("enable", 204), ("offboard", 200)] {
+    for (action, status) in [("disable", 204), ("enable", 204), ("offboard", 200), ("clean-up", 200)] {
         run.send_public(post(run, &format!("/v1/admin/people/{action}"), json!({"name": "ada"})), status)
             .await;
     }

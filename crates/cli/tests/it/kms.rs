@@ -6,7 +6,9 @@ mod faults;
 mod local;
 mod outage;
 mod recovery_key;
+mod restore;
 mod rotation;
+mod verify;
 
 use std::time::Duration;
 

@@ -23,6 +23,9 @@ pub fn apply(proposal: &Proposal, stored: &mut dyn RowsMut) -> Result<Outcome, S
     if is_duplicate(proposal.origin, level, rows)? {
         return Ok(Refusal::AppliedBefore.outcome());
     }
+    if proposal.command.has_outdated_keys(rows)? {
+        return Ok(Refusal::KeysChanged.outcome());
+    }
     let mut recorder = ChangeRecorder::new(rows, &proposal.command, level);
     let outcome = dispatch(&proposal.command, now, &mut recorder)?;
     recorder.finish(now)?;
@@ -118,8 +121,10 @@ pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut
         Command::DeleteAuthMount(command) => command.apply(now, rows),
         Command::ChangeIdentities(command) => command.apply(rows),
         Command::Engine(command) => command.apply(now, rows),
+        Command::Keys(command) => command.apply(now, rows),
         Command::Usage(command) => command.apply(now, rows),
         Command::KeepChanges(command) => command.apply(rows),
+        Command::RequestCompaction(command) => command.apply(rows),
         Command::AddSecretId(command) => command.apply(rows),
         Command::RemoveSecretId(command) => command.apply(now, rows),
         Command::LoginWithSecretId(command) => command.apply(now, rows),

@@ -35,6 +35,7 @@ mod issue_marked_token;
 mod issue_service_token;
 mod issue_token;
 mod keep_changes;
+mod key_command;
 mod level;
 mod login_with_secret_id;
 mod orphan_tokens;
@@ -52,6 +53,8 @@ mod remove_expired;
 mod remove_secret_id;
 mod remove_stale_tokens;
 mod renew_service_token;
+mod request_compaction;
+mod reseal;
 mod reserve;
 mod restore_caller;
 mod revoke_service_token;
@@ -102,10 +105,10 @@ pub use delete_role::DeleteRole;
 pub use delete_secret::DeleteSecret;
 pub use enable_engine::EnableEngine;
 pub use end_rewrap::EndRewrap;
-pub use engine_command::EngineCommand;
+pub use engine_command::{EngineCommand, RowPurpose};
 pub use expedite_rotation::ExpediteRotation;
 pub use fail_rotation::FailRotation;
-pub use finish_copy::FinishCopy;
+pub use finish_copy::{FinishCopy, MovedTarget};
 pub use hide_secret::HideSecret;
 pub use import_secret::{Import, ImportedVersion, ReplacedSecret};
 pub use initialize_cluster::InitializeCluster;
@@ -114,6 +117,7 @@ pub use issue_marked_token::IssueMarkedToken;
 pub use issue_service_token::{IssueServiceToken, TokenCharge, TokenPurpose};
 pub use issue_token::IssueToken;
 pub use keep_changes::KeepChanges;
+pub use key_command::{KeyCommand, KeyUse, SetKeyRing, SetMountKey};
 pub use login_with_secret_id::LoginWithSecretId;
 pub use orphan_tokens::{OrphanTokens, OrphanedToken};
 pub use prepare_rotation::PrepareRotation;
@@ -130,6 +134,8 @@ pub use remove_expired::RemoveExpired;
 pub use remove_secret_id::RemoveSecretId;
 pub use remove_stale_tokens::RemoveStaleTokens;
 pub use renew_service_token::RenewServiceToken;
+pub use request_compaction::RequestCompaction;
+pub use reseal::{ProtectedRecord, ProtectedRows, Reseal};
 pub use reserve::ReserveUse;
 pub use revoke_service_token::RevokeServiceToken;
 pub use revoke_token::RevokeToken;
@@ -138,7 +144,7 @@ pub use rotate_secret::RotateSecret;
 pub use set_engine_pause::SetEnginePause;
 pub use set_history::{MetadataChange, SetHistory};
 pub use set_rules::SetRules;
-pub use settle_engines::{displaced_mounts, outlives_restore};
+pub use settle_engines::displaced_mounts;
 pub use stage_copy::{CopiedVersion, StageCopy};
 pub use stage_records::StageRecords;
 pub use store_recovery_copies::{StoreRecoveryCopies, VersionRecoveryCopy};
@@ -291,6 +297,10 @@ pub enum Command {
     Engine(#[n(0)] EngineCommand),
     #[n(101)]
     Usage(#[n(0)] UsageCommand),
+    #[n(140)]
+    RequestCompaction(#[n(0)] RequestCompaction),
+    #[n(145)]
+    Keys(#[n(0)] KeyCommand),
 }
 
 /// The payload of a log entry: a command with its timestamp and origin.

@@ -6,6 +6,7 @@ pub mod audit_heads;
 pub mod auth_settings;
 pub mod bootstraps;
 pub mod changes;
+pub mod compaction;
 pub(crate) mod cubbyhole_charges;
 pub mod deadlines;
 pub mod engine_due;
@@ -45,6 +46,7 @@ use minicbor::Decode;
 
 use super::content::{PAGE_ROWS, pages};
 use super::rows::Rows;
+use super::sealed::Sealable;
 use super::slot::OTHER_SLOT;
 use super::{CorruptRow, StateFault, row};
 
@@ -217,6 +219,20 @@ fn end_of_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
 /// checksum.
 pub(super) trait Keyed: for<'b> Decode<'b, ()> {
     fn key(&self) -> Vec<u8>;
+
+    /// The part of the record that has sensitive fields.
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        None
+    }
+}
+
+fn opened<T: Keyed>(rows: &dyn Rows, mut record: T) -> T {
+    if let Some(part) = record.sealable()
+        && let Some(keys) = rows.row_keys()
+    {
+        part.open(keys);
+    }
+    record
 }
 
 fn decode<T: Keyed>(key: &[u8], value: &[u8]) -> Result<T, CorruptRow> {
@@ -226,7 +242,7 @@ fn decode<T: Keyed>(key: &[u8], value: &[u8]) -> Result<T, CorruptRow> {
 
 /// The record under `key`, if there is one.
 fn record<T: Keyed>(rows: &dyn Rows, key: &[u8]) -> Result<Option<T>, StateFault> {
-    Ok(rows.get(key)?.map(|value| decode(key, &value)).transpose()?)
+    Ok(rows.get(key)?.map(|value| decode(key, &value)).transpose()?.map(|record| opened(rows, record)))
 }
 
 /// Returns up to `limit` records under `prefix`, starting at `from` (inclusive).
@@ -238,7 +254,7 @@ fn records<T: Keyed>(
 ) -> Result<Vec<T>, StateFault> {
     let from = from.max(prefix);
     let found = rows.scan(from, end_of_prefix(prefix).as_deref(), limit)?;
-    found.iter().map(|(key, value)| Ok(decode(key, value)?)).collect()
+    found.iter().map(|(key, value)| Ok(opened(rows, decode(key, value)?))).collect()
 }
 
 /// Visits every record of a table, one page at a time to bound memory use.

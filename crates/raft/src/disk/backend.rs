@@ -70,6 +70,10 @@ impl CountedBackend {
         Ok(backend)
     }
 
+    pub(crate) fn with_throttle(self, throttle: Arc<WriteThrottle>) -> CountedBackend {
+        CountedBackend { throttle, ..self }
+    }
+
     /// Returns the shared throttle for writes to this file.
     pub(crate) fn throttle(&self) -> Arc<WriteThrottle> {
         Arc::clone(&self.throttle)

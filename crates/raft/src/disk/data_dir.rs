@@ -15,11 +15,12 @@ use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{Database, StorageBackend};
 
+use super::replacement::{ExpectedState, NewStateFile, StateReplacement};
 use super::space::free_bytes;
 use super::{DataDirError, DatabaseFile, Disk, OverlayBackend, PresenceCheck, Quarantine};
 
@@ -38,13 +39,14 @@ const QUARANTINE_EXTENSION: &str = "damaged";
 const QUARANTINES_MAX: u32 = 8;
 const LOCK_EXTENSION: &str = "lock";
 /// Suffix of a database file that is still being created.
-const UNFINISHED_SUFFIX: &str = "new";
+pub(super) const UNFINISHED_SUFFIX: &str = "new";
 
 /// A node's data files, exclusively locked until this value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
     state_file: PathBuf,
     snapshots: PathBuf,
+    expected_state: ExpectedState,
     /// The operating system releases the lock when the process exits, even after a crash.
     _lock: File,
 }
@@ -73,6 +75,7 @@ impl DataDir {
             Ok(()) => Ok(DataDir {
                 state_file: state_file.to_owned(),
                 snapshots: state_file.with_extension(SNAPSHOTS_EXTENSION),
+                expected_state: ExpectedState::default(),
                 _lock: lock,
             }),
             Err(TryLockError::WouldBlock) => Err(DataDirError::InUse { path: directory.to_owned() }),
@@ -158,12 +161,18 @@ impl Disk for DataDir {
 
     fn presence_check(&self) -> io::Result<Option<PresenceCheck>> {
         let (log, state) = (self.file(DatabaseFile::Log), self.file(DatabaseFile::State));
-        let (opened_log, opened_state) = (stat(&log)?, stat(&state)?);
+        let (opened_log, expected_state) = (stat(&log)?, Arc::clone(&self.expected_state));
+        *expected_state.lock().unwrap_or_else(PoisonError::into_inner) = stat(&state)?;
         Ok(Some(Box::new(move |log_bytes| {
             check_file(&log, opened_log, log_bytes)?;
             // A flush may resize the state file at any time. If it is truncated, the snapshot and the log rebuild it.
-            check_file(&state, opened_state, 0)
+            let expected = expected_state.lock().unwrap_or_else(PoisonError::into_inner);
+            check_file(&state, *expected, 0)
         })))
+    }
+
+    fn state_replacement(&self) -> io::Result<Box<dyn StateReplacement>> {
+        Ok(Box::new(NewStateFile::create(&self.state_file, Arc::clone(&self.expected_state))?))
     }
 
     fn quarantine(&self, files: Quarantine) -> io::Result<PathBuf> {
@@ -244,8 +253,8 @@ fn open_read_only(path: &Path) -> io::Result<Option<Box<dyn StorageBackend>>> {
     Ok(Some(Box::new(OverlayBackend::new(Arc::new(backend))?)))
 }
 
-#[derive(Clone, Copy)]
-struct FileStatus {
+#[derive(Debug, Clone, Copy)]
+pub(super) struct FileStatus {
     /// The device and inode numbers.
     id: (u64, u64),
     bytes: u64,
@@ -260,7 +269,7 @@ fn check_file(path: &Path, opened: Option<FileStatus>, bytes_min: u64) -> io::Re
     Err(io::Error::other(format!("{} was {damage} while in use", path.display())))
 }
 
-fn stat(path: &Path) -> io::Result<Option<FileStatus>> {
+pub(super) fn stat(path: &Path) -> io::Result<Option<FileStatus>> {
     // Once a file's timestamps have been read, Linux updates them on its next write, which slows the following sync.
     #[cfg(target_os = "linux")]
     {
@@ -284,7 +293,7 @@ pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-fn open_backend(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
+pub(super) fn open_backend(path: &Path) -> io::Result<Box<dyn StorageBackend>> {
     Ok(Box::new(FileBackend::new(private_file().open(path)?).map_err(io::Error::other)?))
 }
 
@@ -322,7 +331,7 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn parent(path: &Path) -> &Path {
+pub(super) fn parent(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),

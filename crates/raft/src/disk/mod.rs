@@ -9,6 +9,7 @@ mod error;
 mod file_system;
 pub(crate) mod header;
 mod overlay;
+mod replacement;
 mod space;
 mod throttle;
 
@@ -23,6 +24,7 @@ pub(crate) use file_system::os_file_system;
 pub use file_system::{FileSystem, OpenFile};
 pub(crate) use overlay::{OverlayBackend, read_padded};
 use redb::StorageBackend;
+pub use replacement::StateReplacement;
 pub(crate) use throttle::{CpuThrottle, ThrottledFile, WriteThrottle};
 
 pub(crate) use backend::{CountedBackend, close_database, open_database, open_storage};
@@ -96,6 +98,14 @@ pub trait Disk: Send + Sync {
     /// The operating system's error.
     fn presence_check(&self) -> io::Result<Option<PresenceCheck>> {
         Ok(None)
+    }
+
+    /// Creates an empty file that can take the place of the state file.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn state_replacement(&self) -> io::Result<Box<dyn StateReplacement>> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Moves closed, damaged files to a new directory and returns its path.

@@ -2,6 +2,8 @@
 //!
 //! There is one writer and any number of concurrent readers.
 
+mod erase;
+
 use std::ops::Range;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 

@@ -79,6 +79,7 @@ enum Step {
     /// Simulates installing a snapshot that is ahead of the log.
     SkipTo(u64),
     Vote(u64),
+    Erase,
     Start,
 }
 
@@ -91,6 +92,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (1..50_u64).prop_map(Step::SkipTo),
         1 => (1..9_u64).prop_map(Step::Vote),
         1 => Just(Step::Start),
+        2 => Just(Step::Erase),
     ]
 }
 
@@ -126,6 +128,10 @@ fn perform(step: &Step, term: u64, log: &mut LogFile, model: &mut Model) -> bool
         Step::Vote(of) => {
             model.vote = Some(Vote::new(term, of));
             log.commit([LogWrite::Vote(Vote::new(term, of)), committed].into_iter())
+        }
+        Step::Erase => {
+            model.committed = log.recover().unwrap().committed;
+            log.erase_purged(0).map(drop)
         }
         Step::PurgeAllBut(_) | Step::Start => {
             model.committed = log.recover().unwrap().committed;
@@ -175,6 +181,32 @@ proptest! {
             prop_assert!(found == model || found == before, "the last group was not atomic");
             model = found;
         }
+    }
+}
+
+/// The purged entries fill a free segment, and share another with the entry that stays.
+#[test]
+fn erasing_keeps_entries_across_crashes_and_leaves_no_purged_bytes() {
+    let before = CrashingDisk::with_mark();
+    let mut log = open(&before);
+    for (index, bytes) in [(1, 1_100_000), (2, 100), (3, 100)] {
+        log.commit([LogWrite::Append(&[entry(1, index, bytes)])].into_iter()).unwrap();
+    }
+    assert!(!log.erase_purged(3).unwrap());
+    log.commit([LogWrite::Purged(log_id(1, 2))].into_iter()).unwrap();
+    let expected = Model::from_log(&log);
+    // Zeroing a segment takes 256 writes.
+    for changes in [100].into_iter().chain(255..270) {
+        let disk = before.after_kill();
+        let mut log = open(&disk);
+        disk.fail_after(changes);
+        assert!(log.erase_purged(3).is_err() || changes > 260);
+        let disk = disk.after_power_cut(seeded_rng(changes));
+        let mut log = open(&disk);
+        assert_eq!(Model::from_log(&log), expected, "after {changes} writes");
+        assert!(log.erase_purged(3).unwrap());
+        assert_eq!([1, 2, 3].map(|byte| disk.find(&[byte; 100]).len()), [0, 0, 1], "after {changes} writes");
+        assert_eq!(Model::from_log(&open(&disk.after_kill())), expected);
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) use lineage_store::LineageStore;
 pub(crate) use reader::LogReader;
 use tail::LogMemory;
 use writer::LogCommand;
-pub(crate) use writer::LogWriter;
+pub(crate) use writer::{LogEraser, LogWriter};
 
 use crate::fault::{Fault, FaultLatch};
 use crate::identity::LineageId;

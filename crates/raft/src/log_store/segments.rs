@@ -285,6 +285,13 @@ impl Segments {
         self.slots.contains_key(&segment)
     }
 
+    /// The slots that a write of at most `bytes` at the start of segment `first` can use: those that an interrupted write
+    /// has allocated, and free ones.
+    pub(super) fn next_slots(&self, first: u64, bytes: u64) -> (Vec<u64>, Vec<u64>) {
+        let allocated = self.slots.range(first..).map(|(_, slot)| *slot).collect();
+        (allocated, self.free.iter().copied().take(length(0, bytes.div_ceil(BODY_BYTES))).collect())
+    }
+
     /// Drops trailing free slots and returns the resulting file length.
     pub(super) fn trim(&mut self) -> u64 {
         while let Some(last) = self.slot_count.checked_sub(1)
@@ -313,6 +320,18 @@ impl AllocatedSegment {
 fn zero_slot(storage: &dyn StorageBackend, slot: u64) -> Result<(), Fault> {
     let mut pages = (slot_offset(slot)..slot_offset(slot.saturating_add(1))).step_by(PAGE_BYTES);
     pages.try_for_each(|page| storage.write(page, &[0; PAGE_BYTES]).map_err(io_fault))
+}
+
+/// Zeroes all of a slot but its header.
+pub(super) fn zero_body(storage: &dyn StorageBackend, slot: u64) -> Result<(), Fault> {
+    const REST_BYTES: usize = PAGE_BYTES - HEADER_BYTES as usize;
+    storage.write(slot_offset(slot).saturating_add(HEADER_BYTES), &[0; REST_BYTES]).map_err(io_fault)?;
+    let pages = (slot_offset(slot)..slot_offset(slot.saturating_add(1))).step_by(PAGE_BYTES);
+    pages.skip(1).try_for_each(|page| storage.write(page, &[0; PAGE_BYTES]).map_err(io_fault))
+}
+
+pub(super) fn zero_header(storage: &dyn StorageBackend, slot: u64) -> Result<(), Fault> {
+    storage.write(slot_offset(slot), &[0; HEADER_BYTES as usize]).map_err(io_fault)
 }
 
 fn slot_offset(slot: u64) -> u64 {

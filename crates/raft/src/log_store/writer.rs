@@ -26,6 +26,7 @@ pub(super) enum LogCommand {
     Lineage { lineage_id: LineageId, done: oneshot::Sender<()> },
     Truncate { from: u64, done: oneshot::Sender<()> },
     Purge { up_to: LogId },
+    Erase { end: u64, done: oneshot::Sender<bool> },
     Stop { done: oneshot::Sender<Result<(), Fault>> },
 }
 
@@ -35,7 +36,22 @@ pub(crate) struct LogWriter {
     worker: Worker,
 }
 
+/// Erases purged entries from the file.
+pub(crate) struct LogEraser(mpsc::Sender<LogCommand>);
+
+impl LogEraser {
+    /// Returns whether the file no longer contains any entry before `end`.
+    pub(crate) async fn erase_before(&self, end: u64) -> bool {
+        let (done, waiting) = oneshot::channel();
+        self.0.send(LogCommand::Erase { end, done }).await.is_ok() && waiting.await == Ok(true)
+    }
+}
+
 impl LogWriter {
+    pub(crate) fn eraser(&self) -> LogEraser {
+        LogEraser(self.commands.clone())
+    }
+
     pub(super) fn spawn(
         mut work: WriteLoop,
         commands: mpsc::Sender<LogCommand>,
@@ -68,11 +84,12 @@ pub(super) struct WriteLoop {
     committed_on_disk: Option<LogId>,
 }
 
-/// Commands that share a sync, optionally followed by a stop request.
+/// Commands that share a sync, optionally followed by an erase or stop request.
 #[derive(Default)]
 struct Group {
     commands: Vec<LogCommand>,
     bytes: usize,
+    erase: Option<(u64, oneshot::Sender<bool>)>,
     stop: Option<oneshot::Sender<Result<(), Fault>>>,
 }
 
@@ -106,8 +123,13 @@ impl WriteLoop {
             group.fail(&self.latch.raise(fault));
             return ControlFlow::Break(());
         }
-        let stop = group.stop.take();
+        let (erase, stop) = (group.erase.take(), group.stop.take());
         self.acknowledge(group);
+        if let Some((end, done)) = erase {
+            let erased = self.file.erase_purged(end).map_err(|fault| self.latch.raise(fault));
+            let Ok(is_erased) = erased else { return ControlFlow::Break(()) };
+            let _ = done.send(is_erased);
+        }
         let Some(done) = stop else { return ControlFlow::Continue(()) };
         let _ = done.send(self.file.close());
         ControlFlow::Break(())
@@ -141,7 +163,10 @@ impl WriteLoop {
             LogCommand::Purge { up_to } => {
                 self.last_on_disk = self.last_on_disk.max(Some(up_to.index));
             }
-            LogCommand::Vote { .. } | LogCommand::Lineage { .. } | LogCommand::Stop { .. } => {}
+            LogCommand::Vote { .. }
+            | LogCommand::Lineage { .. }
+            | LogCommand::Erase { .. }
+            | LogCommand::Stop { .. } => {}
         }
     }
 
@@ -171,7 +196,7 @@ impl WriteLoop {
                     self.memory.mark_truncated(from);
                     let _ = done.send(());
                 }
-                LogCommand::Purge { .. } | LogCommand::Stop { .. } => {}
+                LogCommand::Purge { .. } | LogCommand::Erase { .. } | LogCommand::Stop { .. } => {}
             }
         }
     }
@@ -190,6 +215,7 @@ impl Group {
 
     fn add(&mut self, command: LogCommand) {
         match command {
+            LogCommand::Erase { end, done } => self.erase = Some((end, done)),
             LogCommand::Stop { done } => self.stop = Some(done),
             command => {
                 self.bytes = self.bytes.saturating_add(command.bytes());
@@ -212,6 +238,7 @@ impl Group {
         matches!(self.commands.last(), Some(LogCommand::Purge { .. }))
             || self.commands.len() >= GROUP_COMMANDS_MAX
             || self.bytes >= GROUP_BYTES_MAX
+            || self.erase.is_some()
             || self.stop.is_some()
     }
 }
@@ -224,7 +251,7 @@ impl LogCommand {
             LogCommand::Lineage { lineage_id, .. } => Some(LogWrite::Lineage(*lineage_id)),
             LogCommand::Truncate { from, .. } => Some(LogWrite::TruncateFrom(*from)),
             LogCommand::Purge { up_to } => Some(LogWrite::Purged(*up_to)),
-            LogCommand::Stop { .. } => None,
+            LogCommand::Erase { .. } | LogCommand::Stop { .. } => None,
         }
     }
 

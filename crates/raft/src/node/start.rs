@@ -55,7 +55,7 @@ pub(super) async fn start(
     // A stored vote alone doesn't mean that the node has joined a cluster.
     let has_history = storage.recovered.last.is_some();
     let mut tasks = TaskSet::default();
-    let core = Core::start(&config, &*disk, storage, clock, (&stats, &latch), &mut tasks).await?;
+    let core = Core::start(&config, &disk, storage, clock, (&stats, &latch), &mut tasks).await?;
     let wait_reason = form_or_resume(&core, &config, has_history, &mut tasks)
         .await
         .map_err(|error| start_error(&latch, &*error))?;
@@ -109,7 +109,7 @@ struct Core {
 impl Core {
     async fn start(
         config: &NodeConfig,
-        disk: &dyn Disk,
+        disk: &Arc<dyn Disk>,
         storage: Storage,
         clock: Arc<dyn Clock>,
         (stats, latch): (&Arc<StorageStats>, &Arc<FaultLatch>),
@@ -118,7 +118,7 @@ impl Core {
         let consensus_config = Arc::new(consensus_config(config)?);
         let policy = FlushPolicy { changes_bytes_max: config.checkpoint_bytes_max };
         let free_space = Arc::new(FreeSpace::new(Arc::clone(stats)));
-        free_space.measure(disk, None);
+        free_space.measure(&**disk, None);
         let (health, entries) = (storage.state.health(), storage.log.entries());
         let spawn_error = |error: io::Error| StartError::Raft(error.to_string());
         let (state, state_writer) =
@@ -156,6 +156,9 @@ impl Core {
             free_space: Arc::clone(&free_space),
             stats: Arc::clone(stats),
             snapshot_every_bytes: config.snapshot_every_bytes,
+            eraser: log_writer.eraser(),
+            disk: Arc::clone(disk),
+            state_cache_bytes: config.state_cache_bytes,
         };
         tasks.spawn(compaction.run());
         Ok(Core {

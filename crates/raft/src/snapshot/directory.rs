@@ -188,6 +188,12 @@ impl SnapshotDir {
         self.remove_except(Some(&self.file(meta)))
     }
 
+    /// Durably removes all snapshots but the newest. A crash can undo the other removals.
+    pub(crate) fn remove_older(&self) -> Result<(), Fault> {
+        self.newest()?.map_or(Ok(()), |(meta, _)| self.remove_all_but(&meta))?;
+        self.file_system.sync_directory(&self.path).map_err(failed)
+    }
+
     /// Removes all snapshots to make room for the next one. If that is not written, it is rebuilt on demand.
     pub(crate) fn remove_all(&self) -> Result<(), Fault> {
         self.remove_except(None)

@@ -2,8 +2,8 @@
 
 use tokio::sync::{oneshot, watch};
 
-use super::file::DurableState;
-use super::flushes::Flusher;
+use super::file::{DurableState, Rewrite};
+use super::flushes::{Flusher, RewriteDone};
 use super::live::LiveState;
 use crate::fault::Fault;
 use crate::snapshot::VerifiedSnapshot;
@@ -78,6 +78,11 @@ impl Applier {
         self.flush_when_due()
     }
 
+    pub(super) fn rewrite(&mut self, rewrite: Rewrite, done: RewriteDone) -> Result<(), Fault> {
+        self.flushes.schedule_rewrite(rewrite, done);
+        self.flush_when_due()
+    }
+
     pub(super) fn install(&mut self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
         self.finish_flush()?;
         let installed = self.flushes.install(snapshot)?;
@@ -96,7 +101,7 @@ impl Applier {
         self.complete_checkpoints();
         let is_due =
             !self.checkpoints.is_empty() || self.live.changes_bytes() >= self.policy.changes_bytes_max;
-        if is_due && !self.flushes.is_running() {
+        if (is_due || self.flushes.has_upkeep()) && !self.flushes.is_running() {
             self.flushes.begin(self.live.begin_flush())?;
         }
         Ok(())

@@ -1,12 +1,15 @@
 //! The state file, which holds all rows as of the last flush. All operations block.
 
+mod rewrite;
+
 use std::sync::Arc;
 
 use hyperion_vault_core::state::{Overlay, RowsMut};
 use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
 
+pub(crate) use self::rewrite::Rewrite;
 use super::changes::{Changes, Revision};
-use super::file_rows::FileRows;
+use super::file_rows::{FileRows, FileUsers};
 use super::health::StateHealth;
 use super::rows::ROWS_TABLE;
 use super::view::{StateView, StoredRows};
@@ -36,6 +39,9 @@ pub(crate) struct StateFile {
     stats: Arc<StorageStats>,
     durable: DurableState,
     health: Arc<StateHealth>,
+    users: FileUsers,
+    /// Files that a rewrite has replaced, and that views may still read.
+    replaced: Vec<(Database, FileUsers)>,
 }
 
 /// A read-only view of the state as of the last flush.
@@ -97,6 +103,7 @@ impl StateFile {
         drop(table);
         self.commit(transaction, applied, membership)?;
         self.stats.checkpoints.increment();
+        self.close_replaced();
         Ok(())
     }
 
@@ -116,7 +123,7 @@ impl StateFile {
     }
 
     /// Replaces the state with a snapshot in one durable transaction.
-    pub(super) fn install(&mut self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
+    pub(crate) fn install(&mut self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
         let SnapshotMeta { last_log_id, last_membership } = snapshot.meta().clone();
         let health = self.health();
         let _writing = health.lock_file();
@@ -162,7 +169,11 @@ impl StateFile {
     ) -> Result<(), Fault> {
         write_progress(&transaction, applied, &membership)?;
         transaction.commit().map_err(Fault::state)?;
-        self.durable = DurableState { table: open_rows(&self.database, &self.health)?, applied, membership };
+        self.durable = DurableState {
+            table: open_rows(&self.database, &self.health, &self.users)?,
+            applied,
+            membership,
+        };
         Ok(())
     }
 }
@@ -179,9 +190,12 @@ impl UnrecoveredState {
     /// Loads the applied index and the membership.
     pub(crate) fn recover(self) -> Result<StateFile, Fault> {
         let (applied, membership) = read_progress(&self.database).map_err(Fault::state)?;
-        let health = Arc::default();
-        let durable = DurableState { table: open_rows(&self.database, &health)?, applied, membership };
-        Ok(StateFile { database: self.database, throttle: self.throttle, stats: self.stats, durable, health })
+        self.stats.set_compaction(rewrite::completed(&self.database).map_err(Fault::state)?, None);
+        let (health, users) = (Arc::default(), FileUsers::default());
+        let durable =
+            DurableState { table: open_rows(&self.database, &health, &users)?, applied, membership };
+        let UnrecoveredState { database, throttle, stats } = self;
+        Ok(StateFile { database, throttle, stats, durable, health, users, replaced: Vec::new() })
     }
 }
 
@@ -205,10 +219,14 @@ impl DurableState {
     }
 }
 
-fn open_rows(database: &Database, health: &Arc<StateHealth>) -> Result<Arc<FileRows>, Fault> {
+fn open_rows(
+    database: &Database,
+    health: &Arc<StateHealth>,
+    users: &FileUsers,
+) -> Result<Arc<FileRows>, Fault> {
     let transaction = database.begin_read().map_err(Fault::state)?;
     let table = transaction.open_table(ROWS_TABLE).map_err(Fault::state)?;
-    Ok(Arc::new(FileRows::new(table, Arc::clone(health))))
+    Ok(Arc::new(FileRows::new(table, Arc::clone(health), Arc::clone(users))))
 }
 
 fn write_progress(

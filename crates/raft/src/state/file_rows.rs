@@ -19,10 +19,14 @@ const CACHE_BYTES_MAX: usize = 1024 * 1024;
 /// Absent rows have their own capacity, because clients can request arbitrary keys.
 const ABSENT_BYTES_MAX: usize = 16 * 1024;
 
+/// Counts the users of one state file, so that a replaced file stays open until its last view is dropped.
+pub(super) type FileUsers = Arc<()>;
+
 pub(super) struct FileRows {
     /// Keeps one read transaction open.
     table: ReadOnlyTable<&'static [u8], &'static [u8]>,
     cache: RwLock<RowCache>,
+    _file: FileUsers,
     health: Arc<StateHealth>,
 }
 
@@ -38,8 +42,9 @@ impl FileRows {
     pub(super) fn new(
         table: ReadOnlyTable<&'static [u8], &'static [u8]>,
         health: Arc<StateHealth>,
+        file: FileUsers,
     ) -> FileRows {
-        FileRows { table, cache: RwLock::default(), health }
+        FileRows { table, cache: RwLock::default(), _file: file, health }
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 
 use tokio::sync::mpsc::WeakSender;
+use tokio::sync::oneshot;
 
-use super::file::{DurableState, StateFile};
+use super::file::{DurableState, Rewrite, StateFile};
 use super::live::FlushBatch;
 use super::writer::StateCommand;
 use crate::disk::WriteThrottle;
@@ -19,7 +20,11 @@ pub(super) struct Flusher {
     /// Notified when a flush completes.
     waker: WeakSender<StateCommand>,
     throttle: Arc<WriteThrottle>,
+    /// Follows the next flush.
+    rewrite: Option<(Rewrite, RewriteDone)>,
 }
+
+pub(super) type RewriteDone = oneshot::Sender<Result<(), String>>;
 
 enum FileState {
     Idle(Box<StateFile>),
@@ -31,11 +36,20 @@ enum FileState {
 impl Flusher {
     pub(super) fn new(file: StateFile, waker: WeakSender<StateCommand>) -> Flusher {
         let throttle = file.throttle();
-        Flusher { file: FileState::Idle(Box::new(file)), waker, throttle }
+        Flusher { file: FileState::Idle(Box::new(file)), waker, throttle, rewrite: None }
     }
 
     pub(super) fn is_running(&self) -> bool {
         matches!(self.file, FileState::Flushing(..))
+    }
+
+    pub(super) fn schedule_rewrite(&mut self, rewrite: Rewrite, done: RewriteDone) {
+        self.rewrite = Some((rewrite, done));
+    }
+
+    /// Whether a flush is needed even without changes.
+    pub(super) fn has_upkeep(&self) -> bool {
+        self.rewrite.is_some() || matches!(&self.file, FileState::Idle(file) if file.can_close_replaced())
     }
 
     /// Sets whether the current and subsequent flushes are urgent.
@@ -47,10 +61,16 @@ impl Flusher {
     pub(super) fn begin(&mut self, unflushed: FlushBatch) -> Result<(), Fault> {
         let mut file = self.take()?;
         let (sender, receiver) = channel();
-        let waker = self.waker.clone();
+        let (waker, rewrite) = (self.waker.clone(), self.rewrite.take());
         let work = move || {
             let FlushBatch { changes, applied, membership } = unflushed;
-            let result = file.flush(&changes, applied, membership);
+            let result = file.flush(&changes, applied, membership).and_then(|()| {
+                // At shutdown, nobody waits for the rewrite.
+                if let Some((rewrite, done)) = rewrite.filter(|(_, done)| !done.is_closed()) {
+                    let _ = done.send(file.rewrite(rewrite)?);
+                }
+                Ok(())
+            });
             // Send errors are harmless: the writer has exited, or has queued commands that also poll the flush.
             let _ = sender.send(result.map(|()| file));
             if let Some(waker) = waker.upgrade() {

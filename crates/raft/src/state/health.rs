@@ -1,8 +1,9 @@
 //! Damage reports for the open state file, and exclusion between its writer and the scrubber.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use redb::StorageBackend;
 use tokio::sync::Notify;
 
 use crate::encoding::{DamagedRow, verify_row};
@@ -11,6 +12,8 @@ use crate::encoding::{DamagedRow, verify_row};
 pub(crate) struct StateHealth {
     /// Held while the file is written or scrubbed; `true` once it is closed.
     file: Mutex<bool>,
+    /// The scrubber's handle of the file, which a compaction replaces.
+    reader: Mutex<Option<Arc<dyn StorageBackend>>>,
     first_damage: OnceLock<DamagedRow>,
     damaged: Notify,
     is_degraded: AtomicBool,
@@ -19,6 +22,15 @@ pub(crate) struct StateHealth {
 impl StateHealth {
     pub(super) fn lock_file(&self) -> MutexGuard<'_, bool> {
         self.file.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn reader(&self) -> std::io::Result<Arc<dyn StorageBackend>> {
+        let reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        reader.ok_or_else(|| std::io::ErrorKind::NotFound.into())
+    }
+
+    pub(super) fn set_reader(&self, reader: Box<dyn StorageBackend>) {
+        *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(reader.into());
     }
 
     /// Reports a row that was read, if it is damaged. The reader gets its own error when it decodes the row.

@@ -14,7 +14,7 @@ use crate::types::{
     AppliedProposal, EncodedProposal, Entry, EntryPayload, LogId, Response, StoredMembership,
 };
 
-pub(super) struct LiveState {
+pub(crate) struct LiveState {
     view: Arc<ArcSwap<StateView>>,
     durable: DurableState,
     /// Changes that the running flush is writing.
@@ -32,18 +32,18 @@ pub(super) struct FlushBatch {
 }
 
 impl LiveState {
-    pub(super) fn new(durable: DurableState, stats: Arc<StorageStats>) -> Result<LiveState, Fault> {
+    pub(crate) fn new(durable: DurableState, stats: Arc<StorageStats>) -> Result<LiveState, Fault> {
         let view = Arc::new(ArcSwap::from_pointee(durable.view()?));
         let changes = Arc::default();
         Ok(LiveState { view, durable, flushing: None, changes, changes_bytes: 0, stats })
     }
 
     /// The view that readers share; it is replaced after each batch.
-    pub(super) fn view(&self) -> Arc<ArcSwap<StateView>> {
+    pub(crate) fn view(&self) -> Arc<ArcSwap<StateView>> {
         Arc::clone(&self.view)
     }
 
-    pub(super) fn applied(&self) -> Option<LogId> {
+    pub(crate) fn applied(&self) -> Option<LogId> {
         self.view.load().applied()
     }
 
@@ -57,7 +57,7 @@ impl LiveState {
     }
 
     /// Applies entries atomically and publishes a new view.
-    pub(super) fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Response>, Fault> {
+    pub(crate) fn apply(&mut self, entries: &[Entry]) -> Result<Vec<Response>, Fault> {
         let before = self.view.load_full();
         let (mut applied, mut membership) = (before.applied(), before.membership().clone());
         let stored = before.stored();

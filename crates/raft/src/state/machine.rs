@@ -94,7 +94,7 @@ fn worthwhile_log_bytes(snapshot_bytes: u64) -> u64 {
 }
 
 /// A small state needs only a small reserve, so a disk that the log has nearly filled can still be compacted.
-fn space_needed(stats: &StorageStats) -> u64 {
+pub(crate) fn space_needed(stats: &StorageStats) -> u64 {
     let state_bytes = stats.state_file_bytes.get();
     state_bytes.saturating_add(state_bytes.min(SNAPSHOT_RESERVE_BYTES))
 }

@@ -23,9 +23,10 @@ mod writer;
 mod model_tests;
 
 pub(crate) use applier::{FlushPolicy, flush_bytes_max};
-pub(crate) use file::StateFile;
+pub(crate) use file::{Rewrite, StateFile};
 pub(crate) use health::StateHealth;
-pub(crate) use machine::{SnapshotBuilder, StateMachine};
+pub(crate) use live::LiveState;
+pub(crate) use machine::{SnapshotBuilder, StateMachine, space_needed};
 pub use pending::Applied;
 pub(crate) use pending::{PendingProposal, PendingProposals};
 pub(crate) use verify::{RowScan, StateSummary, StateVerifier};

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use redb::{Database, ReadableDatabase, ReadableTableMetadata, StorageBackend};
+use redb::{Database, ReadableDatabase, ReadableTableMetadata};
 
 use super::file::read_progress;
 use super::health::StateHealth;
@@ -23,7 +23,6 @@ const SECTOR_BYTES: u64 = 512;
 
 #[derive(Clone)]
 pub(crate) struct StateVerifier {
-    file: Arc<dyn StorageBackend>,
     health: Arc<StateHealth>,
 }
 
@@ -44,18 +43,19 @@ pub(crate) struct RowScan {
 
 impl StateVerifier {
     pub(crate) fn open(disk: &dyn Disk, health: Arc<StateHealth>) -> io::Result<StateVerifier> {
-        Ok(StateVerifier { file: disk.open(DatabaseFile::State)?.into(), health })
+        health.set_reader(disk.open(DatabaseFile::State)?);
+        Ok(StateVerifier { health })
     }
 
     pub(crate) fn file_bytes(&self) -> io::Result<u64> {
-        self.file.len()
+        self.health.reader()?.len()
     }
 
     /// Whether neither the first bytes nor the length suggest that the file ever was a database.
     pub(crate) fn is_foreign(&self) -> io::Result<bool> {
-        let (length, mut magic) = (self.file.len()?, REDB_MAGIC);
+        let (length, mut magic) = (self.file_bytes()?, REDB_MAGIC);
         if length >= magic.len() as u64 && !length.is_multiple_of(SECTOR_BYTES) {
-            self.file.read(0, &mut magic)?;
+            self.health.reader()?.read(0, &mut magic)?;
         }
         Ok(magic != REDB_MAGIC)
     }
@@ -111,7 +111,7 @@ impl StateVerifier {
             return Err(unreadable("closed"));
         }
         let open_and_read = || {
-            let overlay = OverlayBackend::new(Arc::clone(&self.file)).map_err(unreadable)?;
+            let overlay = self.health.reader().and_then(OverlayBackend::new).map_err(unreadable)?;
             let mut builder = redb::Builder::new();
             builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(check_pages);
             read(&builder.create_with_backend(overlay).map_err(read_error)?)
@@ -137,6 +137,8 @@ fn damaged(reason: impl ToString) -> DataDirError {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use std::sync::atomic::{AtomicI64, Ordering};
+
+    use redb::StorageBackend;
 
     use super::*;
     use crate::config::NodeConfig;
@@ -188,8 +190,10 @@ mod tests {
         changes.add(Revision::after(None), rows);
         storage.state.flush(&changes, None, StoredMembership::default()).unwrap();
         for successes in 0.. {
-            let file = FailingFile { file: Arc::clone(&storage.verifier.file), successes: successes.into() };
-            let verifier = StateVerifier { file: Arc::new(file), health: Arc::default() };
+            let file =
+                FailingFile { file: storage.verifier.health.reader().unwrap(), successes: successes.into() };
+            let verifier = StateVerifier { health: Arc::default() };
+            verifier.health.set_reader(Box::new(file));
             match verifier.summary(false).and_then(|_| verifier.scan(None, usize::MAX)) {
                 Ok(scan) => return assert_eq!(scan.rows, 16),
                 Err(error) => {

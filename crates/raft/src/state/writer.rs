@@ -14,8 +14,8 @@ use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::applier::{Applier, FlushPolicy};
-use super::file::{DurableState, StateFile};
-use super::flushes::Flusher;
+use super::file::{DurableState, Rewrite, StateFile};
+use super::flushes::{Flusher, RewriteDone};
 use super::health::StateHealth;
 use super::live::LiveState;
 use super::view::StateView;
@@ -40,6 +40,10 @@ pub(super) enum StateCommand {
     /// Makes all applied entries durable.
     Checkpoint {
         done: oneshot::Sender<DurableState>,
+    },
+    Rewrite {
+        rewrite: Rewrite,
+        done: RewriteDone,
     },
     /// A flush may have ended.
     Flushed,
@@ -104,6 +108,15 @@ impl StateHandle {
     /// Makes all applied entries durable. The returned state may also include later entries.
     pub(crate) async fn checkpoint(&self) -> Result<DurableState, Fault> {
         self.request(|done| StateCommand::Checkpoint { done }).await
+    }
+
+    /// Moves the state to a new file. Reads and writes continue meanwhile.
+    pub(crate) async fn rewrite(&self, rewrite: Rewrite) -> Result<Result<(), String>, Fault> {
+        self.request(|done| StateCommand::Rewrite { rewrite, done }).await
+    }
+
+    pub(crate) fn is_degraded(&self) -> bool {
+        self.health.is_degraded()
     }
 
     pub(crate) async fn install(&self, snapshot: VerifiedSnapshot) -> Result<(), Fault> {
@@ -219,6 +232,7 @@ fn perform(applier: &mut Applier, command: StateCommand) -> Result<(), Fault> {
             let _ = done.send(applier.apply(&entries)?);
         }
         StateCommand::Checkpoint { done } => applier.checkpoint(done)?,
+        StateCommand::Rewrite { rewrite, done } => applier.rewrite(rewrite, done)?,
         StateCommand::Flushed => applier.flush_when_due()?,
         StateCommand::Install { snapshot, done } => {
             applier.install(*snapshot)?;

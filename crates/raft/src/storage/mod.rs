@@ -6,6 +6,7 @@ mod free_space;
 mod inspect;
 mod rebuild;
 mod recover;
+mod replay;
 mod salvage;
 mod scrub;
 
@@ -26,6 +27,7 @@ pub(crate) use free_space::FreeSpace;
 pub use inspect::inspect_offline;
 pub(crate) use rebuild::open_or_rebuild;
 pub use recover::{RecoverError, Recovery, recover};
+pub use replay::replay_offline;
 pub use salvage::{SalvageError, salvage};
 pub(crate) use scrub::{Scrubber, marking_suspect};
 

@@ -43,6 +43,9 @@ pub enum RecoverError {
     /// There is nothing to recover.
     #[error("the data directory is not part of a cluster")]
     NoCluster,
+    /// The files need a repair before they can be read.
+    #[error("the data directory is damaged ({0}); use another node's, or run `cluster check` for the repair")]
+    Damaged(String),
     /// Reading or writing the files failed.
     #[error(transparent)]
     Fault(#[from] Fault),

@@ -1,9 +1,14 @@
-//! The log is compacted by size, however few entries it has.
+//! The log is compacted by size, however few entries it has, and all files are compacted on request.
 
+use std::time::Duration;
+
+use hyperion_vault_core::state::command::RequestCompaction;
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_fixtures::wait::until;
-use hyperion_vault_raft::{Node, NodeConfig, ProposeError};
+use hyperion_vault_raft::{DataDir, Node, NodeConfig, ProposeError, RecoverError, replay_offline};
 
-use crate::files::filler;
+use crate::files::{STATE, SmallNode, check_files, filler, read_files, write_files};
 use crate::fixture::*;
 use crate::recording_disk::RecordingDisk;
 
@@ -71,4 +76,63 @@ async fn full_disk_accepts_deletes_and_replaces_snapshot_in_place() {
     let refusal = until("deletes are refused", async || node.propose(delete(0)).await.err()).await;
     assert_eq!(refusal, ProposeError::DiskFull);
     node.shutdown().await.unwrap();
+}
+
+/// Counts the files that contain the name of a secret, which is also part of its row keys.
+fn files_with(directory: &std::path::Path, number: u64) -> usize {
+    let name = secret_name(number);
+    read_files(directory)
+        .values()
+        .filter(|bytes| String::from_utf8_lossy(bytes).contains(name.as_str()))
+        .count()
+}
+
+#[tokio::test]
+async fn request_erases_removed_rows_from_every_file() {
+    let directory = write_files(&SmallNode::new().await.stopped);
+    let config = NodeConfig { scrub_interval: Duration::from_millis(20), ..config() };
+    let node = start(config.clone(), directory.path()).await;
+    until("the level is raised", async || {
+        (meta::feature_level(&*node.view()) == Ok(FEATURE_LEVEL)).then_some(())
+    })
+    .await;
+    let (old_view, old_rows) = (node.view(), rows(&node.view()));
+    assert_eq!(files_with(directory.path(), 8), 3);
+    for command in [delete(8), delete(17), Command::RequestCompaction(RequestCompaction::default())] {
+        node.propose(command).await.unwrap();
+    }
+    let mut next = 200;
+    until("the compaction is complete", async || {
+        next += 1;
+        node.propose(create(next, 10)).await.unwrap();
+        (node.stats().compaction().completed == 1).then_some(())
+    })
+    .await;
+    assert_eq!([8, 17, 100].map(|number| files_with(directory.path(), number)), [0; 3]);
+    assert!(rows(&old_view) == old_rows, "a view outlives its file");
+    drop(old_view);
+
+    node.propose(create(21, 10)).await.unwrap();
+    let scrubs = node.stats().scrubs.get();
+    until("the new file is scrubbed", async || (node.stats().scrubs.get() > scrubs + 1).then_some(())).await;
+    let expected = rows(&node.view());
+    node.shutdown().await.unwrap();
+    assert_eq!(check_files(directory.path()).unwrap().damage, [""; 0]);
+    let node = start(config, directory.path()).await;
+    assert!(rows(&node.view()) == expected && node.stats().compaction().completed == 1);
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn offline_replay_includes_the_log_and_changes_no_file() {
+    let node = SmallNode::new().await;
+    let mut without_state = node.killed.clone();
+    without_state.remove(std::path::Path::new(STATE));
+    for files in [&node.killed, &node.stopped, &without_state] {
+        let directory = write_files(files);
+        let found = replay_offline(&DataDir::open(directory.path()).unwrap(), |view, _| {
+            Ok::<Rowset, RecoverError>(view.scan(&[], None, usize::MAX).unwrap().into_iter().collect())
+        });
+        assert!(found.unwrap() == node.rows && read_files(directory.path()) == *files);
+    }
 }

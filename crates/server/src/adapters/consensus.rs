@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::ports::{Consensus, ProposeError, View};
+use hyperion_vault_app::ports::{CompactionStatus, Consensus, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT};
 use tracing::Instrument;
@@ -51,6 +51,10 @@ impl Consensus for RaftConsensus {
 
     fn lineage(&self) -> Option<[u8; 16]> {
         self.0.lineage()
+    }
+
+    fn compaction(&self) -> CompactionStatus {
+        self.0.stats().compaction()
     }
 
     fn staleness(&self) -> Duration {

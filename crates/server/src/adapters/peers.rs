@@ -1,11 +1,12 @@
 //! Application requests between nodes, sent over the Raft transport.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_app::audit_trails::LocalAuditTrail;
 use hyperion_vault_app::key_move;
+use hyperion_vault_app::key_verification::KeyVerifier;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_kms::KeyProvider;
 use hyperion_vault_raft::{Node, PeerRequestHandler};
@@ -31,11 +32,18 @@ pub struct PeerHandler {
     pub audit_trail: LocalAuditTrail,
     /// Must not be cached.
     pub keys: Arc<dyn KeyProvider>,
+    /// Weak, because the verifier holds the node.
+    pub verifier: Weak<KeyVerifier>,
 }
 
 #[async_trait]
 impl PeerRequestHandler for PeerHandler {
     async fn handle(&self, request: Vec<u8>) -> Option<Vec<u8>> {
+        if let Some(response) =
+            self.verifier.upgrade().and_then(|verifier| verifier.handle_peer_request(&request))
+        {
+            return Some(response);
+        }
         match key_move::handle_peer_request(&*self.keys, &request).await {
             Some(response) => Some(response),
             None => self.audit_trail.handle(&request).await,

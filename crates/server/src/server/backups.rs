@@ -2,30 +2,32 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::backup::{
-    BackupDependencies, BackupDirectory, BackupStore, Backups, S3Backups, StoreError,
-};
+use hyperion_vault_app::backup::{BackupDependencies, BackupDirectory, BackupStore, Backups, StoreError};
 use hyperion_vault_app::grants::GrantVerifier;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_engine::Engine;
+use hyperion_vault_kms::KeyRing;
 
-use super::keys::Keys;
-use crate::config::{Backup, Storage};
+use crate::adapters::s3::S3Backups;
+use crate::config::{Backup, Settings};
 
 pub(super) fn backups(
-    storage: &Storage,
+    settings: &Settings,
     replica: &Arc<Replica>,
     grants: &Arc<GrantVerifier>,
-    keys: &Arc<Keys>,
+    keys: &Arc<KeyRing>,
     entropy: &Arc<dyn Entropy>,
+    engines: &[Arc<dyn Engine>],
 ) -> Backups {
     Backups::new(BackupDependencies {
         replica: Arc::clone(replica),
         grants: Arc::clone(grants),
         keys: Arc::clone(keys) as Arc<_>,
         entropy: Arc::clone(entropy),
-        spool_dir: storage.dir().to_owned(),
+        spool_dir: settings.storage.dir().to_owned(),
     })
+    .with_deleted_retention(settings.workers.deleted_keep)
 }
 
 /// Returns the configured backup stores.

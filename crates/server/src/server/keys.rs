@@ -1,13 +1,16 @@
 //! Constructs the configured key providers.
 //!
-//! From the outside in, the layers are: error logging, the data key cache, the key ring, and for each provider, retries
-//! with a circuit breaker.
+//! From the outside in, the layers are: error logging, the data key cache, the key ring, and for each provider, the
+//! guard against a replaced master key and retries with a circuit breaker.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyperion_vault_app::grants::GrantVerifier;
+use hyperion_vault_app::key_guard::guarded;
 use hyperion_vault_app::key_move::KeyMove;
+use hyperion_vault_app::key_sample::KeySample;
+use hyperion_vault_app::key_verification::{KeyVerifier, VerifierDependencies};
 use hyperion_vault_app::logging_keys::LoggingKeyProvider;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::recovery_key::RecoveryKeys;
@@ -18,10 +21,13 @@ use hyperion_vault_kms::{
     KmsObserver, KmsRetryConfig, LocalProvider, Pkcs11Provider, ProviderCheck, RetryingKeyProvider,
     TransitProvider, check,
 };
+use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
+use super::Components;
 use crate::adapters::entropy::OsEntropy;
 use crate::adapters::kms_metrics::KmsMetrics;
+use crate::adapters::peers::RaftPeers;
 use crate::config::{self, Provider, Settings};
 use crate::recovery::{RecoveryError, request_admin_recovery};
 
@@ -39,6 +45,8 @@ pub(super) type Keys = LoggingKeyProvider<CachingKeyProvider<Arc<KeyRing>>>;
 pub(super) struct KeyManagement {
     pub(super) cached: Arc<Keys>,
     pub(super) ring: Arc<KeyRing>,
+    pub(super) sample: Arc<KeySample>,
+    verifier: OnceLock<Arc<KeyVerifier>>,
     /// `None` if only one provider is configured.
     pub(super) key_move: Option<Arc<KeyMove>>,
     /// `None` without recovery recipients.
@@ -54,11 +62,15 @@ impl KeyManagement {
         (replica, peers): (&Arc<Replica>, Arc<dyn Peers>),
         grants: &Arc<GrantVerifier>,
     ) -> KeyManagement {
-        let ring = Arc::new(key_ring(settings, entropy, Some(observer)));
+        let ring = key_ring(settings, entropy, Some(observer));
+        let guard = |backend: &Arc<dyn Backend>| guarded(Arc::clone(backend), replica);
+        let ring = Arc::new(KeyRing::new(guard(ring.current()), ring.others().iter().map(guard).collect()));
         let key_move =
             (!ring.others().is_empty()).then(|| KeyMove::new(Arc::clone(replica), Arc::clone(&ring), peers));
         let recipients = settings.recovery_recipients.take();
         KeyManagement {
+            sample: Arc::new(KeySample::new(Arc::clone(replica), Arc::clone(&ring) as Arc<_>)),
+            verifier: OnceLock::new(),
             cached: Arc::new(cached(Arc::clone(&ring), settings)),
             ring,
             key_move: key_move.map(Arc::new),
@@ -73,6 +85,24 @@ impl KeyManagement {
         async move {
             tokio::join!(sweep(&keys), renew_credentials(&ring));
         }
+    }
+}
+
+impl Components {
+    /// Returns the verifier that the frontends and the peers share.
+    pub(super) fn key_verifier(&self, stop: &CancellationToken) -> &Arc<KeyVerifier> {
+        self.keys.verifier.get_or_init(|| {
+            Arc::new(KeyVerifier::new(VerifierDependencies {
+                node_id: self.node.node_id(),
+                replica: Arc::clone(&self.replica),
+                keys: Arc::clone(&self.keys.ring) as Arc<_>,
+                peers: Arc::new(RaftPeers(Arc::clone(&self.node))),
+                sample: Arc::clone(&self.keys.sample),
+                backups: Arc::clone(&self.backups),
+                stores: self.backup_stores.clone(),
+                stop: stop.clone(),
+            }))
+        })
     }
 }
 

@@ -9,7 +9,7 @@ use hyperion_vault_app::engines::Engines;
 use hyperion_vault_app::grants::GrantVerifier;
 use hyperion_vault_app::recovery_key::Coverage;
 use hyperion_vault_audit::AuditLog;
-use hyperion_vault_core::state::table::{meta, rewrap, rotation_due};
+use hyperion_vault_core::state::table::{compaction, meta, rewrap, rotation_due};
 use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_kms::KeyProvider;
 use hyperion_vault_raft::{MemberStatus, Node};
@@ -34,7 +34,11 @@ pub(super) fn all(
         tls_metric(tls),
         log_metric(),
     ]);
-    metrics.chain(replication_metrics(node)).chain(limits::all(node, audit_log)).collect()
+    metrics
+        .chain(verification_metrics(node, key_management))
+        .chain(replication_metrics(node))
+        .chain(limits::all(node, audit_log))
+        .collect()
 }
 
 fn log_metric() -> ObservedMetric {
@@ -202,6 +206,18 @@ fn rewrap_metrics(node: &Arc<Node>, keys: &Arc<Keys>) -> [ObservedMetric; 2] {
                 Some(signed(state.completed_rotation_at?.as_unix_ms() / 1_000))
             },
         ),
+    ]
+}
+
+fn verification_metrics(node: &Arc<Node>, keys: &KeyManagement) -> [ObservedMetric; 2] {
+    [
+        gauge("kms_unreadable_keys", "Tested keys that the KMS refuses to unwrap", &keys.sample, |sample| {
+            Some(length(sample.failures().len()))
+        }),
+        gauge("compaction_pending", "1 while a requested compaction is unfinished, else 0", node, |node| {
+            let requested = compaction::get(&*node.view()).ok()?.requested;
+            Some(i64::from(node.stats().compaction().completed < requested))
+        }),
     ]
 }
 

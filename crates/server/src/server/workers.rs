@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_app::engines::{EngineWorker, KeyEviction};
+use hyperion_vault_app::key_replacement::{KeyReplacement, KeyUpkeep};
 use hyperion_vault_app::secrets::RotationDependencies;
 use hyperion_vault_app::worker::{
     AccessSweep, AuditAnchor, BackfillTimer, BackupTimer, Expiry, GrantCheck, MountPurge, Purge,
@@ -90,6 +91,19 @@ impl Components {
         workers
     }
 
+    pub(super) fn key_replacement(&self) -> Arc<KeyReplacement> {
+        Arc::new(KeyReplacement {
+            replica: Arc::clone(&self.replica),
+            grants: Arc::clone(&self.grants),
+            keys: Arc::clone(&self.keys.ring) as Arc<_>,
+            sealing: Arc::clone(&self.sealing),
+            recovery: self.keys.recovery.clone(),
+            entropy: Arc::clone(&self.entropy),
+            audit_log: Arc::clone(&self.audit_log),
+            request_ids: self.request_ids.clone(),
+        })
+    }
+
     fn grant_check(&self) -> GrantCheck {
         let (replica, grants) = (Arc::clone(&self.replica), Arc::clone(&self.grants));
         GrantCheck::new(replica, grants, Arc::clone(&self.audit_log), self.request_ids.clone())
@@ -97,6 +111,7 @@ impl Components {
     }
 
     fn run_key_workers(&self, workers: &mut Supervisor, settings: &Workers, stop: &CancellationToken) {
+        workers.run(KeyUpkeep::new(self.key_replacement(), stop.clone()));
         workers.run(Rewrap {
             replica: Arc::clone(&self.replica),
             keys: Arc::clone(&self.keys.cached) as Arc<_>,
@@ -108,6 +123,7 @@ impl Components {
             timers: RewrapTimers::new(&settings.rewrap),
             stop: stop.clone(),
         });
+        workers.run(Arc::clone(&self.keys.sample));
         if let Some(key_move) = &self.keys.key_move {
             workers.run(Arc::clone(key_move));
         }

@@ -10,6 +10,8 @@ mod membership;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::RequestCompaction;
 use hyperion_vault_raft::MemberChange;
 use tokio::time::{Instant, sleep};
 
@@ -93,6 +95,7 @@ pub(crate) async fn inject(main: Arc<Process>, cluster: Arc<Cluster>, extra: Opt
     if random.percent(30) {
         main.spawn(membership::replace(Arc::clone(&cluster), Arc::clone(&victim)));
     }
+    main.spawn(request_compaction(Arc::clone(&cluster)));
     main.spawn(disturb_database(Arc::clone(&cluster), until));
     while Instant::now() < until {
         main.spawn(random.pick(&enabled).inject(Arc::clone(&cluster), Arc::clone(&victim)));
@@ -176,6 +179,17 @@ async fn disturb_database(cluster: Arc<Cluster>, until: Instant) {
         world.trace.event(&format!("fault: database {fault:?}"), format_args!("{duration:?}"));
         cluster.database.inject(fault, duration);
         sleep(duration + random.millis(0..2 * DURATION_MS_MAX)).await;
+    }
+}
+
+/// Makes all nodes rewrite their files during the other faults.
+async fn request_compaction(cluster: Arc<Cluster>) {
+    sleep(cluster.world.random.millis(0..2 * DURATION_MS_MAX)).await;
+    let machine = cluster.likely_leader();
+    let (Some(server), process) = (machine.server(), machine.process()) else { return };
+    let request = Command::RequestCompaction(RequestCompaction::default());
+    if let Some(Ok(_)) = process.run(async move { server.node.propose(request).await }).await {
+        cluster.world.trace.event("operator: compaction", machine.id);
     }
 }
 

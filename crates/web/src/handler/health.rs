@@ -185,6 +185,8 @@ impl WebUi {
         if let Err(reason) = self.readiness.check().await {
             alerts.push(Alert::NotReady { reason: sentence(&reason) });
         }
+        let unreadable = self.key_status.verifier.known_failures(user.admin()?);
+        alerts.extend(unreadable.first().map(|reason| Alert::KeyUnreadable { reason: sentence(reason) }));
         if self.audit_log.stats().breaks > 0 {
             alerts.push(Alert::AuditBroken { node: self.node_id });
         }

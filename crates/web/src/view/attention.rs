@@ -74,6 +74,10 @@ pub enum Alert {
     NotReady {
         reason: String,
     },
+    /// The KMS refuses to unwrap a stored key for this node.
+    KeyUnreadable {
+        reason: String,
+    },
     BackupStale {
         last_at: Option<Timestamp>,
     },

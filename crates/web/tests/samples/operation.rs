@@ -165,6 +165,7 @@ fn alerts(text: Text) -> Vec<Alert> {
     vec![
         is_failing,
         Alert::NotReady { reason: reason() },
+        Alert::KeyUnreadable { reason: reason() },
         Alert::AuditBroken { node: 3 },
         Alert::NodeUnreachable {
             node: 2,

@@ -97,6 +97,36 @@ async fn backup_is_recovered_after_its_kms_key_is_destroyed() {
 }
 
 #[tokio::test]
+async fn data_directory_of_a_killed_node_is_recovered() {
+    let mut vault =
+        Vault::prepare(&[("VAULT_LOCAL_MASTER_KEY", "BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQ=")]);
+    vault.set(RECIPIENTS, &key(&vault, "recovery.key").recipient);
+    let _other = key(&vault, "other.key");
+    vault.resume();
+    wait_covered(&vault).await;
+    let words = ["--data-dir", "data", "-i", "recovery.key", "-o", "new.jsonl"];
+    expect_code(&recover_locally(&vault, &words), 1, "in use");
+    let policy = json!({"policy": "path \"secret/*\" { capabilities = [\"read\"] }"});
+    vault.expect(Method::PUT, "/v1/sys/policies/acl/readers", policy.clone(), 204).await;
+    create(&vault, "last", "write").await;
+    vault.kill();
+
+    let new = Vault::start(&[]);
+    let paths =
+        ["data", "recovery.key", "other.key"].map(|name| vault.home().join(name).display().to_string());
+    let recover = |directory: &str, key: &str| {
+        recover_locally(&new, &["--data-dir", directory, "-i", key, "-o", "new.jsonl"])
+    };
+    expect_code(&recover("missing", &paths[1]), 1, "there is no vault");
+    expect_code(&recover(&paths[0], &paths[2]), 1, "no given private key");
+    expect_code(&recover(&paths[0], &paths[1]), 0, "recovered 1 of 1");
+    expect_code(&run(&new, &["restore", "new.jsonl", "--yes"]), 0, "restored");
+    expect_value(&new, "last", "write").await;
+    let restored = new.expect(Method::GET, "/v1/sys/policies/acl/readers", Value::Null, 200).await;
+    assert_eq!(restored["data"]["policy"], policy["policy"]);
+}
+
+#[tokio::test]
 async fn scheduled_backup_is_repeated_after_the_backfill() {
     let mut vault = Vault::start(&[("VAULT_KMS_REWRAP_MAX_PER_SEC", "2")]);
     for name in ["a", "b", "c", "d", "e", "f"] {

@@ -63,6 +63,23 @@ async fn disabled_mount_is_recoverable_until_it_is_destroyed() {
     assert_eq!(value(&admin, "team/kv").await, "in-team");
 }
 
+/// Regression: a mount whose retention had ended since the backup was purged right after the restore.
+#[tokio::test]
+async fn restore_restarts_the_retention_of_a_disabled_mount() {
+    let (mut vault, admin) = start(&[("VAULT_DELETED_KEEP_SECS", "3")]).await;
+    admin.expect("DELETE /v1/sys/mounts/old", 204).await;
+    let file = crate::backup::backup(&vault).await;
+    wait_for_secrets(&vault, 2).await;
+    vault.terminate();
+    vault.unset("VAULT_DELETED_KEEP_SECS");
+    vault.resume();
+    assert_eq!(crate::backup::restore(&vault, "", file).await.status(), 204);
+    let admin = super::Caller::sign_in(&vault, super::ADMIN).await;
+    let id = admin.json("LIST /v1/sys/deleted-mounts").await["data"]["keys"][0].take();
+    admin.json(&format!("POST /v1/sys/deleted-mounts/{}", id.as_str().unwrap())).await;
+    assert_eq!(value(&admin, "old").await, "in-old");
+}
+
 #[tokio::test]
 async fn built_in_mount_is_adopted_once_and_never_emptied() {
     let (_vault, admin) = start(&[]).await;

@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use crate::policy::Role;
 use crate::state::slot::InSlot;
+use crate::state::table::compaction;
 use crate::state::table::restore::{self, RestoreId, Staging};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault, content};
 use crate::time::Timestamp;
@@ -39,6 +40,7 @@ impl BeginRestore {
         }
         state.staging = Some(self.staging(now));
         restore::put(rows, &state)?;
+        compaction::before_key_change(rows)?;
         Ok(Effect::Done.outcome())
     }
 

@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::state::table::compaction;
 use crate::state::table::rewrap::{self, Pass, Rewrap};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::wrap::WrapEpoch;
@@ -31,6 +32,7 @@ impl BeginRewrap {
             last: former.and_then(|former| former.last),
         };
         rewrap::put(rows, &rewrap)?;
+        compaction::before_key_change(rows)?;
         Ok(Effect::RewrapBegun { number }.outcome())
     }
 

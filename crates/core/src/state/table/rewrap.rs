@@ -91,13 +91,10 @@ pub fn get(rows: &dyn Rows) -> Result<Option<Rewrap>, StateFault> {
 }
 
 /// Computes the remaining work for the recorded target from counters, without a scan. For a baseline, earlier epochs of
-/// the same master key don't need rewrapping.
+/// the same master key start no pass.
 pub fn pending(rows: &dyn Rows) -> Result<Pending, StateFault> {
     match get(rows)? {
-        Some(rewrap) if rewrap.sweeps => {
-            let done = wraps::count(rows, &rewrap.target)?;
-            pending_except(rows, done, |epoch| *epoch == rewrap.target)
-        }
+        Some(rewrap) if rewrap.sweeps => pending_at(rows, &rewrap.target),
         Some(Rewrap { target, .. }) => wrapped_by_others(rows, &target.kms_key_id),
         None => pending_except(rows, meta::counts(rows)?.versions, |_| true),
     }
@@ -108,9 +105,14 @@ pub fn pending(rows: &dyn Rows) -> Result<Pending, StateFault> {
 pub fn pending_under(rows: &dyn Rows, key_id: Option<&str>) -> Result<Pending, StateFault> {
     let Some(key_id) = key_id else { return pending_except(rows, 0, |_| false) };
     match get(rows)? {
-        Some(rewrap) if rewrap.target.kms_key_id == key_id => pending(rows),
+        Some(rewrap) if rewrap.target.kms_key_id == key_id => pending_at(rows, &rewrap.target),
         _ => wrapped_by_others(rows, key_id),
     }
+}
+
+/// Counts the data keys that a pass to `target` would rewrap.
+pub fn pending_at(rows: &dyn Rows, target: &WrapEpoch) -> Result<Pending, StateFault> {
+    pending_except(rows, wraps::count(rows, target)?, |epoch| epoch == target)
 }
 
 fn wrapped_by_others(rows: &dyn Rows, key_id: &str) -> Result<Pending, StateFault> {

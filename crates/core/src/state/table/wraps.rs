@@ -95,6 +95,29 @@ pub fn pending(
     page(rows, |counted| counted.epoch != *target, last, limit)
 }
 
+/// Like [`pending`], for all versions.
+pub fn all(rows: &dyn Rows, last: Option<&Wrap>, limit: usize) -> Result<Vec<Wrap>, StateFault> {
+    records(rows, &key(Tag::Wraps, &[]), &last.map_or(Vec::new(), |last| after(last.key())), limit)
+}
+
+/// Returns the version of a group that follows `last`, or the group's first one if none follows.
+pub fn next_in_group(
+    rows: &dyn Rows,
+    group: &WrapEpochId,
+    last: Option<&Wrap>,
+) -> Result<Option<Wrap>, StateFault> {
+    let from = last.map_or(Vec::new(), |last| after(last.key()));
+    match records(rows, &key(Tag::Wraps, &[group]), &from, 1)?.pop() {
+        None if last.is_some() => next_in_group(rows, group, None),
+        next => Ok(next),
+    }
+}
+
+/// Returns the first `limit` versions under a master key.
+pub fn first_for_key(rows: &dyn Rows, kms_key_id: &str, limit: usize) -> Result<Vec<Wrap>, StateFault> {
+    page(rows, |counted| counted.epoch.kms_key_id == kms_key_id, None, limit)
+}
+
 /// Like [`pending`], for versions without a recovery copy for `recipients`.
 pub fn uncovered(
     rows: &dyn Rows,

@@ -2,6 +2,8 @@
 //!
 //! Sizes come from the log's index, so they survive a restart.
 
+mod requested;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,10 +11,12 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::Fatal;
 use tokio::time::sleep;
 
+use self::requested::Retry;
 use crate::consensus::Raft;
+use crate::disk::Disk;
 use crate::executor::blocking;
 use crate::fault::Fault;
-use crate::log_store::StoredEntries;
+use crate::log_store::{LogEraser, StoredEntries};
 use crate::snapshot::SnapshotDir;
 use crate::state::StateHandle;
 use crate::stats::StorageStats;
@@ -41,13 +45,17 @@ pub(super) struct Compaction {
     pub(super) free_space: Arc<FreeSpace>,
     pub(super) stats: Arc<StorageStats>,
     pub(super) snapshot_every_bytes: u64,
+    pub(super) eraser: LogEraser,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) state_cache_bytes: usize,
 }
 
 impl Compaction {
     /// Runs until consensus stops.
     pub(super) async fn run(self) {
-        let mut measured = None;
+        let (mut measured, mut retry) = (None, Retry::default());
         while self.step(&mut measured).await.is_ok() {
+            self.serve_request(&mut retry).await;
             sleep(CHECK_INTERVAL).await;
         }
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
-use hyperion_vault_raft::{DatabaseFile, Disk, FileSystem, OpenFile, Quarantine};
+use hyperion_vault_raft::{DatabaseFile, Disk, FileSystem, OpenFile, Quarantine, StateReplacement};
 use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
 
@@ -55,6 +55,10 @@ impl Disk for Mount {
 
     fn open_log_mark(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
         Ok(Some(Box::new(self.handle(&self.access(Access::Read)?.mark))))
+    }
+
+    fn state_replacement(&self) -> io::Result<Box<dyn StateReplacement>> {
+        Ok(Box::new(self.handle(&SharedFile::default())))
     }
 
     fn quarantine(&self, files: Quarantine) -> io::Result<PathBuf> {
@@ -144,6 +148,20 @@ struct Handle {
 impl Handle {
     fn access(&self, access: Access) -> io::Result<MutexGuard<'_, File>> {
         self.mount.access(access).map(|_drive| self.file.lock())
+    }
+}
+
+impl StateReplacement for Handle {
+    fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(Box::new(self.mount.handle(&self.file)))
+    }
+
+    fn rename(&self) -> io::Result<()> {
+        self.mount.access(Access::Write).map(|mut drive| drive.state = Arc::clone(&self.file))
+    }
+
+    fn sync_name(&self) -> io::Result<()> {
+        self.mount.access(Access::Sync).map(drop)
     }
 }
 

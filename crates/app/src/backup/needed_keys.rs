@@ -1,0 +1,58 @@
+//! Finds the master key versions that scheduled backups need, by reading them.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::wrap::KeyVersion;
+
+use super::format::{FormatError, read_all};
+use super::schedule::cluster_backups;
+use super::{BackupStore, Backups, SpooledBackup, StoreError};
+use crate::stored_keys::{StoredKey, key_version};
+
+impl Backups {
+    /// Calls `visit` with the location of each of this cluster's backups, and each version that it needs.
+    pub(crate) async fn visit_needed_keys(
+        &self,
+        store: &dyn BackupStore,
+        visit: &(dyn Fn(&str, KeyVersion) + Sync),
+    ) -> Result<(), StoreError> {
+        let own = self.next_name().map_err(StoreError::of)?;
+        for name in cluster_backups(&own, &store.names().await?) {
+            let name = name.to_string();
+            let location = format!("{}/{name}", store.location().trim_end_matches('/'));
+            match self.needed_keys(store, &name).await {
+                Ok(keys) => keys.into_iter().for_each(|key| visit(&location, key)),
+                // The leader has removed it meanwhile.
+                Err(_) if !store.names().await?.contains(&name) => {}
+                Err(error) => return Err(StoreError(format!("{name}: {error}"))),
+            }
+        }
+        Ok(())
+    }
+
+    async fn needed_keys(
+        &self,
+        store: &dyn BackupStore,
+        name: &str,
+    ) -> Result<BTreeSet<KeyVersion>, StoreError> {
+        let file = store.get(name, &self.dependencies.spool_dir).await?;
+        tokio::task::spawn_blocking(move || scan(&file))
+            .await
+            .map_err(StoreError::of)?
+            .map_err(StoreError::of)
+    }
+}
+
+fn scan(file: &SpooledBackup) -> Result<BTreeSet<KeyVersion>, FormatError> {
+    let mut needed = BTreeSet::new();
+    let mut add = |key: StoredKey| needed.insert(key_version(&key.wrapped));
+    let verified = read_all(file.reader()?, |_, record| {
+        if let ContentRecord::Version(stored) = record {
+            add(StoredKey::of_version(&stored.name, stored.number, &stored.version.sealed));
+        }
+        Ok::<(), FormatError>(())
+    })?;
+    add(StoredKey::of_integrity_key(&verified.header.integrity_key, &verified.header.cluster_id));
+    Ok(needed)
+}

@@ -1,0 +1,130 @@
+//! Tests whether this vault can unwrap the data keys that a restore would bring back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::BufRead;
+
+use futures::{StreamExt, stream};
+use hyperion_vault_core::state::content::{ContentRecord, StoredVersion};
+use hyperion_vault_core::state::table::versions;
+use hyperion_vault_kms::{KmsError, ProviderKind};
+use tokio::sync::mpsc;
+
+use super::check::{RequiredKmsKey, refused};
+use super::format::{BackupReader, FormatError, KmsKeyUse};
+use super::{Backups, RestoreRequest, SpooledBackup};
+use crate::error::AppError;
+use crate::stored_keys::StoredKey;
+
+const CONCURRENT_CALLS: usize = 16;
+
+#[derive(Default)]
+pub(super) struct Readability {
+    /// The first failure under each tested master key.
+    failures: BTreeMap<String, Option<String>>,
+    /// Mount keys that are unreadable in the backup, as this vault has rewrapped them since.
+    live_mount_keys: Vec<StoredVersion>,
+}
+
+impl Backups {
+    pub(super) async fn test_keys(
+        &self,
+        file: &SpooledBackup,
+        request: &RestoreRequest,
+    ) -> Result<Readability, AppError> {
+        let (input, request) = (file.reader().map_err(AppError::internal)?, request.clone());
+        let (sender, mut selected) = mpsc::channel(CONCURRENT_CALLS);
+        let reading = tokio::task::spawn_blocking(move || select(input, &request, &sender));
+        let selected = stream::poll_fn(move |context| selected.poll_recv(context));
+        let mut results = selected.map(|stored| self.test_key(stored)).buffer_unordered(CONCURRENT_CALLS);
+        let mut found = Readability::default();
+        while let Some((key, result)) = results.next().await {
+            let failure = found.failures.entry(key.wrapped.key_id).or_default();
+            match result {
+                Ok(live) => found.live_mount_keys.extend(live),
+                Err(error) => {
+                    failure.get_or_insert_with(|| format!("{}: {error}", key.owner));
+                }
+            }
+        }
+        reading.await.map_err(AppError::internal)?.map_err(refused)?;
+        Ok(found)
+    }
+
+    /// The result holds the live copy of a mount key if only that is readable.
+    async fn test_key(&self, stored: StoredVersion) -> (StoredKey, Result<Option<StoredVersion>, KmsError>) {
+        let key = StoredKey::of_version(&stored.name, stored.number, &stored.version.sealed);
+        let result = match key.test(&*self.dependencies.keys).await {
+            Err(error) if stored.name.is_engine_key() => self.live_copy(stored).await.map(Some).ok_or(error),
+            result => result.map(|()| None),
+        };
+        (key, result)
+    }
+
+    async fn live_copy(&self, stored: StoredVersion) -> Option<StoredVersion> {
+        let live = versions::get(&*self.dependencies.replica.view(), &stored.name, stored.number).ok()?;
+        let version = live.filter(|live| live.sealed.ciphertext == stored.version.sealed.ciphertext)?;
+        StoredKey::of_version(&stored.name, stored.number, &version.sealed)
+            .test(&*self.dependencies.keys)
+            .await
+            .ok()?;
+        Some(StoredVersion { version, ..stored })
+    }
+}
+
+/// Sends the versions to test. Where a key ID identifies the key material, one version stands for its whole epoch.
+fn select(
+    input: impl BufRead,
+    request: &RestoreRequest,
+    sender: &mpsc::Sender<StoredVersion>,
+) -> Result<(), FormatError> {
+    let (mut reader, mut epochs) = (BackupReader::begin(input)?, BTreeSet::new());
+    while let Some(record) = reader.next_record()? {
+        let ContentRecord::Version(stored) = record else { continue };
+        let sealed = &stored.version.sealed;
+        let is_selected = request.covers_name(&stored.name)
+            && (stored.name.is_engine_key()
+                || ProviderKind::of(&sealed.kms_key_id).has_reusable_ids()
+                || epochs.insert(sealed.group().epoch.id()));
+        if is_selected && sender.blocking_send(*stored).is_err() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+impl Readability {
+    pub(super) fn required(&self, listed: &[KmsKeyUse]) -> Vec<RequiredKmsKey> {
+        let required = |KmsKeyUse { key_id, versions }| RequiredKmsKey {
+            usable: self.failures.get(&key_id).map(Option::is_none),
+            key_id,
+            versions,
+        };
+        listed.iter().cloned().map(required).collect()
+    }
+
+    /// Prevents replacing readable values with ones that this vault cannot decrypt.
+    pub(super) fn refuse_unreadable(&self) -> Result<(), AppError> {
+        let failed =
+            self.failures.iter().filter_map(|(key_id, failure)| Some((key_id.as_str(), failure.as_ref()?)));
+        let (key_ids, causes): (Vec<_>, Vec<_>) = failed.unzip();
+        let Some(cause) = causes.first() else { return Ok(()) };
+        Err(AppError::Invalid(format!(
+            "the backup contains values encrypted under master keys that this vault cannot use: {}; grant access to \
+             those keys and their old versions, or restore with unreadable=true ({cause})",
+            key_ids.join(", ")
+        )))
+    }
+
+    /// Replaces an unreadable mount key, because the live rows that a restore keeps depend on it.
+    pub(super) fn with_live_key(&self, mut record: ContentRecord) -> ContentRecord {
+        if let ContentRecord::Version(stored) = &mut record
+            && let Some(live) = self
+                .live_mount_keys
+                .iter()
+                .find(|live| live.name == stored.name && live.number == stored.number)
+        {
+            stored.version = live.version.clone();
+        }
+        record
+    }
+}

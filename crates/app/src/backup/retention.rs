@@ -1,0 +1,67 @@
+//! Restarts the retention period of disabled mounts, which an old backup would otherwise have purged at once.
+
+use hyperion_vault_core::auth::AuthSetting;
+use hyperion_vault_core::state::command::outlives_restore;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::kv_mounts;
+use hyperion_vault_core::state::{AccessRecord, Rows, StateFault};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+
+use super::Backups;
+use crate::error::AppError;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Retention {
+    pub(super) taken_at: Timestamp,
+    pub(super) now: Timestamp,
+    pub(super) period: Seconds,
+}
+
+impl Retention {
+    /// Returns whether the record changed, which invalidates its MAC.
+    pub(super) fn restart(self, record: &mut ContentRecord, live: &dyn Rows) -> Result<bool, StateFault> {
+        let Some(StoredSetting { setting: AuthSetting::KvMount(mount), .. }) = mount_record(record) else {
+            return Ok(false);
+        };
+        // A mount that had expired when the backup was taken may be partly purged.
+        let Some(purge_at) = mount.purge_at.filter(|at| *at > self.taken_at) else { return Ok(false) };
+        // The live mount takes the place of an expired one, so its keys and leases stay usable.
+        if mount.is_expired(self.now)
+            && let Some(current) =
+                kv_mounts::get(live, &mount.id)?.as_ref().and_then(StoredSetting::engine_mount)
+            && !current.is_expired(self.now)
+            && outlives_restore(live, current, self.now)?
+        {
+            return Ok(false);
+        }
+        mount.purge_at =
+            Some(self.now.plus(self.period).max(self.now.plus_ms(purge_at.ms_since(self.taken_at))));
+        Ok(true)
+    }
+}
+
+impl Backups {
+    /// Applies [`Retention::restart`] to a record that this cluster has signed, and signs it again.
+    pub(super) fn restart_retention(
+        &self,
+        mut record: ContentRecord,
+        retention: Retention,
+    ) -> Result<ContentRecord, AppError> {
+        let grants = &self.dependencies.grants;
+        let Some(stored) = mount_record(&mut record) else { return Ok(record) };
+        if grants.is_authentic(&*stored)?
+            && retention.restart(&mut record, &*self.dependencies.replica.view())?
+            && let Some(stored) = mount_record(&mut record)
+        {
+            stored.mac = grants.mac(&stored.mac_input()?)?;
+        }
+        Ok(record)
+    }
+}
+
+fn mount_record(record: &mut ContentRecord) -> Option<&mut StoredSetting> {
+    let ContentRecord::Access(record) = record else { return None };
+    let AccessRecord::AuthSetting(stored) = &mut **record else { return None };
+    stored.kv_mount().is_some().then_some(stored)
+}

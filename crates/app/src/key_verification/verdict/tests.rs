@@ -1,0 +1,69 @@
+//! Each condition that keeps a version from being called safe.
+
+use super::Retirement::{Current, InUse, NeededByBackups, Safe, Unproven};
+use super::*;
+
+type Change = fn(&mut Findings, &mut ClusterFacts);
+
+fn version(version: u64) -> KeyUse {
+    KeyUse { key_id: "transit:transit/master".to_owned(), version: Some(version), ..KeyUse::default() }
+}
+
+/// Judges two compacted nodes with everything under version 3, after a change to the second.
+fn judged(change: Change) -> Verification {
+    let uses = vec![KeyUse { is_current: true, stored: 5, ..version(3) }];
+    let first = Findings { is_done: true, compacted: 1, uses, ..Findings::default() };
+    let compaction =
+        Compaction { requested: 1, unused: candidates(&version(3).key(), &[]), known_keys: Vec::new() };
+    let (mut second, mut facts) = (first.clone(), ClusterFacts { compaction, ..ClusterFacts::default() });
+    change(&mut second, &mut facts);
+    judge(&[(1, Ok(Some(first))), (2, Ok(Some(second)))].into(), &facts)
+}
+
+fn retirements(change: Change) -> Vec<Retirement> {
+    judged(change).keys.iter().map(|key| key.retirement).collect()
+}
+
+#[test]
+fn use_of_a_version_also_protects_later_ones() {
+    assert_eq!(retirements(|_, _| {}), [Safe, Safe, Current]);
+    assert_eq!(
+        retirements(|node, _| node.uses.push(KeyUse { stored: 1, ..version(1) })),
+        [InUse, InUse, Current]
+    );
+    assert_eq!(
+        retirements(|node, _| node.uses.push(KeyUse { stored: 1, ..version(2) })),
+        [Safe, InUse, Current]
+    );
+    let backup: Change = |node, _| node.uses.push(KeyUse { backups: ["b".to_owned()].into(), ..version(1) });
+    assert_eq!(retirements(backup), [NeededByBackups, NeededByBackups, Current]);
+}
+
+#[test]
+fn nothing_is_safe_with_a_blocker() {
+    let changes: [(Change, &str); 10] = [
+        (|node, _| node.is_done = false, "node 2 is not verified"),
+        (|node, _| node.problems.push(String::new()), "node 2 is not verified"),
+        (|node, _| node.id.index += 1, "node 1 is not verified"),
+        (|node, _| node.compacted = 0, "node 2 could replay"),
+        (|node, _| node.is_restoring = true, "node 2 is restoring"),
+        (|node, _| node.backup_problems.push(String::new()), "cannot read the scheduled backups"),
+        (|_, facts| facts.is_staging = true, "being staged"),
+        (|_, facts| facts.is_rewrapping = true, "rewrap pass"),
+        (|_, facts| facts.lacks_compaction = true, "all members"),
+        (|_, facts| facts.compaction.unused.clear(), "since the last compaction"),
+    ];
+    for (change, blocker) in changes {
+        assert_eq!(retirements(change), [Unproven, Unproven, Current], "{blocker}");
+        assert!(judged(change).blockers.concat().contains(blocker), "{blocker}");
+    }
+}
+
+#[test]
+fn says_that_aws_hides_versions() {
+    assert_eq!(judged(|_, _| {}).notes, [MANUAL_BACKUPS]);
+    let aws: Change = |node, _| {
+        node.uses.push(KeyUse { key_id: "arn:aws:kms:k".to_owned(), stored: 1, ..KeyUse::default() })
+    };
+    assert_eq!(judged(aws).notes, [HIDDEN_VERSIONS, MANUAL_BACKUPS]);
+}

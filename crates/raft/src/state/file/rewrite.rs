@@ -1,0 +1,93 @@
+//! Copies the rows to a new state file. redb leaves old rows in free pages, and old keys in branch pages.
+
+use std::error::Error;
+use std::mem;
+use std::sync::Arc;
+
+use redb::{Database, ReadableDatabase, StorageBackend};
+
+use super::{StateFile, open_rows, write_progress};
+use crate::disk::header::{self, NODE_TABLE};
+use crate::disk::{CountedBackend, CpuThrottle, DatabaseFile, StateReplacement};
+use crate::fault::Fault;
+use crate::state::rows::ROWS_TABLE;
+
+/// Holds the number of the last completed compaction request, as a big-endian `u64`.
+const COMPACTED_KEY: &str = "compacted";
+
+/// The last step of a requested compaction.
+pub(crate) struct Rewrite {
+    /// The number of the request.
+    pub(crate) request: u64,
+    pub(crate) file: Box<dyn StateReplacement>,
+    pub(crate) cache_bytes: usize,
+}
+
+impl StateFile {
+    /// Switches to a copy of the file. After the inner error, the old file is unchanged and still in use.
+    pub(in crate::state) fn rewrite(&mut self, rewrite: Rewrite) -> Result<Result<(), String>, Fault> {
+        let (health, bytes) = (self.health(), self.stats.state_file_bytes.get());
+        let _writing = health.lock_file();
+        let (database, reader) = match self.copy_and_rename(&rewrite) {
+            Ok(copy) => copy,
+            Err(error) => {
+                self.stats.state_file_bytes.set(bytes);
+                return Ok(Err(format!("failed to copy the state file: {error}")));
+            }
+        };
+        rewrite.file.sync_name().map_err(|error| Fault::State(error.to_string()))?;
+        health.set_reader(reader);
+        self.replaced.push((mem::replace(&mut self.database, database), mem::take(&mut self.users)));
+        self.durable.table = open_rows(&self.database, &self.health, &self.users)?;
+        Ok(Ok(()))
+    }
+
+    /// Returns the new database, and a second handle of its file.
+    fn copy_and_rename(
+        &self,
+        rewrite: &Rewrite,
+    ) -> Result<(Database, Box<dyn StorageBackend>), Box<dyn Error>> {
+        let identity = header::read(&self.database, DatabaseFile::State)?.ok_or("it has no header")?;
+        let storage =
+            CountedBackend::new(rewrite.file.open()?, DatabaseFile::State, Arc::clone(&self.stats))?;
+        let storage = storage.with_throttle(self.throttle());
+        let database =
+            redb::Builder::new().set_cache_size(rewrite.cache_bytes).create_with_backend(storage)?;
+        let mut transaction = database.begin_write()?;
+        transaction.set_quick_repair(true);
+        header::write(&transaction, &identity)?;
+        write_progress(&transaction, self.durable.applied, &self.durable.membership)?;
+        transaction
+            .open_table(NODE_TABLE)?
+            .insert(COMPACTED_KEY, rewrite.request.to_be_bytes().as_slice())?;
+        let (mut table, mut throttle) =
+            (transaction.open_table(ROWS_TABLE)?, CpuThrottle::new(&self.throttle));
+        self.durable.for_each_row(|key, value| {
+            throttle.pause_if_due();
+            table.insert(key, value).map(drop).map_err(Fault::state)
+        })?;
+        drop(table);
+        transaction.commit()?;
+        let reader = rewrite.file.open()?;
+        rewrite.file.rename()?;
+        Ok((database, reader))
+    }
+
+    /// Whether a flush would release the space of a replaced file.
+    pub(in crate::state) fn can_close_replaced(&self) -> bool {
+        self.replaced.iter().any(|(_, users)| Arc::strong_count(users) == 1)
+    }
+
+    pub(super) fn close_replaced(&mut self) {
+        // Closing a database can report its length.
+        let bytes = self.stats.state_file_bytes.get();
+        self.replaced.retain(|(_, users)| Arc::strong_count(users) > 1);
+        self.stats.state_file_bytes.set(bytes);
+    }
+}
+
+/// An unreadable number counts as 0, which only repeats the compaction.
+pub(super) fn completed(database: &Database) -> Result<u64, redb::Error> {
+    let stored = database.begin_read()?.open_table(NODE_TABLE)?.get(COMPACTED_KEY)?;
+    Ok(stored.and_then(|bytes| bytes.value().try_into().ok()).map_or(0, u64::from_be_bytes))
+}
