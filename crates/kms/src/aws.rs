@@ -3,6 +3,7 @@
 //! The SDK resolves credentials, region and endpoint from `AWS_*` variables, the profile or instance metadata. Its own
 //! retries are disabled in favour of [`RetryingKeyProvider`](crate::RetryingKeyProvider).
 
+pub(crate) mod ca_bundle;
 mod credentials;
 mod environment;
 mod failure;

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use hyperion_vault_core::text_file;
+use hyperion_vault_trust::{Identity, client_config, parse_certificates};
 use reqwest::header::HeaderValue;
-use reqwest::{Certificate, Identity};
 use zeroize::Zeroizing;
 
 use super::error::describe;
@@ -63,30 +62,18 @@ impl ClientConfig {
         if addresses.iter().any(|address| address.starts_with("http://")) {
             http = http.no_proxy();
         }
+        let trusted = self.authorities.as_deref().map(parse_certificates).transpose();
+        let trusted = trusted.map_err(|error| ConfigError::Authorities(error.to_string()))?;
+        let identity = self.identity.as_ref().map(|pem| Identity::parse(pem, pem)).transpose();
+        let identity = identity.map_err(|error| ConfigError::Identity(error.to_string()))?;
         // Plain HTTP must work on minimal systems, where loading the system CA store fails.
         if addresses.iter().all(|address| address.starts_with("http://")) {
             http = http.tls_certs_only([]);
-        }
-        if let Some(authorities) = &self.authorities {
-            let unreadable = ConfigError::Authorities;
-            let pem = text_file::decode_pem(authorities)
-                .map_err(|error| unreadable(format!("the file {error}")))?;
-            let certificates =
-                Certificate::from_pem_bundle(&pem).map_err(|error| unreadable(describe(&error)))?;
-            // An empty trust store would cause misleading certificate errors later.
-            if certificates.is_empty() {
-                return Err(unreadable(
-                    "no certificate found (expected a PEM BEGIN CERTIFICATE block)".to_owned(),
-                ));
-            }
-            http = http.tls_certs_only(certificates);
-        }
-        if let Some(identity) = &self.identity {
-            let unreadable = ConfigError::Identity;
-            let pem =
-                text_file::decode_pem(identity).map_err(|error| unreadable(format!("the file {error}")))?;
-            let identity = Identity::from_pem(&pem).map_err(|error| unreadable(describe(&error)))?;
-            http = http.identity(identity);
+        } else {
+            let mut tls =
+                client_config(trusted, identity).map_err(|error| ConfigError::Tls(error.to_string()))?;
+            tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            http = http.tls_backend_preconfigured(tls);
         }
         let http = http.build().map_err(|error| ConfigError::Tls(describe(&error)))?;
         Ok((http, addresses, authorization))

@@ -19,6 +19,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
+use crate::outbound_tls::SelfSignedProxy;
 use crate::vault::{ADMIN, NO_SYSTEM_CAS, Vault};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
@@ -141,4 +142,19 @@ async fn stalled_collector_does_not_block_requests() {
     assert_eq!(vault.terminate().code(), Some(0));
     assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     drop(listener);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exports_to_a_trusted_self_signed_collector() {
+    let collector = Collector::default();
+    let proxy = SelfSignedProxy::start(&collector.listen().await).await;
+    let vault = Vault::start(&[
+        ("VAULT_OTLP_ENDPOINT", &proxy.url),
+        ("SSL_CERT_FILE", &proxy.certificate),
+        ("OTEL_BSP_SCHEDULE_DELAY", "100"),
+    ]);
+    vault
+        .expect(Method::POST, "/v1/secrets", json!({"name": "a", "kind": "manual", "value": "b"}), 201)
+        .await;
+    collector.span("CreateSecret").await;
 }

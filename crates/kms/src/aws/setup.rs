@@ -16,6 +16,7 @@ use aws_config::timeout::TimeoutConfig;
 use aws_config::{BehaviorVersion, Region};
 use aws_sdk_kms::Client;
 
+use super::ca_bundle::{self, client_for_ca_bundle};
 use super::credentials::FetchedCredentials;
 use super::key_name::arn_region;
 use crate::provider::KmsError;
@@ -34,7 +35,11 @@ pub(super) async fn connect(key_id: &str) -> Result<Client, KmsError> {
     let credentials = credentials(&region, CREDENTIALS_MAX).await;
     let timeouts =
         TimeoutConfig::builder().connect_timeout(CONNECT_MAX).operation_attempt_timeout(ATTEMPT_MAX).build();
-    let config = aws_config::defaults(BehaviorVersion::latest())
+    let mut loader = aws_config::defaults(BehaviorVersion::latest());
+    if let Some(http) = client_for_ca_bundle(reqwest::Client::builder().connect_timeout(CONNECT_MAX))? {
+        loader = loader.http_client(ca_bundle::for_sdk(http));
+    }
+    let config = loader
         .region(region)
         .credentials_provider(credentials)
         .identity_cache(IdentityCache::lazy().load_timeout(ATTEMPT_MAX).build())

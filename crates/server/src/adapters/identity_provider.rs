@@ -1,16 +1,14 @@
 //! HTTPS client for token issuers and the Kubernetes API.
 
-mod trust;
-
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::logins::{
-    IdentityProvider, KubernetesApi, OAuthError, ProviderError, ProviderRequest,
-};
+use hyperion_vault_auth::OAuthError;
+use hyperion_vault_auth_methods::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 use hyperion_vault_telemetry::root_cause::root_cause;
+use hyperion_vault_trust::{client_config, parse_certificates};
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response};
 use serde::Deserialize;
@@ -67,13 +65,11 @@ fn new_client(ca_pem: Option<&str>) -> Result<Client, ProviderError> {
         .timeout(REQUEST_TIMEOUT)
         // A redirect could lead to an untrusted host.
         .redirect(reqwest::redirect::Policy::none());
-    let builder = match ca_pem {
-        None => builder,
-        Some(pem) => builder.tls_backend_preconfigured(trust::client_config(pem).ok_or_else(|| {
-            ProviderError::Unavailable("the configured CA certificate is not valid PEM".to_owned())
-        })?),
-    };
-    builder.build().map_err(|error| unavailable(&error))
+    let trusted = ca_pem.map(|pem| parse_certificates(pem.as_bytes())).transpose().map_err(|_| {
+        ProviderError::Unavailable("the configured CA certificate is not valid PEM".to_owned())
+    })?;
+    let tls = client_config(trusted, None).map_err(|error| ProviderError::Unavailable(error.to_string()))?;
+    builder.tls_backend_preconfigured(tls).build().map_err(|error| unavailable(&error))
 }
 
 #[async_trait]

@@ -4,10 +4,13 @@ use std::time::Duration;
 use std::{fmt, thread};
 
 use http::HeaderMap;
+use hyperion_vault_trust::client_config;
 use opentelemetry::Key;
 use opentelemetry::propagation::{Extractor, TextMapPropagator};
 use opentelemetry::trace::TracerProvider;
-use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_otlp::{
+    OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, SpanExporter, WithExportConfig, WithHttpConfig,
+};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::SdkTracerProvider;
@@ -25,6 +28,7 @@ use crate::root_cause::root_cause;
 const TRACES_PATH: &str = "/v1/traces";
 /// Maximum time to wait for the final export at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+const TIMEOUT_VARIABLES: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"];
 const NAME: &str = "hyperion-vault";
 /// Target prefix shared by this project's crates.
 const TARGET_PREFIX: &str = "hyperion_vault";
@@ -46,14 +50,9 @@ impl Traces {
     /// standard `OTEL_*` environment variables. An unreachable collector is not an error.
     pub fn start(endpoint: &str) -> Result<Traces, TracesError> {
         let url = format!("{}{TRACES_PATH}", endpoint.trim_end_matches('/'));
-        let exporter = || SpanExporter::builder().with_http().with_endpoint(&url);
-        let exporter = match exporter().build() {
-            Ok(exporter) => exporter,
-            Err(_) => {
-                let built = exporter().with_http_client(fallback_client(endpoint)?).build();
-                built.map_err(|error| TracesError(error.to_string()))?
-            }
-        };
+        let exporter =
+            SpanExporter::builder().with_http().with_endpoint(&url).with_http_client(client(endpoint)?);
+        let exporter = exporter.build().map_err(|error| TracesError(error.to_string()))?;
         let provider = SdkTracerProvider::builder().with_resource(resource()).with_batch_exporter(exporter);
         Ok(Traces(provider.build()))
     }
@@ -81,11 +80,19 @@ impl Traces {
     }
 }
 
-/// Builds a fallback HTTP client. The exporter's default client fails without explanation if the system has no CA
-/// certificates, even though plain HTTP needs none.
-fn fallback_client(endpoint: &str) -> Result<Client, TracesError> {
-    let builder = Client::builder();
-    let builder = if endpoint.starts_with("http://") { builder.tls_certs_only([]) } else { builder };
+/// The exporter's own client needs CA certificates even for plain HTTP, and cannot trust a self-signed collector.
+fn client(endpoint: &str) -> Result<Client, TracesError> {
+    #[expect(clippy::disallowed_methods, reason = "part of the standard OpenTelemetry configuration")]
+    let timeout_ms = TIMEOUT_VARIABLES.iter().find_map(|name| std::env::var(name).ok()?.parse().ok());
+    let builder = Client::builder()
+        .timeout(timeout_ms.map_or(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, Duration::from_millis));
+    let builder = if endpoint.starts_with("http://") {
+        builder.tls_certs_only([])
+    } else {
+        builder.tls_backend_preconfigured(
+            client_config(None, None).map_err(|error| TracesError(error.to_string()))?,
+        )
+    };
     // A blocking client cannot be built inside the async runtime.
     let result = thread::Builder::new().name("trace-client".to_owned()).spawn(move || builder.build());
     let result = result.map_err(|error| TracesError(error.to_string()))?.join();

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use super::{put, restore};
 use crate::audit_log::records;
+use crate::outbound_tls::SelfSignedProxy;
 use crate::vault::{Vault, expect};
 
 fn files(directory: &Path) -> Vec<PathBuf> {
@@ -196,4 +197,15 @@ fn invalid_destination_prevents_startup() {
         stderr_lines.contains("VAULT_BACKUP_S3_URL") && stderr_lines.contains("s3://bucket/prefix"),
         "{stderr_lines}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trusts_a_self_signed_store_in_the_ca_bundle() {
+    let s3 = S3::start().await;
+    let proxy = SelfSignedProxy::start(&s3.url).await;
+    let mut vault = Vault::prepare(&s3.settings());
+    vault.set("AWS_ENDPOINT_URL_S3", &proxy.url);
+    vault.set("AWS_CA_BUNDLE", &proxy.certificate);
+    vault.resume();
+    until("the backup is there", async || s3.stored().pop()).await;
 }

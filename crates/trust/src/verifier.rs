@@ -1,37 +1,28 @@
-//! Verifies an identity provider's certificate against the configured ones.
+//! Verifies a server's certificate against the trusted ones.
 
 use std::sync::Arc;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_parser::parse_x509_certificate;
-
-/// Returns `None` unless `pem` contains certificates.
-pub(super) fn client_config(pem: &str) -> Option<ClientConfig> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().ok()?.dangerous();
-    Some(builder.with_custom_certificate_verifier(Arc::new(Trust::parse(pem)?)).with_no_client_auth())
-}
 
 /// Accepts a certificate that is configured, or issued by one that is. `webpki` alone refuses a server certificate that
 /// is also a CA, which is what `openssl req -x509` creates.
 #[derive(Debug)]
-struct Trust {
+pub(crate) struct Trust {
     configured: Vec<CertificateDer<'static>>,
     chains: Arc<WebPkiServerVerifier>,
 }
 
 impl Trust {
-    fn parse(pem: &str) -> Option<Trust> {
-        let configured: Vec<_> =
-            CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().ok()?;
+    /// Returns `None` unless one of the certificates is usable.
+    pub(crate) fn new(configured: Vec<CertificateDer<'static>>) -> Option<Trust> {
         let mut roots = RootCertStore::empty();
-        configured.iter().try_for_each(|certificate| roots.add(certificate.clone())).ok()?;
+        roots.add_parsable_certificates(configured.iter().cloned());
         let provider = Arc::new(aws_lc_rs::default_provider());
         let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
         Some(Trust { configured, chains })
@@ -110,7 +101,7 @@ mod tests {
     #[test]
     fn a_configured_certificate_is_trusted_for_its_names_while_it_is_valid() {
         let (own, other) = (self_signed(), self_signed());
-        let trust = Trust::parse(&own.pem()).unwrap();
+        let trust = Trust::new(vec![own.der().clone()]).unwrap();
         let accepts = |certificate: &Certificate, name: &str, year: u64| {
             let now = UnixTime::since_unix_epoch(Duration::from_secs((year - 1970) * YEAR_SECS));
             trust.verify_server_cert(certificate.der(), &[], &name.try_into().unwrap(), &[], now).is_ok()
@@ -119,6 +110,6 @@ mod tests {
         assert!(!accepts(&other, "issuer.example", 2025));
         assert!(!accepts(&own, "other.example", 2025));
         assert!(!accepts(&own, "issuer.example", 2019) && !accepts(&own, "issuer.example", 2031));
-        assert!(Trust::parse("not PEM").is_none());
+        assert!(crate::parse_certificates(b"not PEM").is_err());
     }
 }
