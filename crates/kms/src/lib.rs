@@ -20,6 +20,7 @@ mod retry;
 mod ring;
 mod transit;
 
+pub use aws::ca_bundle::client_for_ca_bundle;
 pub use aws::{AwsConfig, AwsEnvironment, AwsProvider};
 pub use cache::{CacheConfig, CacheStats, CachingKeyProvider};
 pub use check::{CheckStep, ProviderCheck, check};
@@ -35,4 +36,6 @@ pub use recovery::{
 };
 pub use resilient::{ATTEMPT_MAX, CALL_MAX, KmsRetryConfig, RetryingKeyProvider};
 pub use ring::KeyRing;
-pub use transit::{TransitAddress, TransitConfig, TransitKey, TransitProvider};
+pub use transit::{
+    TransitAddress, TransitConfig, TransitCredential, TransitKey, TransitLogin, TransitProvider, TransitTls,
+};

@@ -5,11 +5,13 @@
 //! keys that require it.
 
 mod client;
+mod credential;
 mod key;
 mod renewal;
+mod session;
+mod tls;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -24,8 +26,11 @@ use zeroize::Zeroizing;
 
 use self::client::Client;
 pub use self::client::TransitAddress;
+pub use self::credential::{TransitCredential, TransitLogin};
 pub use self::key::TransitKey;
 use self::renewal::TokenRenewal;
+use self::session::Session;
+pub use self::tls::TransitTls;
 use crate::observe::Operation;
 use crate::provider::{
     Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, ProviderKind, WrappedDataKey,
@@ -38,17 +43,17 @@ const NO_UPSERT_TYPE: &str = "existing-key-only";
 /// Transit provider configuration.
 pub struct TransitConfig {
     pub address: TransitAddress,
-    pub token: Zeroizing<String>,
+    pub login: TransitLogin,
+    pub credential: TransitCredential,
     /// The key that wraps new data keys.
     pub key: TransitKey,
     pub namespace: Option<String>,
-    /// PEM file of CA certificates used instead of the system's.
-    pub ca_file: Option<PathBuf>,
+    pub tls: TransitTls,
 }
 
 /// A key provider backed by a Transit engine.
 pub struct TransitProvider {
-    client: Client,
+    session: Session,
     key: TransitKey,
     renewal: TokenRenewal,
     entropy: Arc<dyn Entropy>,
@@ -75,9 +80,9 @@ impl TransitProvider {
     /// Makes no network requests and reads no file. Errors surface on the first call.
     #[must_use]
     pub fn new(config: TransitConfig, entropy: Arc<dyn Entropy>) -> TransitProvider {
-        let TransitConfig { address, token, key, namespace, ca_file } = config;
-        let client = Client::new(address, token, namespace, ca_file);
-        TransitProvider { client, key, renewal: TokenRenewal::default(), entropy }
+        let TransitConfig { address, login, credential, key, namespace, tls } = config;
+        let session = Session::new(Client::new(address, namespace, tls), login, credential);
+        TransitProvider { session, key, renewal: TokenRenewal::default(), entropy }
     }
 
     fn wrapped(&self, encrypted: Encrypted) -> WrappedDataKey {
@@ -85,7 +90,7 @@ impl TransitProvider {
     }
 
     async fn latest_rotation(&self) -> Result<Option<Timestamp>, KmsError> {
-        let KeyVersions { latest_version, keys } = self.client.get(&self.key.path("keys")).await?;
+        let KeyVersions { latest_version, keys } = self.session.get(&self.key.path("keys")).await?;
         let created_secs = keys.get(&latest_version).filter(|_| latest_version > 1);
         // Transit reports whole seconds. Adding the version keeps two rotations within one second apart.
         let millis = |secs: &u64| secs.saturating_mul(1_000).saturating_add(latest_version % 1_000);
@@ -106,7 +111,7 @@ impl KeyProvider for TransitProvider {
     ) -> Result<DataKey, KmsError> {
         let path = TransitKey::from_id(&wrapped.key_id)?.path("decrypt");
         let decrypted: Decrypted =
-            self.client.post(&path, &ciphertext_fields(wrapped, &encoded(context))?).await?;
+            self.session.post(&path, &ciphertext_fields(wrapped, &encoded(context))?).await?;
         let text = Zeroizing::new(decrypted.plaintext);
         let mut plaintext = Zeroizing::new(Vec::with_capacity(text.len() + 2));
         let decoded = STANDARD.decode_vec(&*text, &mut plaintext).ok();
@@ -126,7 +131,7 @@ impl KeyProvider for TransitProvider {
             return self.wrap_data_key(&self.unwrap_data_key(wrapped, context).await?, context).await;
         }
         let (path, context) = (self.key.path("rewrap"), encoded(context));
-        Ok(self.wrapped(self.client.post(&path, &ciphertext_fields(wrapped, &context)?).await?))
+        Ok(self.wrapped(self.session.post(&path, &ciphertext_fields(wrapped, &context)?).await?))
     }
 
     async fn current_key(&self) -> Result<CurrentKey, KmsError> {
@@ -157,7 +162,7 @@ impl Backend for TransitProvider {
         let plaintext = Zeroizing::new([key.expose().as_slice(), &digest(context)].concat());
         let (plaintext, context) = (Zeroizing::new(STANDARD.encode(&*plaintext)), encoded(context));
         let fields = [("plaintext", plaintext.as_str()), ("context", &context), ("type", NO_UPSERT_TYPE)];
-        Ok(self.wrapped(self.client.post(&self.key.path("encrypt"), &fields).await?))
+        Ok(self.wrapped(self.session.post(&self.key.path("encrypt"), &fields).await?))
     }
 
     fn permission(&self, operation: Operation) -> &'static str {
@@ -169,8 +174,12 @@ impl Backend for TransitProvider {
         }
     }
 
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        self.session.cluster_id().await
+    }
+
     async fn renew_credentials(&self) {
-        self.renewal.renew_if_due(&self.client).await;
+        self.renewal.renew_if_due(&self.session).await;
     }
 }
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use reqwest::header::HeaderValue;
-use reqwest::{Certificate, Method, Response, Url};
+use reqwest::{Method, Response, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
+use super::tls::{Stamps, TransitTls};
 use crate::provider::{KmsError, Outage};
 use crate::resilient::ATTEMPT_MAX;
 
@@ -58,15 +58,15 @@ impl TransitAddress {
 
 pub(super) struct Client {
     address: TransitAddress,
-    token: Zeroizing<String>,
     namespace: Option<String>,
-    ca_file: Option<PathBuf>,
-    http: OnceCell<reqwest::Client>,
+    tls: TransitTls,
+    http: Mutex<Option<(Stamps, reqwest::Client)>>,
 }
 
-#[derive(Deserialize)]
-struct Data<T> {
-    data: T,
+pub(super) struct Reply {
+    url: String,
+    status: u16,
+    body: Zeroizing<Vec<u8>>,
 }
 
 #[derive(Deserialize)]
@@ -74,55 +74,23 @@ struct Errors {
     errors: Vec<String>,
 }
 
-impl Client {
-    pub(super) fn new(
-        address: TransitAddress,
-        token: Zeroizing<String>,
-        namespace: Option<String>,
-        ca_file: Option<PathBuf>,
-    ) -> Client {
-        Client { address, token, namespace, ca_file, http: OnceCell::new() }
+impl Reply {
+    pub(super) fn is_denied(&self) -> bool {
+        matches!(self.status, 401 | 403)
     }
 
-    /// Returns the `data` field of the response.
-    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, KmsError> {
-        self.send::<Data<T>>(Method::GET, path, None).await.map(|response| response.data)
-    }
-
-    /// Returns the `data` field of the response.
-    pub(super) async fn post<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        fields: &[(&str, &str)],
-    ) -> Result<T, KmsError> {
-        self.send::<Data<T>>(Method::POST, path, Some(fields)).await.map(|response| response.data)
-    }
-
-    /// Returns the whole response. Copies of the bodies in the HTTP and TLS stacks cannot be zeroized from here.
-    pub(super) async fn send<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        path: &str,
-        fields: Option<&[(&str, &str)]>,
-    ) -> Result<T, KmsError> {
-        let http = self.http.get_or_try_init(|| async { self.build() }).await?;
-        let url = format!("{}/v1/{path}", self.address.0.as_str().trim_end_matches('/'));
-        let mut token = HeaderValue::from_str(&self.token)
-            .map_err(|_| misconfigured("VAULT_TRANSIT_TOKEN contains invalid characters".to_owned()))?;
-        token.set_sensitive(true);
-        let mut request =
-            http.request(method, &url).header("X-Vault-Token", token).header("X-Vault-Request", "true");
-        if let Some(namespace) = &self.namespace {
-            request = request.header("X-Vault-Namespace", namespace);
+    /// Drops the text of an error that quotes `secret`.
+    pub(super) fn without(mut self, secret: &str) -> Reply {
+        if self.status >= 300 && !secret.is_empty() && String::from_utf8_lossy(&self.body).contains(secret) {
+            self.body = Zeroizing::default();
         }
-        if let Some(fields) = fields {
-            request = request.json(&fields.iter().copied().collect::<BTreeMap<_, _>>());
-        }
-        let response = request.send().await.map_err(|error| transport_failure(&error, &url))?;
-        let status = response.status();
-        let body = read_body(response, &url).await?;
-        if !status.is_success() {
-            return Err(classify(status.as_u16(), &body, &url));
+        self
+    }
+
+    pub(super) fn parse<T: DeserializeOwned>(self) -> Result<T, KmsError> {
+        let Reply { url, status, body } = self;
+        if !(200..300).contains(&status) {
+            return Err(classify(status, &body, &url));
         }
         // The parser's message is omitted, because it may quote the body.
         serde_json::from_slice(&body).map_err(|_| {
@@ -130,6 +98,59 @@ impl Client {
                 "unexpected response from {url}; it must be a Transit engine with a symmetric key"
             ))
         })
+    }
+}
+
+impl Client {
+    pub(super) fn new(address: TransitAddress, namespace: Option<String>, tls: TransitTls) -> Client {
+        Client { address, namespace, tls, http: Mutex::default() }
+    }
+
+    /// Copies of the bodies in the HTTP and TLS stacks cannot be zeroized from here.
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        token: Option<&str>,
+        fields: Option<&[(&str, &str)]>,
+    ) -> Result<Reply, KmsError> {
+        let url = format!("{}/v1/{path}", self.address.0.as_str().trim_end_matches('/'));
+        let mut request = self.http()?.request(method, &url).header("X-Vault-Request", "true");
+        if let Some(token) = token {
+            let mut token = HeaderValue::from_str(token)
+                .map_err(|_| misconfigured("VAULT_TRANSIT_TOKEN contains invalid characters".to_owned()))?;
+            token.set_sensitive(true);
+            request = request.header("X-Vault-Token", token);
+        }
+        if let Some(namespace) = &self.namespace {
+            request = request.header("X-Vault-Namespace", namespace);
+        }
+        if let Some(fields) = fields {
+            request = request.json(&fields.iter().copied().collect::<BTreeMap<_, _>>());
+        }
+        let response = request.send().await.map_err(|error| transport_failure(&error, &url))?;
+        let status = response.status().as_u16();
+        Ok(Reply { status, body: read_body(response, &url).await?, url })
+    }
+
+    /// Starts using changed TLS files, unless they are invalid, as they are halfway through a renewal.
+    pub(super) fn reload(&self) {
+        let stamps = self.tls.stamps();
+        let mut current = self.http.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some((seen, http)) = current.as_mut().filter(|(seen, _)| *seen != stamps) else { return };
+        *seen = stamps;
+        match self.build() {
+            Ok(new) => *http = new,
+            Err(error) => tracing::warn!("keeping the previous TLS files for Transit: {error}"),
+        }
+    }
+
+    fn http(&self) -> Result<reqwest::Client, KmsError> {
+        let mut current = self.http.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*current {
+            Some((_, http)) => Ok(http.clone()),
+            None => Ok(current.insert((self.tls.stamps(), self.build()?)).1.clone()),
+        }
     }
 
     fn build(&self) -> Result<reqwest::Client, KmsError> {
@@ -141,24 +162,15 @@ impl Client {
         if self.address.is_loopback() {
             builder = builder.no_proxy();
         }
-        if let Some(file) = &self.ca_file {
-            builder = builder.tls_certs_only(read_certificates(file)?);
-        } else if self.address.0.scheme() == "http" {
-            builder = builder.tls_certs_only([]);
-        }
+        builder = if self.address.0.scheme() == "http" {
+            builder.tls_certs_only([])
+        } else {
+            self.tls.configure(builder)?
+        };
         builder
             .build()
             .map_err(|error| misconfigured(format!("failed to set up TLS for Transit: {}", cause(&error))))
     }
-}
-
-fn read_certificates(file: &Path) -> Result<Vec<Certificate>, KmsError> {
-    let invalid =
-        |reason: String| misconfigured(format!("VAULT_TRANSIT_CA_FILE {}: {reason}", file.display()));
-    let bytes = std::fs::read(file).map_err(|error| invalid(error.to_string()))?;
-    let pem = hyperion_vault_core::text_file::decode(&bytes).map_err(|error| invalid(error.to_string()))?;
-    let certificates = Certificate::from_pem_bundle(pem.as_bytes()).ok().filter(|found| !found.is_empty());
-    certificates.ok_or_else(|| invalid("contains no PEM certificate".to_owned()))
 }
 
 async fn read_body(mut response: Response, url: &str) -> Result<Zeroizing<Vec<u8>>, KmsError> {
@@ -193,8 +205,11 @@ fn classify(status: u16, body: &[u8], url: &str) -> KmsError {
             ));
         }
         300..400 => "set VAULT_TRANSIT_ADDR to the final address, because redirects are not followed",
+        _ if url.contains("/v1/auth/") && url.ends_with("/login") => {
+            "check the role, its credential and VAULT_TRANSIT_LOGIN_MOUNT"
+        }
         401 | 403 => {
-            "check that the key exists, and that VAULT_TRANSIT_TOKEN is valid and its policy allows this path"
+            "check that the key exists, and that VAULT_TRANSIT_TOKEN or the login role is valid and its policy allows this path"
         }
         _ => "check VAULT_TRANSIT_KEY and the key's configuration",
     };

@@ -22,5 +22,6 @@ mod resilient;
 mod scripted;
 mod setup;
 mod transit;
+mod transit_logins;
 
 use hyperion_vault_fixtures::emulator;

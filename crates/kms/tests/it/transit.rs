@@ -5,7 +5,8 @@ use std::time::Duration;
 use hyperion_vault_fixtures::openbao::{KEYS, OpenBao, PERMISSIONS, ROOT_TOKEN};
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_kms::{
-    Backend, KeyProvider, KmsError, TransitAddress, TransitConfig, TransitKey, TransitProvider,
+    Backend, KeyProvider, KmsError, TransitAddress, TransitConfig, TransitCredential, TransitKey,
+    TransitLogin, TransitProvider, TransitTls,
 };
 use serde_json::json;
 
@@ -15,13 +16,14 @@ pub(crate) fn provider(bao: &OpenBao, key: &str, token: &str) -> TransitProvider
     TransitProvider::new(config(bao, key, token), entropy())
 }
 
-fn config(bao: &OpenBao, key: &str, token: &str) -> TransitConfig {
+pub(crate) fn config(bao: &OpenBao, key: &str, token: &str) -> TransitConfig {
     TransitConfig {
         address: TransitAddress::parse(&bao.address()).unwrap(),
-        token: token.to_owned().into(),
+        login: TransitLogin::Token,
+        credential: TransitCredential { value: token.to_owned().into(), file: None },
         key: TransitKey::parse(key).unwrap(),
         namespace: None,
-        ca_file: Some(bao.ca_file()),
+        tls: TransitTls { ca_file: Some(bao.ca_file()), identity_files: None },
     }
 }
 
@@ -81,8 +83,14 @@ async fn failures_name_their_cause() {
         (config(&bao, "transit/mistyped", ROOT_TOKEN), "the key does not exist"),
         (config(&bao, "other/master-1", ROOT_TOKEN), "no handler for route"),
         (config(&bao, KEYS[0], "a-wrong-token"), "permission denied"),
-        (TransitConfig { ca_file: None, ..valid() }, "certificate"),
-        (TransitConfig { ca_file: Some("/dev/null".into()), ..valid() }, "VAULT_TRANSIT_CA_FILE"),
+        (TransitConfig { tls: TransitTls { ca_file: None, identity_files: None }, ..valid() }, "certificate"),
+        (
+            TransitConfig {
+                tls: TransitTls { ca_file: Some("/dev/null".into()), identity_files: None },
+                ..valid()
+            },
+            "VAULT_TRANSIT_CA_FILE",
+        ),
     ] {
         let error = TransitProvider::new(config, entropy()).health().await.unwrap_err().to_string();
         assert!(error.contains(cause) && !error.contains("-token"), "{error}");

@@ -52,6 +52,8 @@ pub fn read_secret_file(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
 pub(super) struct Environment {
     /// A `None` value marks an unreadable file, for which an error has been recorded.
     raw: BTreeMap<&'static str, Option<Zeroizing<Vec<u8>>>>,
+    /// The files from which secret settings were read.
+    files: BTreeMap<&'static str, PathBuf>,
     /// The value of [`FEATURE_LEVEL_OVERRIDE`].
     feature_level_override: Option<OsString>,
     errors: Vec<SettingError>,
@@ -94,6 +96,7 @@ impl Environment {
         }
         for (setting, path) in files {
             env.load_file(setting, &path, &mut read_file);
+            env.files.insert(setting.name, path);
         }
         env
     }
@@ -137,6 +140,10 @@ impl Environment {
 
     pub(super) fn is_set(&self, setting: &Setting) -> bool {
         self.raw.contains_key(setting.name)
+    }
+
+    pub(super) fn file_of(&self, setting: &Setting) -> Option<PathBuf> {
+        self.files.get(setting.name).cloned()
     }
 
     fn bytes(&self, setting: &Setting) -> Option<&[u8]> {

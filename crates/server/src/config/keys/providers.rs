@@ -1,17 +1,16 @@
 //! The settings of each key provider. A provider is configured if its first setting is set.
 
+mod transit;
+
 use hyperion_vault_crypto::MasterKey;
-use hyperion_vault_kms::{
-    AwsConfig, Pkcs11Config, ProviderKind, TransitAddress, TransitConfig, TransitKey, parse_master_key,
-};
+use hyperion_vault_kms::{AwsConfig, Pkcs11Config, ProviderKind, TransitConfig, parse_master_key};
 use zeroize::Zeroizing;
 
 use crate::config::environment::Environment;
 use crate::config::error::Warning;
 use crate::config::settings_table::{
     KMS_KEY_ID, KMS_MODE, LOCAL_MASTER_KEY, LOCAL_PREVIOUS_KEYS, PKCS11_KEY_LABEL, PKCS11_MODULE, PKCS11_PIN,
-    PKCS11_TOKEN_LABEL, Setting, TRANSIT_ADDR, TRANSIT_CA_FILE, TRANSIT_KEY, TRANSIT_NAMESPACE,
-    TRANSIT_TOKEN,
+    PKCS11_TOKEN_LABEL, Setting, TRANSIT_ADDR,
 };
 
 /// Maximum number of previous local master keys. Each is needed until its data keys have been rewrapped.
@@ -21,7 +20,6 @@ pub const KMS_KEY_ID_BYTES_MAX: usize = 2_048;
 const LABEL_BYTES_MAX: usize = 255;
 
 const PKCS11_REQUIRED: [&Setting; 4] = [&PKCS11_MODULE, &PKCS11_TOKEN_LABEL, &PKCS11_PIN, &PKCS11_KEY_LABEL];
-const TRANSIT_REQUIRED: [&Setting; 3] = [&TRANSIT_ADDR, &TRANSIT_TOKEN, &TRANSIT_KEY];
 
 /// A configured key provider.
 #[derive(Default)]
@@ -41,7 +39,7 @@ pub(super) fn read(env: &mut Environment, mode: Option<ProviderKind>) -> (Provid
     let remote = [
         (ProviderKind::Aws, &KMS_KEY_ID, read_aws(env, mode)),
         (ProviderKind::Pkcs11, &PKCS11_MODULE, read_pkcs11(env, mode).map(Provider::Pkcs11)),
-        (ProviderKind::Transit, &TRANSIT_ADDR, read_transit(env, mode).map(Provider::Transit)),
+        (ProviderKind::Transit, &TRANSIT_ADDR, transit::read(env, mode).map(Provider::Transit)),
     ];
     let (master_key, previous_keys) = (read_master_key(env), read_previous_keys(env));
     let (mut current, mut others) = (Provider::Ephemeral, Vec::new());
@@ -95,18 +93,6 @@ fn read_pkcs11(env: &mut Environment, mode: Option<ProviderKind>) -> Option<Pkcs
         [&PKCS11_TOKEN_LABEL, &PKCS11_KEY_LABEL].map(|label| env.parse(label, parse_label));
     let pin = Zeroizing::new(pin?.expose().trim_end_matches(['\r', '\n']).to_owned());
     Some(Pkcs11Config { module: module?, token_label: token_label?, pin, key_label: key_label? })
-}
-
-fn read_transit(env: &mut Environment, mode: Option<ProviderKind>) -> Option<TransitConfig> {
-    require_together(env, &TRANSIT_REQUIRED, mode.filter(|mode| *mode == ProviderKind::Transit));
-    let (address, key) =
-        (env.parse(&TRANSIT_ADDR, TransitAddress::parse), env.parse(&TRANSIT_KEY, TransitKey::parse));
-    let (namespace, ca_file) = (env.parse(&TRANSIT_NAMESPACE, parse_key_id), env.path(&TRANSIT_CA_FILE));
-    if address.as_ref().is_some_and(TransitAddress::is_unencrypted_remote) {
-        env.warn(Warning::PlainTransit);
-    }
-    let token = Zeroizing::new(env.secret(&TRANSIT_TOKEN)?.expose().trim().to_owned());
-    Some(TransitConfig { address: address?, token, key: key?, namespace, ca_file })
 }
 
 /// Requires all of `settings` if one of them is set, or if they belong to `mode`.

@@ -84,7 +84,7 @@ pub const TRANSIT_TOKEN: Setting = Setting {
     name: "VAULT_TRANSIT_TOKEN",
     values: Values::Secret,
     default: Default::Unset("required with `VAULT_TRANSIT_ADDR`"),
-    doc: "Token for the Transit engine, preferably periodic. It is renewed automatically.",
+    doc: "Token for the Transit engine, preferably periodic. It is renewed automatically, and its file is reloaded. A login role can replace it.",
 };
 pub const TRANSIT_KEY: Setting = Setting {
     name: "VAULT_TRANSIT_KEY",
@@ -103,6 +103,48 @@ pub const TRANSIT_CA_FILE: Setting = Setting {
     values: Values::Path,
     default: Default::Unset("the system's CA certificates"),
     doc: "PEM file of CA certificates used to verify `VAULT_TRANSIT_ADDR`.",
+};
+pub const TRANSIT_ROLE_ID: Setting = Setting {
+    name: "VAULT_TRANSIT_ROLE_ID",
+    values: Values::Secret,
+    default: Default::Unset("no AppRole login"),
+    doc: "Role ID with which the Transit provider logs in through AppRole.",
+};
+pub const TRANSIT_SECRET_ID: Setting = Setting {
+    name: "VAULT_TRANSIT_SECRET_ID",
+    values: Values::Secret,
+    default: Default::Unset("none"),
+    doc: "Secret ID for `VAULT_TRANSIT_ROLE_ID`. Its file is read again for each login.",
+};
+pub const TRANSIT_KUBERNETES_ROLE: Setting = Setting {
+    name: "VAULT_TRANSIT_KUBERNETES_ROLE",
+    values: Values::Text("role"),
+    default: Default::Unset("no Kubernetes login"),
+    doc: "Role with which the Transit provider logs in through the Kubernetes auth method.",
+};
+pub const TRANSIT_JWT_FILE: Setting = Setting {
+    name: "VAULT_TRANSIT_JWT_FILE",
+    values: Values::Path,
+    default: Default::Unset("the pod's service account token"),
+    doc: "Token for `VAULT_TRANSIT_KUBERNETES_ROLE`, read again for each login.",
+};
+pub const TRANSIT_LOGIN_MOUNT: Setting = Setting {
+    name: "VAULT_TRANSIT_LOGIN_MOUNT",
+    values: Values::Text("path"),
+    default: Default::Unset("`approle` or `kubernetes`"),
+    doc: "Path of that auth method, without `auth/`.",
+};
+pub const TRANSIT_CLIENT_CERT: Setting = Setting {
+    name: "VAULT_TRANSIT_CLIENT_CERT",
+    values: Values::Path,
+    default: Default::Unset("none"),
+    doc: "PEM client certificate for `VAULT_TRANSIT_ADDR`. Reloaded when it changes.",
+};
+pub const TRANSIT_CLIENT_KEY: Setting = Setting {
+    name: "VAULT_TRANSIT_CLIENT_KEY",
+    values: Values::Path,
+    default: Default::Unset("required with `VAULT_TRANSIT_CLIENT_CERT`"),
+    doc: "PEM private key of that certificate.",
 };
 pub const RECOVERY_RECIPIENTS: Setting = Setting {
     name: "VAULT_RECOVERY_RECIPIENTS",

@@ -214,3 +214,19 @@ fn parses_rewrap_settings() {
     .rewrap;
     assert_eq!((rewrap.enabled, rewrap.poll.get(), rewrap.versions_per_sec_max), (true, 60, None));
 }
+
+#[test]
+fn transit_has_exactly_one_way_to_log_in() {
+    let with = |more: &[(&'static str, &'static str)]| {
+        [&[("VAULT_KMS_MODE", "transit"), TRANSIT[0], TRANSIT[2]], more].concat()
+    };
+    for login in [("VAULT_TRANSIT_ROLE_ID", "id"), ("VAULT_TRANSIT_KUBERNETES_ROLE", "vault")] {
+        assert!(matches!(settings(&with(&[login])).keys.current, Provider::Transit(_)));
+        let reason = "set together with VAULT_TRANSIT_TOKEN; choose a token, AppRole or Kubernetes";
+        assert_eq!(error_messages(&with(&[login, TRANSIT[1]])), [format!("{}: {reason}", login.0)]);
+    }
+    assert_eq!(
+        error_messages(&with(&[("VAULT_TRANSIT_SECRET_ID", "id")])),
+        ["VAULT_TRANSIT_ROLE_ID: required when VAULT_KMS_MODE is transit"]
+    );
+}
