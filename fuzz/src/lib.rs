@@ -12,11 +12,14 @@
 pub mod backups;
 pub mod corpus;
 pub mod dotenv;
+pub mod full_path;
 mod key_value;
+pub mod password_policy;
 pub mod peer_frames;
 pub mod policy;
 pub mod properties;
 pub mod snapshots;
+pub mod totp_url;
 pub mod x509_v1;
 
 pub use hyperion_vault_raft::fuzzing::log_segments;
@@ -79,5 +82,17 @@ mod seeds_are_accepted {
         )+};
     }
 
-    tests!(backups, dotenv, log_segments, peer_frames, policy, properties, snapshots, x509_v1);
+    tests!(
+        backups,
+        dotenv,
+        full_path,
+        log_segments,
+        password_policy,
+        peer_frames,
+        policy,
+        properties,
+        snapshots,
+        totp_url,
+        x509_v1
+    );
 }

@@ -12,6 +12,7 @@ mod fields;
 mod identity;
 mod journal;
 mod mounts;
+mod password_policies;
 mod policies;
 mod preflight;
 mod removed;
@@ -87,6 +88,7 @@ impl Migration<'_> {
         let methods = auth::enable_methods(&run).await?;
         // Access rules come before the secrets and logins that they restrict.
         policies::copy(&run, methods.as_ref()).await?;
+        password_policies::copy(&run).await?;
         identity::copy(&run, methods.as_ref()).await?;
         auth::copy_settings(&run, methods.as_ref(), entropy).await?;
         for mount in &mounts {

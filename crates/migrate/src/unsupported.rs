@@ -10,14 +10,13 @@ const AUDIT_DEVICES: &str = "sys/audit";
 /// A path to list, what it holds, and the next step.
 type Feature = (&'static str, &'static str, &'static str);
 
-const FEATURES: [Feature; 9] = [
+const FEATURES: [Feature; 8] = [
     (AUDIT_DEVICES, "Audit devices", "Collect the built-in audit log instead."),
     ("identity/mfa/login-enforcement", "Login MFA rules", "Require MFA at an OIDC provider instead."),
     ("identity/oidc/client", "OIDC provider clients", "Move them to another OIDC provider."),
     ("identity/oidc/role", "Identity token roles", "Move them to another token issuer."),
     ("sys/namespaces", "Namespaces", "Copy each one to its own cluster with --from-namespace."),
     ("sys/policies/egp", "Sentinel policies", "Express them as ACL policies."),
-    ("sys/policies/password", "Password policies", "Set a generator on each automatic secret instead."),
     ("sys/policies/rgp", "Sentinel policies", "Express them as ACL policies."),
     ("sys/quotas/rate-limit", "Rate limit quotas", "Write them to the same path at the destination."),
 ];

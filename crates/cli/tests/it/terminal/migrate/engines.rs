@@ -59,6 +59,12 @@ async fn add_engines(source: &Source) {
     source.post("database/roles/app", role).await;
     let rules = ["transit/decrypt/aes", "sys/leases/revoke/database/creds/app/*"]
         .map(|path| format!(r#"path "{path}" {{ capabilities = ["update"] }}"#));
+    source
+        .post(
+            "sys/policies/password/pin",
+            json!({"policy": r#"length = 4 rule "charset" { charset = "7" }"#}),
+        )
+        .await;
     source.post("sys/policies/acl/shop", json!({"policy": rules.join("\n")})).await;
 }
 
@@ -88,6 +94,7 @@ async fn reports_what_stays(servers: &Servers, report: &Value) {
     assert_eq!(servers.read("keys/keys/aes").await["auto_rotate_period"], 0);
     assert_eq!(servers.read("keys/config/keys").await["disable_upsert"], true);
     assert_eq!(servers.read("db/roles/app").await["default_ttl"], 3_600);
+    assert_eq!(servers.read("sys/policies/password/pin/generate").await["password"], "7777");
     let policy = servers.read("sys/policies/acl/shop").await["policy"].to_string();
     assert!(policy.contains("keys/decrypt/aes") && policy.contains("revoke/db/creds/app/*"), "{policy}");
 }
