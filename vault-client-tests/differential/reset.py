@@ -17,6 +17,7 @@ def reset(client: Client) -> None:
     client.close()
     _call(client, "POST", "sys/quotas/config", {"rate_limit_exempt_paths": ["sys/quotas/"]})
     _empty(client, "sys/quotas/rate-limit/")
+    _empty(client, "sys/policies/password/")
     # A mount is destroyed only after its leases, and a sequence may have changed the password that revokes them.
     _call(client, "POST", "sys/leases/revoke-force/database")
     own = _call(client, "GET", "auth/token/lookup-self")["accessor"]
@@ -28,7 +29,7 @@ def reset(client: Client) -> None:
         if mount != "token/":
             _call(client, "DELETE", f"sys/auth/{mount.rstrip('/')}")
     for mount, entry in _call(client, "GET", "sys/mounts").items():
-        if entry["type"] in ("kv", "transit", "database") and mount != "secret/":
+        if entry["type"] in ("kv", "totp", "transit", "database") and mount != "secret/":
             _call(client, "DELETE", f"sys/mounts/{mount.rstrip('/')}")
     # Only the vault keeps disabled mounts.
     for mount_id in client.call(Step("LIST", "sys/deleted-mounts")).section("data").get("keys", []):

@@ -3,6 +3,7 @@
 //! Start with `secrets.rs`, then read `replica.rs`, which handles every state change, and `authentication.rs`.
 
 pub mod access_review;
+mod app_role_paths;
 pub mod audit_heads;
 pub mod audit_trails;
 pub mod auth_settings;
@@ -16,14 +17,19 @@ pub mod error;
 mod failpoint;
 pub mod grants;
 pub mod identity;
+pub mod key_guard;
 pub mod key_move;
+pub mod key_replacement;
+pub mod key_sample;
 pub mod key_status;
+pub mod key_verification;
 pub mod kv_mounts;
 pub mod logging_keys;
 pub mod logins;
 pub mod memory;
 pub mod mounts;
 mod one_time;
+pub mod password_policies;
 pub mod people;
 pub mod policies;
 pub mod ports;
@@ -40,6 +46,8 @@ pub mod secrets;
 pub mod service_tokens;
 pub mod setup;
 pub mod shares;
+mod stored_keys;
+mod token_selection;
 pub mod tokenless_reads;
 pub mod tokens;
 pub mod usage;

@@ -13,6 +13,7 @@ use hyperion_vault_app::identity::Identities;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::password_policies::PasswordPolicies;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::quotas::RateLimits;
 use hyperion_vault_app::quotas::meter::Target;
@@ -52,6 +53,7 @@ pub struct VaultApi {
     pub identities: Identities,
     pub logins: Arc<Logins>,
     pub policies: Policies,
+    pub password_policies: PasswordPolicies,
     pub rate_limits: RateLimits,
     pub service_tokens: Arc<ServiceTokens>,
     pub auth_settings: Arc<AuthSettings>,

@@ -8,7 +8,7 @@ use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
     VaultApi, auth, capabilities, engines, fallback, identity, kv, kv_mounts, leases, mounts, operator,
-    policies, quotas, status, token, token_roles, wrapping,
+    password_policies, policies, quotas, status, token, token_roles, wrapping,
 };
 
 macro_rules! operations {
@@ -104,6 +104,11 @@ operations! {
     ReadPeers             200 ClusterRead                operator::read_peers,
     ListAuditDevices      200 MountList                  operator::list_audit_devices,
     RefuseAuditDevice     204 MountUpdate                operator::refuse_audit_device,
+    ListPasswordPolicies  200 PasswordPolicyList         password_policies::list,
+    ReadPasswordPolicy    200 PasswordPolicyRead         password_policies::read,
+    WritePasswordPolicy   204 PasswordPolicyWrite        password_policies::write,
+    DeletePasswordPolicy  204 PasswordPolicyDelete       password_policies::delete,
+    GeneratePassword      200 PasswordPolicyGenerate     password_policies::generate,
     ListQuotas            200 QuotaList                  quotas::list,
     ReadQuota             200 QuotaRead                  quotas::read,
     WriteQuota            204 QuotaWrite                 quotas::write,
@@ -135,9 +140,9 @@ operations! {
     WriteTokenRole        204 TokenRoleWrite             token_roles::write,
     DeleteTokenRole       204 TokenRoleDelete            token_roles::delete,
     LogIn                 200 LogIn                      auth::log_in,
-    LogInByPassword       200 LogIn                      auth::log_in_by_password,
-    BeginSignOn           200 LogIn                      auth::sign_on::begin,
-    FinishSignOn          200 LogIn                      auth::sign_on::finish,
+    LogInByPassword       200 LogIn                      auth::log_in,
+    BeginSignOn           200 LogIn                      auth::log_in,
+    FinishSignOn          200 LogIn                      auth::log_in,
     ListLoginSettings     200 LoginSettingList           auth::manage,
     ReadLoginSetting      200 LoginSettingRead           auth::manage,
     WriteLoginSetting     204 LoginSettingWrite          auth::manage,

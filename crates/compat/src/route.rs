@@ -26,7 +26,7 @@ fn verb_of(method: &str, is_list: bool) -> Option<Verb> {
     })
 }
 
-const fn method_of(verb: Verb) -> &'static str {
+pub(crate) const fn method_of(verb: Verb) -> &'static str {
     match verb {
         Read => "GET",
         List => "LIST",
@@ -238,6 +238,11 @@ pub static ROWS: &[Row] = &[
     sudo(Read, "/v1/sys/audit", O::ListAuditDevices),
     sudo(Write, "/v1/sys/audit/{*}", O::RefuseAuditDevice),
     sudo(Delete, "/v1/sys/audit/{*}", O::RefuseAuditDevice),
+    row(List, "/v1/sys/policies/password", O::ListPasswordPolicies),
+    row(Read, "/v1/sys/policies/password/{}", O::ReadPasswordPolicy),
+    row(Write, "/v1/sys/policies/password/{}", O::WritePasswordPolicy),
+    row(Delete, "/v1/sys/policies/password/{}", O::DeletePasswordPolicy),
+    row(Read, "/v1/sys/policies/password/{}/generate", O::GeneratePassword),
     row(List, "/v1/sys/quotas/rate-limit", O::ListQuotas),
     row(Read, "/v1/sys/quotas/rate-limit/{}", O::ReadQuota),
     row(Write, "/v1/sys/quotas/rate-limit/{}", O::WriteQuota),

@@ -6,8 +6,11 @@ mod inert;
 mod jwt;
 mod kubernetes;
 mod kv_mount;
+mod method;
+mod method_row;
 mod mount;
 mod quotas;
+mod sealed;
 mod secrets_mount;
 mod setting_name;
 mod token_role;
@@ -24,8 +27,11 @@ pub use inert::{InertChange, InertFields};
 pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use kv_mount::KvMount;
-pub use mount::{AuthMethod, AuthMount};
+pub use method::{AuthMethod, MethodName};
+pub use method_row::{MethodData, MethodRole};
+pub use mount::AuthMount;
 pub use quotas::{Allowance, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate, RateLimit};
+pub use sealed::SealedSetting;
 pub use secrets_mount::SecretsMount;
 pub use setting_name::{MethodSetting, SettingName};
 pub use token_role::TokenRole;
@@ -79,6 +85,15 @@ pub enum AuthSetting {
     /// See [`Quotas::setting_key`] for its key.
     #[n(14)]
     Quotas(#[n(0)] Quotas),
+    /// The text of a [`PasswordPolicy`](crate::policy::PasswordPolicy).
+    #[n(15)]
+    PasswordPolicy(#[n(0)] String),
+    #[n(16)]
+    MethodRole(#[n(0)] MethodRole),
+    #[n(17)]
+    MethodData(#[n(0)] MethodData),
+    #[n(18)]
+    Sealed(#[n(0)] SealedSetting),
 }
 
 /// The kind of an [`AuthSetting`]. Each kind has its own namespace.
@@ -116,6 +131,12 @@ pub enum AuthKind {
     Crl = 13,
     #[n(14)]
     Quotas = 14,
+    #[n(15)]
+    PasswordPolicy = 15,
+    #[n(16)]
+    MethodRole = 16,
+    #[n(17)]
+    MethodData = 17,
 }
 
 impl AuthSetting {
@@ -128,6 +149,7 @@ impl AuthSetting {
             | AuthSetting::JwtRole(JwtRole { token, .. })
             | AuthSetting::KubernetesRole(KubernetesRole { token, .. })
             | AuthSetting::User(User { token, .. })
+            | AuthSetting::MethodRole(MethodRole { token, .. })
             | AuthSetting::CertificateRole(CertificateRole { token, .. }) => Some(token),
             AuthSetting::Mount(_)
             | AuthSetting::JwtConfig(_)
@@ -137,6 +159,9 @@ impl AuthSetting {
             | AuthSetting::KvMount(_)
             | AuthSetting::CertificateConfig(_)
             | AuthSetting::Quotas(_)
+            | AuthSetting::PasswordPolicy(_)
+            | AuthSetting::MethodData(_)
+            | AuthSetting::Sealed(_)
             | AuthSetting::Crl(_) => None,
         }
     }
@@ -148,6 +173,7 @@ impl AuthSetting {
         | AuthSetting::JwtRole(JwtRole { token, .. })
         | AuthSetting::KubernetesRole(KubernetesRole { token, .. })
         | AuthSetting::User(User { token, .. })
+        | AuthSetting::MethodRole(MethodRole { token, .. })
         | AuthSetting::CertificateRole(CertificateRole { token, .. }) = self
         {
             token.inert = None;
@@ -171,6 +197,10 @@ impl AuthSetting {
             | AuthSetting::KvMount(_)
             | AuthSetting::CertificateConfig(_)
             | AuthSetting::Quotas(_)
+            | AuthSetting::PasswordPolicy(_)
+            | AuthSetting::MethodRole(_)
+            | AuthSetting::MethodData(_)
+            | AuthSetting::Sealed(_)
             | AuthSetting::Crl(_) => false,
         }
     }
@@ -209,7 +239,11 @@ impl AuthSetting {
             AuthSetting::KvMount(_) => AuthKind::KvMount,
             AuthSetting::CertificateConfig(_) => AuthKind::CertificateConfig,
             AuthSetting::Crl(_) => AuthKind::Crl,
+            AuthSetting::MethodRole(_) => AuthKind::MethodRole,
+            AuthSetting::MethodData(_) => AuthKind::MethodData,
             AuthSetting::Quotas(_) => AuthKind::Quotas,
+            AuthSetting::Sealed(sealed) => sealed.kind,
+            AuthSetting::PasswordPolicy(_) => AuthKind::PasswordPolicy,
         }
     }
 }

@@ -19,6 +19,8 @@ mod limits;
 mod operation;
 mod parameters;
 mod parser;
+mod password;
+mod path_pattern;
 mod permit;
 mod placeholder;
 mod prefix_table;
@@ -36,10 +38,12 @@ pub use acl::Acl;
 pub use canonical::{canonical, fold_case};
 pub use capability::{Capability, CapabilitySet};
 pub use document::{DEFAULT_POLICY, Policy, PolicyError, PolicyFault, ROOT_POLICY};
-pub use explain::MatchedRule;
+pub use explain::{Attempt, Decision, MatchedRule};
 pub use limits::{POLICY_BYTES_MAX, POLICY_PATH_BYTES_MAX, POLICY_PATHS_MAX};
 pub use operation::{ADMIN_PATH, Operation};
 pub use parameters::{ParameterRules, ParameterValue, SubmittedValue};
+pub use password::{PasswordPolicy, PasswordPolicyError};
+pub use path_pattern::{FullPatternError, PathPattern};
 pub use permit::{ApiCall, Permit, Requirement};
 pub use placeholder::Placeholder;
 pub use rule_path::RulePathError;
@@ -48,9 +52,8 @@ pub use watching::Watcher;
 
 use crate::grant::{self, GrantMac};
 use crate::identity::CallerEntity;
-use crate::limits::{LEGACY_SECRET_NAME_BYTES_MAX, PATH_PATTERN_BYTES_MAX};
 use crate::mount::Mount;
-use crate::name::{NameError, RoleName, SecretName, TokenName, is_secret_name_char, uses_legacy_alphabet};
+use crate::name::{RoleName, SecretName, TokenName};
 use crate::secret::Description;
 use crate::state::table::secrets::Scope;
 use crate::time::Timestamp;
@@ -98,42 +101,6 @@ impl Action {
     #[must_use]
     pub fn as_str(self) -> &'static str {
         Action::ALL.iter().find(|(action, _)| *action == self).map_or("", |(_, name)| name)
-    }
-}
-
-/// Matches an exact secret name, a prefix (`db/*`) or all secrets (`*`). Unlike in policies, `+` is a literal character.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-#[cbor(transparent)]
-pub struct PathPattern(#[n(0)] String);
-
-impl PathPattern {
-    /// # Errors
-    /// [`NameError`] if an exact path is not a valid secret name, or a prefix is too long or has an invalid character.
-    pub fn parse(text: &str) -> Result<PathPattern, NameError> {
-        match text.strip_suffix('*') {
-            None => SecretName::parse(text).map(|_| ())?,
-            Some(_) if text.len() > PATH_PATTERN_BYTES_MAX => {
-                return Err(NameError::TooManyBytes { max: PATH_PATTERN_BYTES_MAX });
-            }
-            Some(prefix) if !prefix.chars().all(is_secret_name_char) => {
-                return Err(NameError::Character {
-                    allowed: "characters valid in secret names and one trailing *",
-                });
-            }
-            Some(_) => {}
-        }
-        Ok(PathPattern(text.to_owned()))
-    }
-
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// Whether the pattern is valid below feature level [`HISTORY_SINCE`](crate::state::HISTORY_SINCE).
-    pub(crate) fn is_legacy_compatible(&self) -> bool {
-        let names = self.0.strip_suffix('*').unwrap_or(&self.0);
-        names.len() <= LEGACY_SECRET_NAME_BYTES_MAX && uses_legacy_alphabet(names)
     }
 }
 
@@ -192,8 +159,8 @@ pub struct Principal {
     pub token: TokenName,
     /// Identifies the token even if its name is later reused.
     pub fingerprint: TokenFingerprint,
-    /// The role of a named token. `None` for a service token.
-    pub role: Option<RoleName>,
+    /// The roles of a named token. `None` for a service token.
+    pub named_roles: Option<Arc<[RoleName]>>,
     /// The compiled permissions, shared between requests.
     pub acl: Arc<Acl>,
     /// The mount that the request addresses. The principal authorizes and lists only its secrets.
@@ -229,7 +196,7 @@ impl SecretPermit {
         if is_covered && !operations.is_empty() { Ok(&self.name) } else { Err(Denied) }
     }
 
-    /// Whether this is a permit to write a new version that a role grants, as opposed to a policy.
+    /// Whether this is a permit to write a new version that a role grants in the built-in mount, as opposed to a policy.
     #[must_use]
     pub fn is_update_by_role(&self) -> bool {
         self.role_updates
@@ -263,7 +230,7 @@ impl Principal {
         Principal {
             token,
             fingerprint,
-            role: Some(role.name.clone()),
+            named_roles: Some([role.name.clone()].into()),
             acl,
             entity: None,
             mount: Mount::default(),
@@ -293,7 +260,7 @@ impl Principal {
         Ok(SecretPermit {
             name: name.clone(),
             operations: operations.iter().map(|operation| operation.bit()).fold(0, |all, bit| all | bit),
-            role_updates: writes && self.acl.role_allows(Operation::Update, name),
+            role_updates: writes && self.acl.role_allows(&Mount::default(), Operation::Update, name),
         })
     }
 
@@ -309,7 +276,7 @@ impl Principal {
     /// # Errors
     /// [`Denied`] unless the token has `update` and `sudo` on [`ADMIN_PATH`].
     pub fn authorize_admin(&self) -> Result<AdminPermit, Denied> {
-        let service_token = self.role.is_none().then_some(self.fingerprint);
+        let service_token = self.named_roles.is_none().then_some(self.fingerprint);
         if self.acl.is_admin() { Ok(AdminPermit { service_token }) } else { Err(Denied) }
     }
 
@@ -389,6 +356,7 @@ mod watching_tests;
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::name::NameError;
 
     fn principal(is_admin: bool, rules: &[(Action, &str)]) -> Principal {
         let rules = rules
@@ -484,7 +452,7 @@ mod tests {
         assert!(principal(false, &[(Action::Any, "*")]).authorize_admin().is_err());
         let named = principal(true, &[]);
         assert_eq!(named.authorize_admin().unwrap().service_token(), None);
-        let service = Principal { role: None, ..named };
+        let service = Principal { named_roles: None, ..named };
         assert_eq!(service.authorize_admin().unwrap().service_token(), Some(&service.fingerprint));
         assert!(principal(true, &[]).authorize(Action::Delete, &name("n")).is_ok());
     }

@@ -7,10 +7,12 @@ from . import (
     identity,
     kv,
     mounts,
+    password_policies,
     policies,
     quotas,
     token_roles,
     tokens,
+    totp,
     transit,
     unversioned,
     userpass,
@@ -21,7 +23,7 @@ AREAS = tuple(
     module.AREA
     for module in (
         *(policies, tokens, token_roles, approle, userpass, wrapping),
-        *(kv, unversioned, mounts, external, identity, transit, database, quotas),
+        *(kv, unversioned, mounts, external, identity, transit, database, quotas, password_policies, totp),
     )
 )
 # The areas that take part in every sequence, with their share relative to its main area.

@@ -4,12 +4,16 @@
 //! one, or to control who can log in with one.
 
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, JwtRole, MethodSetting, SettingName};
-use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::state::table::roles;
 
 use super::AuthSettings;
 use crate::error::AppError;
+use crate::identity::IdentityReader;
+use crate::roles::assignment::RoleReader;
+
+const ADMIN_LOGIN: AppError = AppError::Denied {
+    message: "permission denied: only an admin can manage an auth method that can grant an admin role",
+};
 
 impl AuthSettings {
     /// Checks that the caller may change or delete a stored setting, or obtain its credentials.
@@ -18,18 +22,29 @@ impl AuthSettings {
         name: &SettingName<S>,
         caller: &Principal,
     ) -> Result<(), AppError> {
+        self.check_row_manageable((name.mount(), S::KIND, name.name()), caller)
+    }
+
+    pub(crate) fn check_row_manageable(
+        &self,
+        (mount, kind, name): (&AuthName, AuthKind, &AuthName),
+        caller: &Principal,
+    ) -> Result<(), AppError> {
         // Checked first, so that an admin can delete a row that fails verification.
         if caller.authorize_admin().is_ok() {
             return Ok(());
         }
-        let stored = self.get(name.mount(), S::KIND, name.name())?;
-        stored.map_or(Ok(()), |stored| self.reject_admin_login(name.mount(), &stored))
+        if kind == AuthKind::User {
+            self.reject_admin_user(mount, name)?;
+        }
+        let stored = self.get(mount, kind, name)?;
+        stored.map_or(Ok(()), |stored| self.reject_admin_login(mount, &stored))
     }
 
     /// Checks that the caller may replace `old` with `new`.
     pub(super) fn check_replaceable(
         &self,
-        mount: &AuthName,
+        (mount, name): (&AuthName, &AuthName),
         old: Option<&AuthSetting>,
         new: &AuthSetting,
         caller: &Principal,
@@ -37,15 +52,12 @@ impl AuthSettings {
         if caller.authorize_admin().is_ok() {
             return Ok(());
         }
-        let old_roles = old.map(AuthSetting::roles).unwrap_or_default();
-        for role in new.roles().iter().filter(|role| !old_roles.contains(role)) {
-            // A missing role could be created as an admin role later.
-            if self.is_admin_role(role)? != Some(false) {
-                return Err(AppError::Denied {
-                    message: "permission denied: only an admin can assign an admin role or a role that does not exist",
-                });
-            }
+        if new.kind() == AuthKind::User {
+            self.reject_admin_user(mount, name)?;
         }
+        let old_roles = old.map(AuthSetting::roles).unwrap_or_default();
+        RoleReader { rows: &*self.replica.view(), grants: &self.grants }
+            .check_delegated(old_roles, new.roles())?;
         old.into_iter().chain([new]).try_for_each(|setting| self.reject_admin_login(mount, setting))
     }
 
@@ -57,19 +69,41 @@ impl AuthSettings {
         }
         reachable.sort_unstable();
         reachable.dedup();
-        for role in &reachable {
-            if self.is_admin_role(role)? == Some(true) {
-                return Err(AppError::Denied {
-                    message: "permission denied: only an admin can manage an auth method that can grant an admin role",
-                });
-            }
+        let view = self.replica.view();
+        let identities = IdentityReader::new(&view, &self.grants);
+        if identities.roles().any_admin(&reachable)?
+            || self.controls_admin_alias(&identities, mount, setting)?
+        {
+            return Err(ADMIN_LOGIN);
         }
         Ok(())
     }
 
-    /// Returns `None` if the role does not exist.
-    fn is_admin_role(&self, name: &RoleName) -> Result<Option<bool>, AppError> {
-        Ok(self.grants.verified(roles::get(&*self.replica.view(), name)?)?.map(|role| role.is_admin))
+    /// A user's name is its alias, whether or not the user exists.
+    fn reject_admin_user(&self, mount: &AuthName, name: &AuthName) -> Result<(), AppError> {
+        let (Some(mount), view) = (self.mount(mount)?, self.replica.view()) else { return Ok(()) };
+        let is_admin =
+            IdentityReader::new(&view, &self.grants).is_admin_alias(&mount.api_accessor(), name.as_str())?;
+        if is_admin { Err(ADMIN_LOGIN) } else { Ok(()) }
+    }
+
+    /// Whether the author of `setting` can log in as an entity, or join an external group, that has an admin role.
+    fn controls_admin_alias(
+        &self,
+        identities: &IdentityReader<'_>,
+        mount: &AuthName,
+        setting: &AuthSetting,
+    ) -> Result<bool, AppError> {
+        // These don't decide the alias of a login.
+        if matches!(setting, AuthSetting::User(_) | AuthSetting::Group(_) | AuthSetting::TokenRole(_)) {
+            return Ok(false);
+        }
+        let Some(mount) = self.mount(mount)? else { return Ok(false) };
+        if let AuthSetting::AppRole(role) = setting {
+            return identities.is_admin_alias(&mount.api_accessor(), role.role_id.as_str());
+        }
+        // Any other setting may choose the trusted issuer, or the claim that becomes the alias.
+        identities.has_admin_alias_at(&mount.api_accessor())
     }
 }
 
@@ -79,6 +113,8 @@ const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
     match setting {
         AuthSetting::JwtConfig(_) => &[AuthKind::JwtRole, AuthKind::Group],
         AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => &[AuthKind::Group],
+        AuthSetting::MethodData(_) => &[AuthKind::MethodRole, AuthKind::Group],
+        AuthSetting::MethodRole(_) => &[AuthKind::Group],
         AuthSetting::KubernetesConfig(_) => &[AuthKind::KubernetesRole],
         AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_) => &[AuthKind::CertificateRole],
         AuthSetting::Mount(_)
@@ -91,6 +127,8 @@ const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
         | AuthSetting::Group(_)
         | AuthSetting::SecretsMount(_)
         | AuthSetting::Quotas(_)
+        | AuthSetting::PasswordPolicy(_)
+        | AuthSetting::Sealed(_)
         | AuthSetting::KvMount(_) => &[],
     }
 }

@@ -44,6 +44,7 @@ mod mounts;
 mod offline_storage;
 mod openapi;
 mod operator;
+mod outbound_tls;
 mod recover;
 mod released;
 mod reload;

@@ -8,6 +8,7 @@ mod identity;
 mod nested_paths;
 mod openbao_parity;
 mod orphans;
+mod password_policies;
 mod quotas;
 mod renewal;
 mod token_limits;

@@ -12,8 +12,17 @@ pub const FEATURE_LEVEL: u32 = 14;
 /// The first level at which tokens, one-time values and cubbyholes count towards the quota of an owner.
 pub const OWNERS_SINCE: u32 = 14;
 
-/// The first level with rate limit quotas.
+/// The first level at which sensitive fields are encrypted, and mount keys and the integrity key can be replaced.
+pub const SEALED_ROWS_SINCE: u32 = 14;
+
+/// The first level that moves and copies secrets between mounts.
+pub(super) const CROSS_MOUNT_SINCE: u32 = 14;
+
+/// The first level with rate limit quotas and password policies.
 pub(super) const QUOTAS_SINCE: u32 = 14;
+
+/// The first level with full paths in roles, policies on named tokens, and roles on identities and token roles.
+pub(super) const PERMISSIONS_SINCE: u32 = 14;
 
 /// The first level with secrets engines, leases and MySQL rotation targets.
 pub const ENGINES_SINCE: u32 = 13;

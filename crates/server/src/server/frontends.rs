@@ -6,7 +6,7 @@ use axum::body::Body;
 use http::Uri;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
-use hyperion_vault_app::access_review::AccessReview;
+use hyperion_vault_app::access_review::{AccessReview, Questions};
 use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::audit_trails::AuditTrails;
 use hyperion_vault_app::auth_settings::AuthSettings;
@@ -17,6 +17,7 @@ use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::password_policies::PasswordPolicies;
 use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::quotas::RateLimits;
@@ -42,7 +43,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::Components;
 use crate::adapters::clock::SteadyClock;
-use crate::adapters::identity_provider::HttpsIdentityProvider;
 use crate::adapters::membership::RaftMembership;
 use crate::adapters::peers::RaftPeers;
 use crate::config::Settings;
@@ -175,7 +175,7 @@ impl Components {
             self.auth_settings(),
             Arc::clone(&self.sealing),
             Arc::clone(&self.entropy),
-            Arc::new(HttpsIdentityProvider::default()),
+            crate::auth_methods::registered(),
         )
     }
 
@@ -195,6 +195,7 @@ impl Components {
             secrets: Arc::clone(&self.secrets),
             kv_mounts: self.kv_mounts(),
             engines: EngineApi::new(Arc::clone(&self.engines)),
+            password_policies: PasswordPolicies::new(self.auth_settings(), Arc::clone(&self.entropy)),
             mounts: self.auth_methods(),
             rate_limits: self.rate_limits(),
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
@@ -208,6 +209,18 @@ impl Components {
             readiness: self.readiness(),
             replica: Arc::clone(replica),
         }
+    }
+
+    fn access_review(&self, settings: &Settings, logins: &Arc<Logins>) -> AccessReview {
+        let questions = Questions {
+            replica: Arc::clone(&self.replica),
+            kv_mounts: self.kv_mounts(),
+            engines: Arc::clone(&self.engines),
+            logins: Arc::clone(logins),
+            fixed_routes: hyperion_vault_compat::route_rule,
+            serves_vault_api: settings.access.serves_vault_api,
+        };
+        AccessReview::new(Arc::clone(&self.replica), Arc::clone(&self.grants), questions)
     }
 
     fn readiness(&self) -> Readiness {
@@ -261,7 +274,7 @@ impl Components {
         stop: &CancellationToken,
     ) -> NativeApi {
         let (replica, grants, sealing) = (&self.replica, &self.grants, &self.sealing);
-        let access_review = AccessReview::new(Arc::clone(replica), Arc::clone(grants));
+        let access_review = self.access_review(settings, &logins);
         NativeApi {
             secrets: Arc::clone(&self.secrets),
             kv_mounts: self.kv_mounts(),
@@ -278,11 +291,11 @@ impl Components {
                 auth_methods: self.auth_methods(),
                 kv_mounts: self.kv_mounts(),
                 audit_trails: self.audit_trails(settings),
-                shares: Shares::new(Arc::clone(replica), Arc::clone(&self.entropy)),
+                secrets: Arc::clone(&self.secrets),
+                engines: Arc::clone(&self.engines),
             },
             setup: Setup {
                 logins: Arc::clone(&logins),
-                settings: self.auth_settings(),
                 auth_methods: self.auth_methods(),
                 roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
             },
@@ -296,7 +309,9 @@ impl Components {
                 stop.clone(),
             )
             .with_key_move(self.keys.key_move.clone()),
+            key_replacement: self.key_replacement(),
             key_status: KeyStatus {
+                verifier: Arc::clone(self.key_verifier(stop)),
                 replica: Arc::clone(replica),
                 provider: self.keys.ring.current().kind(),
                 keys: Arc::clone(&self.keys.cached) as Arc<_>,

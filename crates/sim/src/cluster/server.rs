@@ -10,7 +10,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures::FutureExt;
 use futures::future::join3;
-use hyperion_vault_app::access_review::AccessReview;
+use hyperion_vault_app::access_review::{AccessReview, Questions};
 use hyperion_vault_app::audit_heads::AuditHeads;
 use hyperion_vault_app::audit_trails::AuditTrails;
 use hyperion_vault_app::auth_settings::AuthSettings;
@@ -22,11 +22,15 @@ use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::engines::{EngineDependencies, EngineWorker, Engines};
 use hyperion_vault_app::grants::GrantVerifier;
 use hyperion_vault_app::identity::Identities;
+use hyperion_vault_app::key_replacement::{KeyReplacement, KeyUpkeep};
+use hyperion_vault_app::key_sample::KeySample;
 use hyperion_vault_app::key_status::KeyStatus;
+use hyperion_vault_app::key_verification::{KeyVerifier, VerifierDependencies};
 use hyperion_vault_app::kv_mounts::KvMounts;
-use hyperion_vault_app::logins::{IdentityProvider, KubernetesApi, Logins, ProviderError, ProviderRequest};
+use hyperion_vault_app::logins::Logins;
 use hyperion_vault_app::memory::{LIMIT_BYTES_DEFAULT, MemoryBudget};
 use hyperion_vault_app::mounts::Mounts;
+use hyperion_vault_app::password_policies::PasswordPolicies;
 use hyperion_vault_app::people::People;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::ports::{BlockingExecutor, Peers};
@@ -46,6 +50,7 @@ use hyperion_vault_app::watch::{WatchLimits, Watches};
 use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup, UsageUpkeep};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_audit::AuditLog;
+use hyperion_vault_auth_methods::AppRoleMethod;
 use hyperion_vault_compat::{EngineApi, VaultApi};
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::client_address::ProxyTrust;
@@ -63,10 +68,10 @@ use hyperion_vault_pipeline::{
 use hyperion_vault_raft::Node;
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
+use hyperion_vault_totp::Totp;
 use hyperion_vault_transit::Transit;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-use zeroize::Zeroizing;
 
 use super::consensus::RaftConsensus;
 use super::membership::RaftMembership;
@@ -95,8 +100,8 @@ impl Server {
         seed: u64,
     ) -> (Arc<Server>, impl Future<Output = ()>) {
         let parts = Parts::new(&node, seed);
-        let native = parts.native_api(&node);
-        let engines = parts.engines(&native, database);
+        let native = parts.native_api(&node, database);
+        let engines = native.people.engines.clone();
         let vault = parts.vault_api(&native, engines.clone());
         let server = Server { pipeline: parts.pipeline(&native), vault, native, node };
         let (feed, deadlines) = (parts.watches.clone().follow(), run_engine_worker(engines));
@@ -151,7 +156,45 @@ impl Parts {
         }
     }
 
+    fn backups(&self) -> Arc<Backups> {
+        Arc::new(Backups::new(BackupDependencies {
+            replica: self.replica.clone(),
+            grants: self.grants.clone(),
+            keys: self.keys.clone(),
+            entropy: self.entropy.clone(),
+            spool_dir: std::env::temp_dir(),
+            engines,
+        }))
+    }
+
+    fn key_verifier(&self, node: &Arc<Node>) -> Arc<KeyVerifier> {
+        Arc::new(KeyVerifier::new(VerifierDependencies {
+            node_id: node.node_id(),
+            replica: self.replica.clone(),
+            keys: self.keys.clone(),
+            peers: Arc::new(hyperion_vault_server::adapters::peers::RaftPeers(node.clone())),
+            sample: Arc::new(KeySample::new(self.replica.clone(), self.keys.clone())),
+            backups: self.backups(),
+            stores: Vec::new(),
+            stop: CancellationToken::new(),
+        }))
+    }
+
+    fn key_replacement(&self) -> Arc<KeyReplacement> {
+        Arc::new(KeyReplacement {
+            replica: self.replica.clone(),
+            grants: self.grants.clone(),
+            keys: self.keys.clone(),
+            sealing: self.sealing.clone(),
+            recovery: None,
+            entropy: self.entropy.clone(),
+            audit_log: self.audit_log.clone(),
+            request_ids: RequestIds::new(self.entropy.clone()),
+        })
+    }
+
     async fn run_in_background(self) {
+        let key_upkeep = KeyUpkeep::new(self.key_replacement(), CancellationToken::new());
         let Parts { replica, grants, entropy, keys, audit_log, .. } = self;
         let bootstrap = ClusterBootstrap {
             replica: replica.clone(),
@@ -159,6 +202,7 @@ impl Parts {
             bootstrap_token: Some(TokenFingerprint::of(ADMIN_TOKEN.as_bytes())),
             admin_recovery_file: PathBuf::new(),
             ephemeral_master_key: false,
+            tracks_rotations: false,
             grants,
             keys,
             audit_log,
@@ -168,6 +212,7 @@ impl Parts {
         let upkeep = UsageUpkeep::new(replica.clone(), Quotas::default());
         loop {
             sleep(Duration::from_millis(500)).await;
+            key_upkeep.round().await;
             if replica.is_leader() {
                 RestoreCleanup { replica: replica.clone() }.round().await;
                 AccessSweep { replica: replica.clone() }.round().await;
@@ -203,38 +248,63 @@ impl Parts {
         }
     }
 
-    fn native_api(&self, node: &Arc<Node>) -> NativeApi {
+    fn people(
+        &self,
+        node: &Node,
+        secrets: &Arc<Secrets>,
+        logins: &Arc<Logins>,
+        database: Arc<DatabaseServer>,
+    ) -> People {
+        let Parts { replica, grants, entropy, audit_log, settings, .. } = self;
+        let kv_mounts = Arc::new(KvMounts::new(
+            replica.clone(),
+            grants.clone(),
+            entropy.clone(),
+            secrets.deleted_retention(),
+        ));
+        let engines = self.engines(&kv_mounts, database);
+        let questions = Questions {
+            replica: replica.clone(),
+            kv_mounts: kv_mounts.clone(),
+            engines: engines.clone(),
+            logins: logins.clone(),
+            fixed_routes: hyperion_vault_compat::route_rule,
+            serves_vault_api: true,
+        };
+        People {
+            review: AccessReview::new(replica.clone(), grants.clone(), questions),
+            replica: replica.clone(),
+            identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),
+            auth_methods: Mounts::new(replica.clone(), settings.clone(), entropy.clone()),
+            audit_trails: AuditTrails::new(audit_log.clone(), Arc::new(NoPeers), node.node_id()),
+            secrets: secrets.clone(),
+            engines,
+            kv_mounts,
+        }
+    }
+
+    fn native_api(&self, node: &Arc<Node>, database: Arc<DatabaseServer>) -> NativeApi {
         let Parts { replica, grants, entropy, keys, sealing, audit_log, settings, .. } = self;
         let metrics = Arc::new(Metrics::new(Vec::new()));
         let secrets = Arc::new(Secrets::new(replica.clone(), sealing.clone(), true));
-        let retention = secrets.deleted_retention();
-        let kv_mounts = Arc::new(KvMounts::new(replica.clone(), grants.clone(), entropy.clone(), retention));
-        let (provider, review) =
-            (Arc::new(NoIdentityProvider), AccessReview::new(replica.clone(), grants.clone()));
         let logins = Logins::new(
             replica.clone(),
             grants.clone(),
             settings.clone(),
             sealing.clone(),
             entropy.clone(),
-            provider,
+            vec![Arc::new(AppRoleMethod)],
         );
         let (logins, auth_methods) =
             (Arc::new(logins), || Mounts::new(replica.clone(), settings.clone(), entropy.clone()));
+        let people = self.people(node, &secrets, &logins, database);
+        let (review, kv_mounts, engines) =
+            (people.review.clone(), people.kv_mounts.clone(), people.engines.all().to_vec());
         NativeApi {
             usage: Usage { replica: replica.clone() },
-            people: People {
-                shares: Shares::new(replica.clone(), entropy.clone()),
-                replica: replica.clone(),
-                review: review.clone(),
-                identities: Identities::new(replica.clone(), grants.clone(), entropy.clone()),
-                auth_methods: auth_methods(),
-                kv_mounts: kv_mounts.clone(),
-                audit_trails: AuditTrails::new(audit_log.clone(), Arc::new(NoPeers), node.node_id()),
-            },
+            people,
             setup: Setup {
                 logins: logins.clone(),
-                settings: settings.clone(),
                 auth_methods: auth_methods(),
                 roles: Roles::new(replica.clone(), grants.clone()),
             },
@@ -249,20 +319,16 @@ impl Parts {
             service_tokens: self.service_tokens(),
             cluster: Cluster::new(replica.clone(), Arc::new(RaftMembership(node.clone()))),
             rewrap_passes: RewrapPasses::new(replica.clone(), keys.clone(), false, CancellationToken::new()),
+            key_replacement: self.key_replacement(),
             key_status: KeyStatus {
+                verifier: self.key_verifier(node),
                 replica: replica.clone(),
                 provider: ProviderKind::Local,
                 keys: keys.clone(),
                 key_move: None,
                 recovery: None,
             },
-            backups: Arc::new(Backups::new(BackupDependencies {
-                replica: replica.clone(),
-                grants: grants.clone(),
-                keys: keys.clone(),
-                entropy: entropy.clone(),
-                spool_dir: std::env::temp_dir(),
-            })),
+            backups: self.backups(),
             audit_log: audit_log.clone(),
             audit_heads: AuditHeads::new(replica.clone()),
             lockouts: Arc::new(LockoutGuard::new(NO_LOCKOUTS, node.cluster_clock(), metrics.clone())),
@@ -271,12 +337,13 @@ impl Parts {
         }
     }
 
-    fn engines(&self, native: &NativeApi, database: Arc<DatabaseServer>) -> Arc<Engines> {
+    fn engines(&self, kv_mounts: &Arc<KvMounts>, database: Arc<DatabaseServer>) -> Arc<Engines> {
         let Parts { replica, entropy, sealing, audit_log, .. } = self;
         let dependencies = EngineDependencies {
+            changes_outside: true,
             replica: replica.clone(),
             store: Arc::new(EngineStore::new(replica.clone(), sealing.clone(), entropy.clone())),
-            kv_mounts: native.kv_mounts.clone(),
+            kv_mounts: kv_mounts.clone(),
             auth_settings: self.settings.clone(),
             entropy: entropy.clone(),
             executor: Arc::new(InlineExecutor),
@@ -286,7 +353,7 @@ impl Parts {
             request_ids: RequestIds::new(entropy.clone()),
         };
         Arc::new(Engines::new(
-            vec![Arc::new(Transit::new()), Arc::new(Database::new(database))],
+            vec![Arc::new(Transit::new()), Arc::new(Totp), Arc::new(Database::new(database))],
             dependencies,
         ))
     }
@@ -297,6 +364,7 @@ impl Parts {
             secrets: native.secrets.clone(),
             kv_mounts: native.kv_mounts.clone(),
             engines: EngineApi::new(engines),
+            password_policies: PasswordPolicies::new(settings.clone(), entropy.clone()),
             rate_limits: RateLimits::new(replica.clone(), grants.clone(), entropy.clone()),
             cluster: native.cluster.clone(),
             audit_log: native.audit_log.clone(),
@@ -340,28 +408,6 @@ struct InlineExecutor;
 impl BlockingExecutor for InlineExecutor {
     async fn run(&self, job: Box<dyn FnOnce() + Send>) {
         job();
-    }
-}
-
-/// The workload has no external logins.
-struct NoIdentityProvider;
-
-#[async_trait]
-impl IdentityProvider for NoIdentityProvider {
-    async fn document(&self, _: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
-        Err(ProviderError::Refused)
-    }
-
-    async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
-        Err(ProviderError::Refused)
-    }
-
-    async fn review_token(
-        &self,
-        _: KubernetesApi<'_>,
-        _: Zeroizing<Vec<u8>>,
-    ) -> Result<Vec<u8>, ProviderError> {
-        Err(ProviderError::Refused)
     }
 }
 

@@ -27,7 +27,10 @@ impl DeleteAuthMount {
         if meta::feature_level(rows)? >= MOUNTS_SINCE {
             // An auth method may have the name under which quotas or the settings of a KV mount are stored.
             found.retain(|found| {
-                !matches!(found.setting.kind(), AuthKind::SecretsMount | AuthKind::KvMount | AuthKind::Quotas)
+                !matches!(
+                    found.setting.kind(),
+                    AuthKind::SecretsMount | AuthKind::KvMount | AuthKind::Quotas | AuthKind::PasswordPolicy
+                )
             });
         }
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;

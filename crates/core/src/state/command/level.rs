@@ -1,20 +1,23 @@
 //! The feature level that each command requires. Older members would halt on an unknown command, or diverge by ignoring
 //! an unknown field.
 
+mod permissions;
+
 use super::{
     BeginAttempt, Command, ConfirmVersion, DeleteSecret, ExpediteRotation, FailRotation, PromoteVersion,
 };
-use crate::auth::{AuthKind, AuthSetting};
+use crate::auth::{AuthKind, AuthMethod, AuthSetting};
 use crate::name::{Author, SecretName};
 use crate::secret::SealedVersion;
 use crate::state::AccessRecord;
 use crate::state::content::ContentRecord;
 use crate::state::feature_level::{
-    ANCHORS_SINCE, CONDITIONS_SINCE, ENGINES_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE, IDENTITY_SINCE,
-    INERT_FIELDS_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, OWNERS_SINCE, PASSWORD_VERIFICATION_SINCE,
-    QUOTAS_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REWRAP_SINCE, RULES_SINCE, SERVICE_TOKENS_SINCE,
-    TARGETS_SINCE, WATCH_SINCE,
+    ANCHORS_SINCE, CONDITIONS_SINCE, CROSS_MOUNT_SINCE, ENGINES_SINCE, FIRST_FEATURE_LEVEL, HISTORY_SINCE,
+    IDENTITY_SINCE, INERT_FIELDS_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, OWNERS_SINCE,
+    PASSWORD_VERIFICATION_SINCE, PERMISSIONS_SINCE, QUOTAS_SINCE, RECOVERY_SINCE, RESTORE_SINCE,
+    REWRAP_SINCE, RULES_SINCE, SEALED_ROWS_SINCE, SERVICE_TOKENS_SINCE, TARGETS_SINCE, WATCH_SINCE,
 };
+use crate::state::sealed::Sealable;
 
 impl Command {
     /// The feature level that the cluster must have reached before the command may be proposed.
@@ -23,8 +26,21 @@ impl Command {
         if let Command::Conditional(conditional) = self {
             return conditional.command.level().max(self.first_level());
         }
-        if self.refers_to_quotas() {
+        if self.has_named_auth_method()
+            || self.refers_to(AuthKind::Quotas)
+            || self.refers_to(AuthKind::PasswordPolicy)
+        {
             return QUOTAS_SINCE;
+        }
+        if permissions::are_extended(self) {
+            return PERMISSIONS_SINCE;
+        }
+        if matches!(self, Command::FinishCopy(command) if command.changes_mount()) {
+            return CROSS_MOUNT_SINCE;
+        }
+        // Other commands are sealed only once the cluster has a key ring.
+        if matches!(self, Command::StageRecords(stage) if stage.records.iter().any(Sealable::is_sealed)) {
+            return SEALED_ROWS_SINCE;
         }
         if self.needs_engines() || self.has_mysql_target() {
             return ENGINES_SINCE;
@@ -60,13 +76,26 @@ impl Command {
         }
     }
 
-    fn refers_to_quotas(&self) -> bool {
-        match self {
-            Command::PutAuthSetting(command) => command.setting.kind() == AuthKind::Quotas,
-            Command::DeleteAuthSetting(command) => command.kind == AuthKind::Quotas,
+    fn has_named_auth_method(&self) -> bool {
+        let is_named = |setting: &AuthSetting| matches!(setting, AuthSetting::Mount(mount) if matches!(mount.method, AuthMethod::Named(_)));
+        let has_mount = match self {
+            Command::PutAuthSetting(command) => is_named(&command.setting),
             Command::StageRecords(command) => command.records.iter().any(|record| {
                 let ContentRecord::Access(record) = record else { return false };
-                matches!(&**record, AccessRecord::AuthSetting(stored) if stored.setting.kind() == AuthKind::Quotas)
+                matches!(&**record, AccessRecord::AuthSetting(stored) if is_named(&stored.setting))
+            }),
+            _ => false,
+        };
+        has_mount || self.refers_to(AuthKind::MethodRole) || self.refers_to(AuthKind::MethodData)
+    }
+
+    fn refers_to(&self, kind: AuthKind) -> bool {
+        match self {
+            Command::PutAuthSetting(command) => command.setting.kind() == kind,
+            Command::DeleteAuthSetting(command) => command.kind == kind,
+            Command::StageRecords(command) => command.records.iter().any(|record| {
+                let ContentRecord::Access(record) = record else { return false };
+                matches!(&**record, AccessRecord::AuthSetting(stored) if stored.setting.kind() == kind)
             }),
             _ => false,
         }
@@ -194,9 +223,12 @@ impl Command {
             | Command::FailRotation(_)
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::ChangeIdentities(_) => IDENTITY_SINCE,
+            Command::Engine(super::EngineCommand::ChangeRowsFor(..)) => super::RowPurpose::SINCE,
             Command::Engine(_) => ENGINES_SINCE,
+            Command::Keys(_) => SEALED_ROWS_SINCE,
             Command::Usage(_) => OWNERS_SINCE,
             Command::KeepChanges(_) => WATCH_SINCE,
+            Command::RequestCompaction(_) => crate::state::table::compaction::COMPACTION_SINCE,
             Command::Conditional(_) => CONDITIONS_SINCE,
             Command::StoreRecoveryCopies(_) => RECOVERY_SINCE,
             Command::PurgeMount(_) | Command::OrphanTokens(_) => MOUNTS_SINCE,

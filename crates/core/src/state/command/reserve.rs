@@ -4,10 +4,10 @@
 
 use super::{
     ChangeEngineRows, ChangeIdentities, ChangeVersions, Command, EngineCommand, IssueServiceToken,
-    PutAuthSetting, PutPolicy, RowChange, SetEnginePause, Setting, TokenPurpose, UpdateSecret, UsageCommand,
-    UseServiceToken,
+    PutAuthSetting, PutPolicy, RowChange, RowPurpose, SetEnginePause, Setting, TokenPurpose, UpdateSecret,
+    UsageCommand, UseServiceToken,
 };
-use crate::auth::AuthSetting;
+use crate::auth::{AuthKind, AuthSetting};
 use crate::identity::StoredIdentity;
 use crate::state::table::{identities, meta, policies, secrets, service_tokens, versions};
 use crate::state::{Rows, StateFault};
@@ -86,7 +86,7 @@ impl Command {
             | C::ExpediteRotation(_) | C::AdoptPassword(_) | C::CreateRole(_) | C::IssueToken(_)
             | C::IssueMarkedToken(_) | C::TouchTokens(_) | C::AddSecretId(_) | C::PutOneTime(_) | C::AdoptRotation(_)
             | C::BeginRewrap(_) | C::RewrapKeys(_) | C::EndRewrap(_) | C::StoreRecoveryCopies(_) | C::BeginRestore(_)
-            | C::StageRecords(_) | C::SwitchRestore(_) | C::KeepChanges(_) => ReserveUse::None,
+            | C::StageRecords(_) | C::SwitchRestore(_) | C::Keys(_) | C::KeepChanges(_) | C::RequestCompaction(_) => ReserveUse::None,
         })
     }
 }
@@ -150,8 +150,13 @@ impl PutPolicy {
 impl PutAuthSetting {
     fn reserve_use(&self) -> ReserveUse {
         match &self.setting {
+            AuthSetting::Sealed(sealed) => ReserveUse::Administration.only_if(
+                self.replaces.is_some() || matches!(sealed.kind, AuthKind::Crl | AuthKind::PasswordPolicy),
+            ),
             AuthSetting::KvMount(mount) => ReserveUse::Removal.only_if(!mount.is_enabled()),
-            AuthSetting::Crl(_) | AuthSetting::Quotas(_) => ReserveUse::Administration,
+            AuthSetting::Crl(_) | AuthSetting::Quotas(_) | AuthSetting::PasswordPolicy(_) => {
+                ReserveUse::Administration
+            }
             AuthSetting::Mount(_)
             | AuthSetting::SecretsMount(_)
             | AuthSetting::TokenRole(_)
@@ -160,6 +165,8 @@ impl PutAuthSetting {
             | AuthSetting::JwtRole(_)
             | AuthSetting::KubernetesConfig(_)
             | AuthSetting::KubernetesRole(_)
+            | AuthSetting::MethodRole(_)
+            | AuthSetting::MethodData(_)
             | AuthSetting::User(_)
             | AuthSetting::CertificateConfig(_)
             | AuthSetting::CertificateRole(_)
@@ -186,7 +193,16 @@ impl ChangeIdentities {
 impl EngineCommand {
     fn reserve_use(&self) -> ReserveUse {
         match self {
-            EngineCommand::ChangeRows(change) => change.reserve_use(),
+            EngineCommand::ChangeRowsFor(RowPurpose::Upkeep, _) => ReserveUse::Upkeep,
+            // Without a deletion, it could be repeated without limit.
+            EngineCommand::ChangeRowsFor(RowPurpose::Removal, change)
+                if change.steps.iter().any(|step| step.change == RowChange::Delete) =>
+            {
+                ReserveUse::Removal
+            }
+            EngineCommand::ChangeRows(change) | EngineCommand::ChangeRowsFor(RowPurpose::Removal, change) => {
+                change.reserve_use()
+            }
             // A pause holds back revocations.
             EngineCommand::ReleaseLeases(_) | EngineCommand::SetPause(SetEnginePause::Resume) => {
                 ReserveUse::Removal
