@@ -1,0 +1,116 @@
+//! What an authenticator needs to compute codes, and that computation.
+
+use std::num::NonZeroU32;
+
+use aws_lc_rs::hmac;
+use hyperion_vault_engine::EngineError;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use crate::require;
+use crate::seed::Seed;
+
+const LABEL_BYTES_MAX: usize = 256;
+const PERIOD_DEFAULT: NonZeroU32 = NonZeroU32::new(30).unwrap();
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub(crate) enum Algorithm {
+    Sha1,
+    Sha256,
+    Sha512,
+}
+
+impl Algorithm {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Algorithm::Sha1 => "SHA1",
+            Algorithm::Sha256 => "SHA256",
+            Algorithm::Sha512 => "SHA512",
+        }
+    }
+}
+
+/// The contents of an `otpauth://` URL.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Generator {
+    pub(crate) seed: Seed,
+    pub(crate) issuer: String,
+    pub(crate) account_name: String,
+    pub(crate) algorithm: Algorithm,
+    pub(crate) digits: u8,
+    /// In seconds.
+    pub(crate) period: NonZeroU32,
+}
+
+impl Default for Generator {
+    fn default() -> Generator {
+        Generator {
+            seed: Seed::default(),
+            issuer: String::new(),
+            account_name: String::new(),
+            algorithm: Algorithm::Sha1,
+            digits: 6,
+            period: PERIOD_DEFAULT,
+        }
+    }
+}
+
+impl Generator {
+    /// Applies a parameter of a request or URL. It ignores an unknown or empty one.
+    pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<(), EngineError> {
+        let invalid = |rule: &str| EngineError::Invalid(format!("the {name} value {rule}"));
+        match name {
+            _ if value.is_empty() => {}
+            "issuer" => self.issuer = label(name, value)?,
+            "account_name" => self.account_name = label(name, value)?,
+            "algorithm" => {
+                let mut all = [Algorithm::Sha1, Algorithm::Sha256, Algorithm::Sha512].into_iter();
+                let found = all.find(|algorithm| algorithm.name().eq_ignore_ascii_case(value));
+                self.algorithm = found.ok_or_else(|| invalid("must be SHA1, SHA256 or SHA512"))?;
+            }
+            "digits" => {
+                let digits = value.parse::<u8>().ok().filter(|digits| matches!(digits, 6 | 8));
+                self.digits = digits.ok_or_else(|| invalid("can only be 6 or 8"))?;
+            }
+            "period" => {
+                self.period = value.parse().map_err(|_| invalid("must be from 1 to 4294967295 seconds"))?
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(crate) fn step_at(&self, unix_seconds: u64) -> u64 {
+        unix_seconds / u64::from(self.period.get())
+    }
+
+    /// Returns the first second after a time step.
+    pub(crate) fn end_of(&self, step: u64) -> u64 {
+        step.saturating_add(1).saturating_mul(self.period.get().into())
+    }
+
+    /// Computes the code of a time step, as in section 5.3 of RFC 4226.
+    #[must_use]
+    pub fn code(&self, step: u64) -> Zeroizing<String> {
+        let algorithm = match self.algorithm {
+            Algorithm::Sha1 => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+            Algorithm::Sha256 => hmac::HMAC_SHA256,
+            Algorithm::Sha512 => hmac::HMAC_SHA512,
+        };
+        let tag = hmac::sign(&hmac::Key::new(algorithm, self.seed.as_bytes()), &step.to_be_bytes());
+        let offset = tag.as_ref().last().map_or(0, |last| usize::from(last & 0x0f));
+        let word =
+            tag.as_ref().iter().skip(offset).take(4).fold(0, |word, byte| (word << 8) | u32::from(*byte));
+        let code = (word & 0x7fff_ffff) % 10_u32.saturating_pow(self.digits.into());
+        Zeroizing::new(format!("{code:0width$}", width = usize::from(self.digits)))
+    }
+}
+
+fn label(name: &str, value: &str) -> Result<String, EngineError> {
+    require(
+        value.len() <= LABEL_BYTES_MAX,
+        &format!("the {name} value is longer than {LABEL_BYTES_MAX} bytes"),
+    )?;
+    Ok(value.to_owned())
+}

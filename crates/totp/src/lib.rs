@@ -1,0 +1,68 @@
+//! The TOTP secrets engine: generates and validates time-based one-time passwords (RFC 6238) with Vault's API.
+//!
+//! A seed leaves the vault only in the response that generates it. Nobody may have another copy, so neither writing a key
+//! again nor restoring a backup discards one.
+
+mod barcode;
+mod codes;
+mod generator;
+mod keys;
+mod routes;
+mod seed;
+mod store;
+mod url;
+
+use async_trait::async_trait;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{
+    CLOCK_SKEW_MAX, Engine, EngineError, Exposure, Host, Request, Resource, Response, Route, Table,
+};
+
+pub use generator::Generator;
+
+const FEATURE_LEVEL: u32 = 14;
+
+pub struct Totp;
+
+#[async_trait]
+impl Engine for Totp {
+    fn kind(&self) -> &'static str {
+        "totp"
+    }
+
+    fn description(&self) -> (&'static str, &'static str) {
+        ("TOTP", "Generates and validates the one-time codes of two-factor logins.")
+    }
+
+    fn feature_level(&self) -> u32 {
+        FEATURE_LEVEL
+    }
+
+    fn routes(&self) -> &'static [Route] {
+        routes::ROUTES
+    }
+
+    fn tables(&self) -> &'static [Table] {
+        &[store::KEYS]
+    }
+
+    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+        routes::dispatch(host, request).await
+    }
+
+    fn exposure(
+        &self,
+        host: &dyn Host,
+        _: &Resource,
+        name: &str,
+        seen_at: Timestamp,
+    ) -> Result<Exposure, EngineError> {
+        let Some((key, _)) = store::Key::load(host, name)? else { return Ok(Exposure::Missing) };
+        let was_seen = key.current.seed_since <= store::unix_seconds(seen_at.plus(CLOCK_SKEW_MAX));
+        Ok(if was_seen { Exposure::Current } else { Exposure::Ended })
+    }
+}
+
+fn require(condition: bool, message: &str) -> Result<(), EngineError> {
+    if condition { Ok(()) } else { Err(EngineError::invalid(message)) }
+}
