@@ -76,7 +76,7 @@ def _flatten(prefix: str, fields: Object, into: Object) -> None:
 
 
 def _normalize(name: str, value: Any) -> Any:
-    if name.endswith("_time") or name in ("wrapped_accessor", "last_vault_rotation"):
+    if name.endswith("_time") or name in ("wrapped_accessor", "last_vault_rotation", "generated", "barcode"):
         return value != ZERO_TIME
     if name == "backup" or (name.isdigit() and isinstance(value, int)):
         # A backup includes its time, and a number is the creation time of a key version.

@@ -108,3 +108,13 @@ def _results(case: Case) -> list[Object]:
 def _refuses(case: Case) -> bool:
     """Whether the vault refuses the request or every item of its batch."""
     return case.statuses(200, 400) or (bool(_results(case)) and all(item.get("error") for item in _results(case)))
+
+
+@_rule("Replaced seeds")
+def totp_versions(case: Case) -> bool:
+    return case.at("totp/keys/.+") and case.name.startswith("data.versions.")
+
+
+@_rule("Used codes")
+def repeated_wrong_code(case: Case) -> bool:
+    return case.openbao_says("code already used") and case.exchange.vault.section("data").get("valid") is False

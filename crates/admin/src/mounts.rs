@@ -155,7 +155,7 @@ impl Admin {
     }
 
     /// Works for any token that has access in the mount.
-    pub(crate) async fn mount_containing(&self, path: &str) -> Result<Option<Mount>> {
+    pub async fn mount_containing(&self, path: &str) -> Result<Option<Mount>> {
         let entry: Option<Fields> = self.get(&format!("sys/internal/ui/mounts/{path}")).await?;
         Ok(entry.map(|entry| Mount::new(text(&entry, "path"), &entry)))
     }

@@ -2,6 +2,7 @@
 
 use hyperion_vault_api::client::PathVerb;
 use hyperion_vault_core::mount::NATIVE_ROOTS;
+use hyperion_vault_engine::{Route, Verb, resolve};
 
 use crate::error::{invalid, not_found, unless_denied};
 use crate::request::Query;
@@ -29,10 +30,6 @@ const SECRET_FIELDS: [&str; 14] = [
     "token_reviewer_jwt",
 ];
 
-/// The keys and data that secrets engines take.
-const ENGINE_SECRET_FIELDS: [&str; 5] =
-    ["backup", "batch_input", "input", "plaintext", "tls_certificate_key"];
-
 /// Which parts of the data at a path are secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BodyKind {
@@ -40,8 +37,8 @@ pub enum BodyKind {
     Settings,
     /// Like [`BodyKind::Settings`], but `id` is a token.
     Token,
-    /// Like [`BodyKind::Settings`], but plaintext and key material are secret too.
-    Engine,
+    /// The routes of an engine declare which fields are secret. Other fields count as [`BodyKind::Settings`].
+    Engine(&'static [Route]),
     /// A secret with arbitrary keys, as in KV version 1.
     Secret,
     /// A KV version 2 secret in `data`, with `options`.
@@ -56,7 +53,11 @@ impl BodyKind {
         match self {
             BodyKind::Settings => is_credential,
             BodyKind::Token => is_credential || field == "id",
-            BodyKind::Engine => is_credential || ENGINE_SECRET_FIELDS.contains(&field),
+            BodyKind::Engine(routes) => {
+                let declared =
+                    routes.iter().flat_map(|route| route.fields).filter(|known| known.name == field);
+                declared.map(|known| known.is_secret).max().unwrap_or(is_credential)
+            }
             BodyKind::Secret => true,
             BodyKind::VersionedSecret => field != "options",
         }
@@ -84,12 +85,22 @@ impl Admin {
         query: Query<'_>,
         body: Option<&Body>,
     ) -> Result<Response> {
-        let path = vault_path(path)?;
+        let path = &self.route_of(verb, path).await?;
         self.send(verb, path, query, body).await?.ok_or_else(|| not_found(path))
     }
 
+    /// Converts a full path or a path of the Vault API to the route of a request.
+    pub(crate) async fn route_of(&self, verb: PathVerb, path: &str) -> Result<String> {
+        let route = self.client.route_of(verb, path).await;
+        let route =
+            route.map_err(|error| crate::AdminError::Request { verb, path: path.to_owned(), error })?;
+        vault_path(&route).map(str::to_owned)
+    }
+
     /// Classifies the data at a path. Everything in a mount that the token cannot see counts as secret.
-    pub async fn body_kind(&self, path: &str) -> Result<BodyKind> {
+    ///
+    /// `routes_of` returns the routes of an engine type, or none if it is unknown.
+    pub async fn body_kind(&self, path: &str, routes_of: fn(&str) -> &'static [Route]) -> Result<BodyKind> {
         let path = vault_path(path)?;
         if MANAGEMENT_ROOTS.contains(&root(path)) {
             return Ok(match path {
@@ -103,16 +114,20 @@ impl Admin {
         let Some(mount) = unless_denied(self.mount_containing(path).await)?.flatten() else {
             return Ok(BodyKind::Secret);
         };
-        let section = root(path.get(mount.path.len()..).unwrap_or_default().trim_start_matches('/'));
-        Ok(match (mount.mount_type(), section) {
+        let rest = path.get(mount.path.len()..).unwrap_or_default().trim_start_matches('/');
+        Ok(match (mount.mount_type(), root(rest)) {
             (
                 MountType::Kv { version: 2 },
                 "config" | "delete" | "destroy" | "metadata" | "subkeys" | "undelete",
             ) => BodyKind::Settings,
             (MountType::Kv { version: 2 }, _) => BodyKind::VersionedSecret,
-            (_, "backup" | "export" | "static-creds") => BodyKind::Secret,
-            (MountType::Engine("database" | "transit"), _) => BodyKind::Engine,
-            _ => BodyKind::Secret,
+            (MountType::Kv { .. }, _) => BodyKind::Secret,
+            (MountType::Engine(kind), _) => {
+                let routes = routes_of(kind);
+                let is_lasting =
+                    resolve(routes, Verb::Read, rest).is_some_and(|(route, _)| route.remedy().is_some());
+                if routes.is_empty() || is_lasting { BodyKind::Secret } else { BodyKind::Engine(routes) }
+            }
         })
     }
 }

@@ -5,8 +5,10 @@
 mod blocking;
 mod dispatch;
 mod eviction;
+mod exposure;
 mod host;
 mod leases;
+mod pause;
 pub mod store;
 mod worker;
 
@@ -23,7 +25,8 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 
 pub use dispatch::{EngineCall, EngineReply};
 pub use eviction::KeyEviction;
-pub use leases::{LeaseApi, LeaseGrant, LeaseInfo, LeaseRef, LeaseStatus, Revocation};
+pub use leases::{LeaseApi, LeaseGrant, LeaseInfo, LeaseRef, LeaseStatus, Revocation, Revoked};
+pub use pause::Pause;
 pub use worker::EngineWorker;
 
 use self::blocking::BlockingJobs;
@@ -47,6 +50,8 @@ pub struct EngineDependencies {
     pub blocking_jobs_max: usize,
     /// The addresses that may receive plaintext, keys and credentials.
     pub readers: Allowlist,
+    /// False on a copy of a vault. See [`Pause`].
+    pub changes_outside: bool,
     pub audit_log: Arc<AuditLog>,
     pub request_ids: RequestIds,
 }
@@ -60,6 +65,7 @@ pub struct Engines {
     auth_settings: Arc<AuthSettings>,
     entropy: Arc<dyn Entropy>,
     blocking: BlockingJobs,
+    changes_outside: bool,
     readers: Allowlist,
     audit_log: Arc<AuditLog>,
     request_ids: RequestIds,
@@ -86,6 +92,7 @@ impl Engines {
             auth_settings: dependencies.auth_settings,
             entropy: dependencies.entropy,
             readers: dependencies.readers,
+            changes_outside: dependencies.changes_outside,
             audit_log: dependencies.audit_log,
             request_ids: dependencies.request_ids,
         }
@@ -113,6 +120,7 @@ impl Engines {
         settings: &KvMountChange,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
+        self.replica.require_level(engine.feature_level()).await?;
         self.store.enable(&self.kv_mounts, permit, engine.kind(), settings, audit).await
     }
 

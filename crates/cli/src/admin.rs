@@ -5,6 +5,7 @@ mod assignments;
 mod auth;
 mod database;
 mod details;
+pub(crate) mod engines;
 mod group;
 mod lease;
 mod mount;
@@ -50,6 +51,7 @@ pub(crate) enum AdminCommand {
     Write(path::WriteArgs),
     List(path::ListArgs),
     Delete(path::DeleteArgs),
+    PathHelp(engines::PathHelpArgs),
 }
 
 pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<ExitCode> {
@@ -70,6 +72,7 @@ pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<ExitCode> {
         AdminCommand::Write(args) => path::write(args),
         AdminCommand::List(args) => path::list(args),
         AdminCommand::Delete(args) => path::delete(args),
+        AdminCommand::PathHelp(args) => engines::help(args),
     };
     result.map(|()| ExitCode::SUCCESS)
 }

@@ -46,7 +46,13 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
         return Err(AppError::internal("an engine route was matched outside its mount").into());
     };
     let mount = EngineMount { id, path: call.mount().path().to_owned(), kind };
-    let (caller, body) = admit(matched, call).await.inspect_err(|_| audit_name(matched, call))?;
+    let mut routes = api.engines.routes(kind).iter().map(|(route, _)| route);
+    let route = routes.find(|route| route.verb == matched.verb && route.pattern == matched.endpoint.pattern);
+    let route = route.ok_or_else(|| AppError::internal("an engine does not declare a matched route"))?;
+    let (caller, body) = admit(matched, call).await.inspect_err(|_| audit_name(route, call))?;
+    if route.returns_data && !route.has_data(&body) {
+        call.audit.set_success_status(204);
+    }
     let (client, verb, path) = (call.client, matched.verb, call.parameter.as_str());
     let request = EngineCall { caller: caller.as_ref(), client, mount: &mount, verb, path, body: &body };
     let result = api.engines.host.call(request, &mut call.audit).await;
@@ -95,9 +101,9 @@ fn query_fields(call: &Call) -> Zeroizing<Vec<u8>> {
 
 /// Gives a rejected request the name that the host would have audited. The caller may be anonymous, so the name must be
 /// printable ASCII.
-fn audit_name(matched: &RouteMatch, call: &mut Call) {
-    let mut segments = matched.endpoint.pattern.split('/').zip(call.parameter.split('/'));
-    let name = segments.find(|(expected, _)| *expected == "{}").map(|(_, name)| name);
+fn audit_name(route: &Route, call: &mut Call) {
+    let parameters = route.parameters(call.parameter.trim_end_matches('/')).unwrap_or_default();
+    let name = route.name_in(&parameters);
     if let Some(name) = name.filter(|name| name.bytes().all(|byte| byte.is_ascii_graphic())) {
         call.audit.set_name(name);
     }

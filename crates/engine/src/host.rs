@@ -3,11 +3,13 @@
 use std::sync::mpsc;
 
 use async_trait::async_trait;
+use hyperion_vault_core::policy::PasswordPolicy;
+use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
 
 use crate::error::EngineError;
-use crate::lease::{Lease, NewLease};
+use crate::lease::{Lease, LeaseLimits, NewLease};
 use crate::storage::{Revision, Row, Table, Transaction};
 
 pub struct MountInfo {
@@ -24,10 +26,26 @@ pub struct MountInfo {
 pub trait Host: Send + Sync {
     fn mount(&self) -> &MountInfo;
 
+    /// Returns the default and maximum TTL of the mount.
+    fn mount_limits(&self) -> Result<LeaseLimits, EngineError>;
+
+    /// Returns the caller with its entity, or `None` on a public route and in background tasks.
+    fn caller(&self) -> Option<&Principal> {
+        None
+    }
+
+    /// Names the item in the audit record, for a route whose path doesn't. Call this before the first commit.
+    async fn audit_name(&self, _name: &str) {}
+
     /// Returns the cluster time.
     fn now(&self) -> Timestamp;
 
     fn entropy(&self) -> &dyn Entropy;
+
+    /// Returns the policy at `sys/policies/password/NAME`.
+    fn password_policy(&self, _name: &str) -> Result<Option<PasswordPolicy>, EngineError> {
+        Ok(None)
+    }
 
     /// Fails if the row was altered.
     fn get(&self, table: &Table, key: &str) -> Result<Option<Row>, EngineError>;
@@ -57,6 +75,9 @@ pub trait Host: Send + Sync {
 
     /// Returns whether a lease of this mount refers to `resource`.
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError>;
+
+    /// Fails while the vault must not change outside systems. See [`Outside`](crate::Outside).
+    fn check_outside(&self) -> Result<(), EngineError>;
 
     /// Runs a job outside the threads that serve requests. The host limits how many run at once. See [`offload`].
     async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError>;

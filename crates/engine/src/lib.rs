@@ -6,24 +6,34 @@
 
 pub mod duration;
 mod error;
+mod field;
 pub mod fields;
 pub mod glob;
 mod host;
 mod lease;
+mod listing;
 #[cfg(feature = "memory")]
 pub mod memory;
+mod outside;
 mod request;
+mod resource;
 mod route;
 pub mod secret_json;
 mod storage;
 
 use async_trait::async_trait;
+use hyperion_vault_core::state::ENGINES_SINCE;
+use hyperion_vault_core::time::Timestamp;
 
 pub use error::EngineError;
+pub use field::{Field, FieldKind, Prominence, heading};
 pub use host::{Host, MountInfo, offload};
 pub use lease::{LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease};
+pub use listing::list_names;
+pub use outside::Outside;
 pub use request::{MediaType, Request, Response};
-pub use route::{Access, Effect, Route, Verb, resolve};
+pub use resource::{CLOCK_SKEW_MAX, Disclosure, Exposure, Remedy, Resource};
+pub use route::{Access, Effect, Placement, Route, Verb, resolve};
 pub use storage::{
     Change, KEY_BYTES_MAX, OnRestore, PAGE_ROWS_MAX, Revision, Row, Step, TRANSACTION_BYTES_MAX,
     TRANSACTION_STEPS_MAX, Table, Transaction, VALUE_BYTES_MAX,
@@ -35,6 +45,16 @@ pub trait Engine: Send + Sync + 'static {
     /// The mount type in `sys/mounts`, such as `transit`.
     fn kind(&self) -> &'static str;
 
+    /// The name and the one-sentence purpose that users see when they choose an engine.
+    fn description(&self) -> (&'static str, &'static str) {
+        (self.kind(), "")
+    }
+
+    /// The feature level at which every member has this engine. It cannot be mounted earlier.
+    fn feature_level(&self) -> u32 {
+        ENGINES_SINCE
+    }
+
     /// The routes below a mount. The first match applies.
     fn routes(&self) -> &'static [Route];
 
@@ -45,6 +65,17 @@ pub trait Engine: Send + Sync + 'static {
     /// If this returns [`EngineError::Conflict`] before it has committed anything, the host calls it again with newer
     /// state. A handler must therefore commit its intent before it changes an external system.
     async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError>;
+
+    /// Tells offboarding what has become of the secret that an item had at `seen_at`. In doubt, it is current.
+    fn exposure(
+        &self,
+        host: &dyn Host,
+        resource: &Resource,
+        name: &str,
+        _seen_at: Timestamp,
+    ) -> Result<Exposure, EngineError> {
+        Ok(host.get(resource.table, name)?.map_or(Exposure::Missing, |_| Exposure::Current))
+    }
 
     /// Called on the leader once the deadline of a row has passed. The engine must move or remove the deadline. After
     /// an error, the host retries with backoff and reports the row as overdue.

@@ -8,9 +8,10 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use parking_lot::Mutex;
 
+use crate::fields::Fields;
 use crate::{
-    Change, Engine, EngineError, Host, Lease, MountInfo, NewLease, PAGE_ROWS_MAX, Request, Response,
-    Revision, Row, Table, Transaction, Verb, resolve,
+    Change, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, NewLease, PAGE_ROWS_MAX, Request,
+    Response, Revision, Route, Row, Table, Transaction, Verb, resolve,
 };
 
 const DEFAULT_TTL: Seconds = Seconds::new(3_600);
@@ -24,6 +25,7 @@ pub struct MemoryHost {
 #[derive(Default)]
 struct State {
     now: Timestamp,
+    is_paused: bool,
     revision: u64,
     rows: BTreeMap<(u8, String), Row>,
     leases: Vec<Lease>,
@@ -37,7 +39,7 @@ impl MemoryHost {
         MemoryHost { mount, entropy, state: Mutex::new(State { now, ..State::default() }) }
     }
 
-    /// Routes a request to `engine`. `body` is JSON or empty.
+    /// Routes a request to `engine`. `body` is JSON or empty. Fails if the handler departs from its declaration.
     pub async fn call(
         &self,
         engine: &dyn Engine,
@@ -51,7 +53,8 @@ impl MemoryHost {
         let request =
             Request { route, parameters: &parameters, fields: &fields, raw_body, display_name: "test" };
         let response = engine.handle(self, &request).await?;
-        if response.data.is_some() != route.returns_data {
+        check_declared(route, &fields)?;
+        if response.data.is_some() != route.has_data(body.as_bytes()) {
             return Err(EngineError::Internal(format!("`returns_data` is wrong in {route:?}")));
         }
         Ok(response)
@@ -71,6 +74,11 @@ impl MemoryHost {
         Ok(())
     }
 
+    /// Makes the host refuse connections to outside systems, as a copy of a vault does.
+    pub fn set_paused(&self, is_paused: bool) {
+        self.state.lock().is_paused = is_paused;
+    }
+
     /// Returns the leases that have begun and are not revoked, oldest first.
     #[must_use]
     pub fn leases(&self) -> Vec<Lease> {
@@ -84,10 +92,26 @@ impl MemoryHost {
     }
 }
 
+/// Fails if a handler has read a field that its route does not declare.
+pub fn check_declared(route: &Route, fields: &Fields<'_>) -> Result<(), EngineError> {
+    let unread = fields.unknown();
+    let mut read: Vec<&str> = fields.missing();
+    read.extend(fields.iter().map(|(name, _)| name).filter(|name| !unread.contains(name)));
+    read.retain(|name| route.fields.iter().all(|field| field.name != *name));
+    if read.is_empty() {
+        return Ok(());
+    }
+    Err(EngineError::Internal(format!("{} reads the undeclared fields {read:?}", route.action)))
+}
+
 #[async_trait]
 impl Host for MemoryHost {
     fn mount(&self) -> &MountInfo {
         &self.mount
+    }
+
+    fn mount_limits(&self) -> Result<LeaseLimits, EngineError> {
+        Ok(LeaseLimits { ttl: DEFAULT_TTL, max_ttl: Seconds::new(u32::MAX.into()) })
     }
 
     fn now(&self) -> Timestamp {
@@ -153,6 +177,14 @@ impl Host for MemoryHost {
 
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
         Ok(self.state.lock().leases.iter().any(|lease| lease.resource == resource))
+    }
+
+    fn check_outside(&self) -> Result<(), EngineError> {
+        if self.state.lock().is_paused {
+            Err(EngineError::invalid("changes to outside systems are paused"))
+        } else {
+            Ok(())
+        }
     }
 
     async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError> {

@@ -1,6 +1,10 @@
-//! Route declarations, from which the host authorizes and audits requests.
+//! Route declarations, from which the host derives authorization, auditing, reviews, help and forms.
 
+use hyperion_vault_core::policy::{Capability, Requirement};
+
+use crate::field::Field;
 use crate::fields::{Fields, InvalidFields};
+use crate::resource::{Disclosure, Remedy, Resource};
 use crate::storage::Table;
 
 /// The action on a path. Several HTTP methods can map to the same verb.
@@ -40,6 +44,16 @@ pub enum Effect {
     Change,
 }
 
+/// Where the web UI offers a route: on the page of its item, or else of its mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Placement {
+    /// The everyday use of an item. The page opens with the first of these.
+    Tab,
+    Button,
+    Menu,
+    Hidden,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Route {
     pub verb: Verb,
@@ -50,8 +64,32 @@ pub struct Route {
     pub action: &'static str,
     pub access: Access,
     pub effect: Effect,
-    /// Whether the response can contain plaintext, keys or credentials. The client must then be on the IP allowlist.
-    pub discloses: bool,
+    /// The action as a button would name it, such as `Rotate`.
+    pub title: &'static str,
+    /// One or two sentences for users.
+    pub help: &'static str,
+    /// The kind of item that the route lists, or that its parameter [`Field::NAME`] names.
+    pub resource: Option<&'static Resource>,
+    /// Describes the placeholders of the pattern, in order. Further entries are ignored.
+    path_fields: &'static [Field],
+    pub fields: &'static [Field],
+    /// The fields of the response that people look for. If any are declared, a screen shows only these. The first
+    /// three of an item's description are the columns of its list.
+    pub outputs: &'static [Field],
+    /// Routes that share an action must agree on a lasting disclosure, because audit records name only the action.
+    pub disclosure: Option<Disclosure>,
+    /// Whether the route only removes access or data. It then works on a full disk.
+    pub only_removes: bool,
+    /// Whether the route's change only keeps an existing credential working. It then works on a nearly full disk.
+    pub is_upkeep: bool,
+    /// Whether omitted fields keep their stored values. A form then starts with these, and sends only the changes.
+    pub edits: bool,
+    /// Of several routes with one action, only the first is offered.
+    pub placement: Placement,
+    /// A flag in the item's description. If it is false, the web UI does not offer the route.
+    pub offered_if: Option<&'static str>,
+    /// Flags of the request that must all be true for the response to have data.
+    pub data_flags: &'static [Field],
     /// Whether a successful response has data. A change is audited in advance, with the status that follows from this.
     pub returns_data: bool,
     /// Whether the body of a write is passed on as [`Request::raw_body`](crate::Request::raw_body), not parsed as JSON.
@@ -68,7 +106,19 @@ impl Route {
             action,
             access: Access::Verb,
             effect,
-            discloses: false,
+            is_upkeep: false,
+            edits: false,
+            placement: Placement::Menu,
+            offered_if: None,
+            data_flags: &[],
+            title: "",
+            help: "",
+            resource: None,
+            path_fields: &[Field::NAME],
+            fields: &[],
+            outputs: &[],
+            disclosure: None,
+            only_removes: matches!(verb, Verb::Delete),
             returns_data,
             takes_raw_body: false,
         }
@@ -80,8 +130,84 @@ impl Route {
     }
 
     #[must_use]
+    pub const fn titled(self, title: &'static str, help: &'static str) -> Route {
+        Route { title, help, ..self }
+    }
+
+    #[must_use]
+    pub const fn on(self, resource: &'static Resource) -> Route {
+        Route { resource: Some(resource), ..self }
+    }
+
+    /// Needed unless the only placeholder is [`Field::NAME`].
+    #[must_use]
+    pub const fn with_path_fields(self, path_fields: &'static [Field]) -> Route {
+        Route { path_fields, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_fields(self, fields: &'static [Field]) -> Route {
+        Route { fields, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_outputs(self, outputs: &'static [Field]) -> Route {
+        Route { outputs, ..self }
+    }
+
+    /// Returns the same operation at another path.
+    #[must_use]
+    pub const fn at(self, pattern: &'static str) -> Route {
+        Route { pattern, ..self }
+    }
+
+    #[must_use]
+    pub const fn for_upkeep(self) -> Route {
+        Route { is_upkeep: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn editing(self) -> Route {
+        Route { edits: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn placed(self, placement: Placement) -> Route {
+        Route { placement, ..self }
+    }
+
+    #[must_use]
+    pub const fn offered_if(self, flag: &'static str) -> Route {
+        Route { offered_if: Some(flag), ..self }
+    }
+
+    #[must_use]
+    pub const fn with_data_if(self, data_flags: &'static [Field]) -> Route {
+        Route { data_flags, ..self }
+    }
+
+    /// Declares [`Disclosure::Transient`].
+    #[must_use]
     pub const fn disclosing(self) -> Route {
-        Route { discloses: true, ..self }
+        Route { disclosure: Some(Disclosure::Transient), ..self }
+    }
+
+    /// Declares [`Disclosure::Leased`].
+    #[must_use]
+    pub const fn leasing(self) -> Route {
+        Route { disclosure: Some(Disclosure::Leased), ..self }
+    }
+
+    /// Declares [`Disclosure::Lasting`]. The route needs a resource.
+    #[must_use]
+    pub const fn exposing(self, remedy: &'static Remedy) -> Route {
+        Route { disclosure: Some(Disclosure::Lasting(remedy)), ..self }
+    }
+
+    /// Implied by [`Verb::Delete`].
+    #[must_use]
+    pub const fn removing(self) -> Route {
+        Route { only_removes: true, ..self }
     }
 
     #[must_use]
@@ -92,6 +218,82 @@ impl Route {
     #[must_use]
     pub const fn with_raw_body(self) -> Route {
         Route { takes_raw_body: true, ..self }
+    }
+
+    /// Declares [`Disclosure::Supplied`]. The route needs a resource.
+    #[must_use]
+    pub const fn receiving(self, remedy: &'static Remedy) -> Route {
+        Route { disclosure: Some(Disclosure::Supplied(remedy)), ..self }
+    }
+
+    /// Whether the response can contain plaintext, keys or credentials. The client must then be on the IP allowlist.
+    #[must_use]
+    pub const fn discloses(&self) -> bool {
+        match self.disclosure {
+            Some(Disclosure::Transient | Disclosure::Leased | Disclosure::Lasting(_)) => true,
+            Some(Disclosure::Supplied(_)) | None => false,
+        }
+    }
+
+    /// Returns the remedy if the caller knows a lasting secret after the request.
+    #[must_use]
+    pub fn remedy(&self) -> Option<&'static Remedy> {
+        match self.disclosure? {
+            Disclosure::Lasting(remedy) | Disclosure::Supplied(remedy) => Some(remedy),
+            Disclosure::Transient | Disclosure::Leased => None,
+        }
+    }
+
+    /// Returns what the route requires of the caller's policies, or `None` if it is public.
+    #[must_use]
+    pub fn requirement(&self) -> Option<Requirement> {
+        let capability = match self.verb {
+            Verb::Read => Capability::Read,
+            Verb::List => Capability::List,
+            Verb::Write => Capability::Update,
+            Verb::Patch => Capability::Patch,
+            Verb::Delete => Capability::Delete,
+        };
+        match self.access {
+            Access::Verb => Some(Requirement::Only(capability)),
+            Access::Sudo => Some(Requirement::WithSudo(capability)),
+            Access::Upsert(_) => Some(Requirement::CreateOrUpdate),
+            Access::Public => None,
+        }
+    }
+
+    /// Describes the placeholders of the pattern, in order.
+    #[must_use]
+    pub fn path_fields(&self) -> &'static [Field] {
+        self.path_fields.get(..self.pattern.matches('{').count()).unwrap_or(self.path_fields)
+    }
+
+    /// Returns the path parameter that names the item, which the audit record carries.
+    #[must_use]
+    pub fn name_in<'a>(&self, parameters: &[&'a str]) -> Option<&'a str> {
+        let position = self.path_fields.iter().position(|field| field.name == Field::NAME.name);
+        parameters.get(position.unwrap_or(0)).copied()
+    }
+
+    /// Returns the pattern with each placeholder replaced by the value of its field.
+    #[must_use]
+    pub fn path(&self, value: impl FnMut(&Field) -> String) -> String {
+        let mut values = self.path_fields.iter().map(value);
+        let segments = self.pattern.split('/').map(|segment| match segment {
+            "{}" | "{*}" => values.next().unwrap_or_default(),
+            literal => literal.to_owned(),
+        });
+        segments.collect::<Vec<_>>().join("/")
+    }
+
+    /// Returns whether the response has data if a request with this body succeeds.
+    #[must_use]
+    pub fn has_data(&self, body: &[u8]) -> bool {
+        let is_set = |flag: &Field| {
+            let sent = Fields::parse(body).and_then(|fields| fields.flag(flag.name));
+            sent.ok().flatten().unwrap_or(flag.default == Some("true"))
+        };
+        self.returns_data && self.data_flags.iter().all(is_set)
     }
 
     /// Splits a body into the fields and the raw body of a request, of which one is empty.

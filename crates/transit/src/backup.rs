@@ -45,6 +45,7 @@ pub(crate) async fn restore(host: &dyn Host, request: &Request<'_>) -> Result<Re
     let restored = offload(host, move || Backup::parse(&json)?.into_key(id)).await??;
     let name = request.parameters.first().copied().or(in_body.as_deref()).unwrap_or(&restored.name);
     validate_name(name)?;
+    host.audit_name(name).await;
     let existing = NamedKey::load(host, name)?;
     if existing.is_some() && !is_forced {
         return Err(EngineError::Invalid(format!("key \"{name}\" already exists: set force to replace it")));

@@ -8,6 +8,7 @@ mod backup;
 mod batch;
 mod bytes;
 mod cache;
+mod exposure;
 mod handler;
 mod input;
 mod key;
@@ -19,7 +20,8 @@ mod sweep;
 mod version;
 
 use async_trait::async_trait;
-use hyperion_vault_engine::{Engine, EngineError, Host, Request, Response, Route, Table};
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{Engine, EngineError, Exposure, Host, Request, Resource, Response, Route, Table};
 
 use crate::cache::KeyCache;
 
@@ -41,6 +43,10 @@ impl Engine for Transit {
         "transit"
     }
 
+    fn description(&self) -> (&'static str, &'static str) {
+        ("Transit", "Encrypts and signs data with keys that stay in the vault.")
+    }
+
     fn routes(&self) -> &'static [Route] {
         routes::ROUTES
     }
@@ -51,6 +57,16 @@ impl Engine for Transit {
 
     async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
         routes::dispatch(host, &self.cache, request).await
+    }
+
+    fn exposure(
+        &self,
+        host: &dyn Host,
+        _: &Resource,
+        name: &str,
+        seen_at: Timestamp,
+    ) -> Result<Exposure, EngineError> {
+        exposure::of_key(host, name, seen_at)
     }
 
     fn evict_idle(&self) {

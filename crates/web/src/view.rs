@@ -9,12 +9,12 @@ mod audit;
 mod compare;
 mod difference;
 mod edit;
+mod engine;
 mod error;
 mod field;
 mod folder;
 mod frame;
 mod health;
-mod key_use;
 pub(crate) mod periods;
 mod relocate;
 mod role;
@@ -28,18 +28,19 @@ mod token;
 mod tree;
 mod value;
 
-pub use access::{
-    Access, AccessCheck, AccessResult, Answer, Listing, LoginRow, Reason, RoleRow, Tab, TokenRow,
+pub use access::{Access, AccessCheck, AccessResult, Answer, Reason, Tab};
+pub use admin::{
+    AdminPage, Block, Confirmed, Input, InputForm, InputKind, Link, LinkStyle, Panel, Row, Table,
 };
-pub use admin::{AdminPage, Block, Confirmed, Input, InputForm, InputKind, Link, Lookup, Row, Table};
 pub use attention::{Alert, Attention};
 pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
-pub use compare::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow};
+pub use compare::{Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Project, UnsavedValue};
 pub use difference::{Change, Difference, DifferenceRow};
 pub use edit::{
     Alphabet, Edit, EditPermissions, Entry, EnvLine, ExistingSecret, Format, Generated, Generator,
     ImportEffect, Pair, Settings,
 };
+pub use engine::{Control, ControlKind, EnginePage, Grid, Pane, RouteForm};
 pub use error::{ErrorKind, ErrorPage, RetryPage, StandaloneErrorPage};
 pub use field::Field;
 pub use folder::FolderChange;
@@ -47,7 +48,6 @@ pub use frame::{Frame, Identity, MountSelector, Sections, Toast, Undo};
 pub use health::{
     Backups, Health, KmsStatus, Leases, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations,
 };
-pub use key_use::{KeyOperation, KeyResult, KeyUse};
 pub use relocate::{Relocate, Relocation};
 pub use role::{Grants, Holders, Role, Rule};
 pub use secret::{

@@ -225,6 +225,8 @@ AREA = Area(
         Generator("POST transit/random/{}/{}", ("platform/8", "all/64"), _random, weight=0.5),
         Generator("GET transit/export/{}/{}", _pairs(EXPORTS, KEYS), weight=2),
         Generator("GET transit/export/{}/{}/{}", _pairs(_pairs(EXPORTS, KEYS), ("1", "v2", "latest", "9")), weight=2),
+        Generator("GET transit/export/public-key/{}", KEYS, weight=0.5),
+        Generator("GET transit/export/public-key/{}/{}", _pairs(KEYS, ("1", "latest")), weight=0.5),
         Generator("GET transit/backup/{}", (*KEYS, *CREATED, *CREATED), weight=3),
         Generator("POST transit/restore", body=_restore),
         Generator("POST transit/restore/{}", CREATED, _restore),

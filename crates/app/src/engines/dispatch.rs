@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::policy::call::CallEngine;
-use hyperion_vault_core::policy::{Capability, Denied, Permit, Principal, Requirement};
+use hyperion_vault_core::policy::{Denied, Permit, Principal};
 use hyperion_vault_core::state::{Bearer, find_bearer};
 use hyperion_vault_engine::fields::ignored_warning;
 use hyperion_vault_engine::{Access, Effect, EngineError, Request, Response, Route, Table, Verb, resolve};
@@ -104,6 +104,44 @@ impl Engines {
         Ok(EngineReply { response, lease })
     }
 
+    /// Reads settings that a screen shows beside the subject of its request, whose audit record stays as it is.
+    ///
+    /// # Errors
+    /// [`AppError::Denied`] if `caller` may not read the path, or if its route discloses or changes anything.
+    pub async fn inspect(
+        &self,
+        caller: &Principal,
+        mount: &EngineMount,
+        path: &str,
+        audit: &mut AuditContext,
+    ) -> Result<Response, AppError> {
+        let (route, parameters) = self.resolve(mount, Verb::Read, path)?;
+        if route.effect != Effect::Inspect || route.disclosure.is_some() {
+            return Err(Denied.into());
+        }
+        let authorized = Authorized { permit: permit(Some(caller), mount, route, path)?, route, parameters };
+        let host = MountHost::open(self, mount, Some(&authorized), audit).await?;
+        let (fields, raw_body) = route.parse_body(&[]).map_err(AppError::internal)?;
+        let parameters = &authorized.parameters;
+        self.handle(&host, &Request { route, parameters, fields: &fields, raw_body, display_name: "" }).await
+    }
+
+    /// Returns whether a write to `path` would find an existing item. It is false unless `caller` may send that write.
+    pub async fn would_replace(
+        &self,
+        caller: &Principal,
+        mount: &EngineMount,
+        path: &str,
+    ) -> Result<bool, AppError> {
+        let (route, parameters) = self.resolve(mount, Verb::Write, path)?;
+        let item = route.resource.zip(route.name_in(&parameters));
+        let Some((resource, name)) = item.filter(|_| self.allows(caller, mount, Verb::Write, path)) else {
+            return Ok(false);
+        };
+        let rows = self.store.open(&mount.id).await?;
+        Ok(rows.get(&self.replica.view(), resource.table, name)?.is_some())
+    }
+
     fn resolve<'a>(
         &self,
         mount: &EngineMount,
@@ -125,11 +163,11 @@ impl Engines {
         // An anonymous caller may add only printable ASCII to the log.
         let is_recorded =
             |name: &str| call.caller.is_some() || name.bytes().all(|byte| byte.is_ascii_graphic());
-        if let Some(name) = parameters.first().filter(|name| is_recorded(name)) {
+        if let Some(name) = route.name_in(&parameters).filter(|name| is_recorded(name)) {
             audit.set_name(name);
         }
         let permit = permit(call.caller, call.mount, route, call.path)?;
-        if route.discloses {
+        if route.discloses() {
             check_reader(&self.readers, call.client, audit)?;
         }
         Ok(Authorized { permit, route, parameters })
@@ -164,32 +202,15 @@ impl Engines {
     }
 }
 
-/// Returns what a route requires of the caller's policies, or `None` if it is public.
-fn requirement(route: &Route) -> Option<Requirement> {
-    let capability = match route.verb {
-        Verb::Read => Capability::Read,
-        Verb::List => Capability::List,
-        Verb::Write => Capability::Update,
-        Verb::Patch => Capability::Patch,
-        Verb::Delete => Capability::Delete,
-    };
-    match route.access {
-        Access::Verb => Some(Requirement::Only(capability)),
-        Access::Sudo => Some(Requirement::WithSudo(capability)),
-        Access::Upsert(_) => Some(Requirement::CreateOrUpdate),
-        Access::Public => None,
-    }
-}
-
 fn permit(
     caller: Option<&Principal>,
     mount: &EngineMount,
     route: &Route,
     path: &str,
 ) -> Result<Option<Permit<CallEngine>>, AppError> {
-    let Some(requirement) = requirement(route) else {
+    let Some(requirement) = route.requirement() else {
         let misdeclared = || AppError::internal(format!("the public route {} is disclosing", route.action));
-        return if route.discloses { Err(misdeclared()) } else { Ok(None) };
+        return if route.discloses() { Err(misdeclared()) } else { Ok(None) };
     };
     let path = [&mount.path, "/", path.trim_end_matches('/')].concat();
     Ok(Some(caller.ok_or(Denied)?.permit(CallEngine((path, requirement)))?))

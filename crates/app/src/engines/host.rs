@@ -5,18 +5,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::mount::MountPath;
-use hyperion_vault_core::policy::{Capability, CapabilitySet, Denied};
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::policy::{Capability, CapabilitySet, Denied, PasswordPolicy};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::state::command::RowPurpose;
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{
-    Effect, Engine, EngineError, Host, Lease, MountInfo, NewLease, Revision, Row, Table, Transaction,
+    Effect, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, NewLease, Revision, Row, Table,
+    Transaction,
 };
 
 use super::dispatch::Authorized;
 use super::leases::BegunLease;
 use super::store::{CommitError, LeaseStep, MountRows};
-use super::{EngineMount, Engines, NO_SUCH_MOUNT};
+use super::{EngineMount, Engines, NO_SUCH_MOUNT, Pause};
 use crate::error::AppError;
+use crate::password_policies;
 use crate::ports::View;
 use crate::replica::request::{self, Basis};
 
@@ -121,6 +126,16 @@ impl<'a> MountHost<'a> {
         Ok(step.is_some())
     }
 
+    /// Returns the route's claim on a nearly full disk, if every member understands one.
+    fn purpose(&self) -> Result<Option<RowPurpose>, AppError> {
+        let purpose = match self.request {
+            Some(request) if request.route.only_removes => RowPurpose::Removal,
+            Some(request) if request.route.is_upkeep => RowPurpose::Upkeep,
+            _ => return Ok(None),
+        };
+        Ok((meta::feature_level(&*self.view())? >= RowPurpose::SINCE).then_some(purpose))
+    }
+
     /// Commits an engine's transaction together with changes to leases, and advances the snapshot.
     pub(super) async fn commit_with(
         &self,
@@ -128,7 +143,7 @@ impl<'a> MountHost<'a> {
         leases: Vec<LeaseStep>,
     ) -> Result<Revision, CommitError> {
         let is_upsert = self.check_transaction(&transaction)?;
-        let mut rows = self.rows.clone();
+        let mut rows = self.rows.clone().for_purpose(self.purpose()?);
         // Later transactions record what the first one started, even if the mount has moved since.
         if self.request.is_some() && !self.has_committed() {
             rows = rows.at_path(MountPath::parse(&self.info.path).map_err(AppError::internal)?);
@@ -210,6 +225,19 @@ impl Host for MountHost<'_> {
         &self.info
     }
 
+    fn mount_limits(&self) -> Result<LeaseLimits, EngineError> {
+        let unset = LeaseLimits { ttl: Seconds::ZERO, max_ttl: Seconds::ZERO };
+        self.effective_limits(unset).map_err(|error| self.engine_error(error))
+    }
+
+    fn caller(&self) -> Option<&Principal> {
+        Some(self.request?.permit.as_ref()?.caller())
+    }
+
+    async fn audit_name(&self, name: &str) {
+        self.audit.lock().await.set_name(name);
+    }
+
     fn now(&self) -> Timestamp {
         // Authentication and every commit read the same row, and report it if it is damaged.
         self.engines.now().unwrap_or_default()
@@ -217,6 +245,10 @@ impl Host for MountHost<'_> {
 
     fn entropy(&self) -> &dyn Entropy {
         &*self.engines.entropy
+    }
+
+    fn password_policy(&self, name: &str) -> Result<Option<PasswordPolicy>, EngineError> {
+        password_policies::find(&self.engines.auth_settings, name).map_err(|error| self.engine_error(error))
     }
 
     fn get(&self, table: &Table, key: &str) -> Result<Option<Row>, EngineError> {
@@ -254,6 +286,11 @@ impl Host for MountHost<'_> {
 
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
         self.rows.is_leased(&self.view(), resource).map_err(|error| self.engine_error(error))
+    }
+
+    fn check_outside(&self) -> Result<(), EngineError> {
+        Pause::check(&*self.engines.replica.view(), self.engines.changes_outside)
+            .map_err(|error| self.engine_error(error))
     }
 
     async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError> {

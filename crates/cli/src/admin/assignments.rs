@@ -8,6 +8,7 @@ use hyperion_vault_admin::{Body, BodyKind, contains_password};
 use hyperion_vault_core::limits::COMMAND_BYTES_MAX;
 use hyperion_vault_core::text_file;
 
+use super::engines::routes_of;
 use crate::input::{display_name, read_bytes};
 use crate::output::printable;
 use crate::value_input::{self, InputMode};
@@ -55,12 +56,12 @@ impl Assignments {
 
     /// Builds the body of a request to a secrets engine.
     pub(super) fn engine_settings(&self) -> anyhow::Result<Body> {
-        self.body(BodyKind::Engine, InputMode::Text)
+        self.body(BodyKind::Engine(routes_of("database")), InputMode::Text)
     }
 
     /// Checks the arguments of [`Assignments::engine_settings`] without reading any input.
     pub(super) fn check_engine_settings(&self) -> anyhow::Result<()> {
-        self.parse_all(BodyKind::Engine).map(drop)
+        self.parse_all(BodyKind::Engine(routes_of("database"))).map(drop)
     }
 
     fn parse_all(&self, kind: BodyKind) -> anyhow::Result<Vec<Assignment<'_>>> {
@@ -194,8 +195,12 @@ mod tests {
             (BodyKind::Settings, "password=CANARY", "password=- or in a file with password=@FILE"),
             (BodyKind::Settings, "Secret_ID=CANARY", "Secret_ID=-"),
             (BodyKind::Settings, "token:=\"CANARY\"", "token:=-"),
-            (BodyKind::Engine, "plaintext=CANARY", "plaintext=-"),
-            (BodyKind::Engine, "connection_url=postgresql://vault:CANARY@db", "connection_url=-"),
+            (BodyKind::Engine(routes_of("transit")), "plaintext=CANARY", "plaintext=-"),
+            (
+                BodyKind::Engine(routes_of("database")),
+                "connection_url=postgresql://vault:CANARY@db",
+                "connection_url=-",
+            ),
             (BodyKind::Token, "id=CANARY", "id=-"),
             (BodyKind::Secret, "any.key=CANARY", "any.key=-"),
             (BodyKind::VersionedSecret, "data.key=CANARY", "data.key=-"),

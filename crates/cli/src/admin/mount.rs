@@ -11,7 +11,7 @@ use crate::remote::Remote;
 
 const KV: &str = "kv";
 
-/// Manage mounts: separate namespaces for secrets, and the Transit and database engines
+/// Manage mounts: separate namespaces for secrets, and other secrets engines
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault mount create team/kv")]
@@ -45,7 +45,7 @@ enum MountCommand {
 struct CreateMount {
     /// Mount path
     path: String,
-    /// Type of secrets engine: kv, transit or database
+    /// Type of secrets engine: kv, or one that `path-help` lists
     #[arg(long = "type", value_name = "TYPE", default_value = KV)]
     kind: String,
     /// KV version; version 1 keeps only the current value
@@ -270,10 +270,8 @@ async fn relocate(admin: &Admin, args: &MoveMount) -> anyhow::Result<()> {
 async fn disable(admin: &Admin, args: &DisableMount) -> anyhow::Result<()> {
     let path = &args.path;
     let contents = match admin.check_removable_mount(path).await?.as_ref().map(|mount| mount.kind.as_str()) {
-        Some(KV) => "Its secrets",
-        Some("transit") => "Its keys",
-        Some("database") => "Its leases are revoked. Its connections and roles",
-        _ => "Any leases are revoked. Its contents",
+        Some(KV) => "Its secrets".to_owned(),
+        kind => super::engines::contents(kind.unwrap_or_default()),
     };
     let warning = format!(
         "The mount {path} will be disabled. {contents} become unavailable, and are deleted unless you restore it in \

@@ -9,6 +9,7 @@ use zeroize::Zeroizing;
 
 use super::assignments::Assignments;
 use super::details::{self, aligned};
+use super::engines::routes_of;
 use super::{Confirmation, administer, say};
 use crate::output::{self, Format, HIDDEN, TERMINAL_REFUSAL, line, printable, secret_line};
 use crate::remote::Remote;
@@ -41,7 +42,7 @@ pub(crate) struct ReadArgs {
 ///
 /// Secret values come from standard input or files, never from arguments. A byte-order mark and the newline after a
 /// single line are removed from such a value, and UTF-16 is converted. The response is printed in full, because it may
-/// contain a credential that is shown only once.
+/// contain a credential that is shown only once. `path-help` lists the fields that a secrets engine takes.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault write auth/token/create policies=shop ttl=24h --field token
@@ -120,23 +121,24 @@ fn borrowed(query: &[(String, String)]) -> Vec<(&str, &str)> {
 pub(super) fn read(args: &ReadArgs) -> anyhow::Result<()> {
     administer(&args.remote, async |admin| {
         let is_guarded = io::stdout().is_terminal() && !args.reveal && args.output.field.is_none();
-        let kind = if is_guarded { admin.body_kind(&args.path).await? } else { BodyKind::Settings };
+        let kind =
+            if is_guarded { admin.body_kind(&args.path, routes_of).await? } else { BodyKind::Settings };
         let response = admin.read(&args.path, &borrowed(&args.query)).await?;
-        if args.output.format.json && !matches!(kind, BodyKind::Settings | BodyKind::Engine) {
+        if args.output.format.json && !matches!(kind, BodyKind::Settings | BodyKind::Engine(_)) {
             bail!(TERMINAL_REFUSAL);
         }
         args.output.print(&response, |name| match kind {
             BodyKind::Secret => true,
             BodyKind::VersionedSecret => !name.starts_with("metadata."),
             BodyKind::Token => name == "id",
-            BodyKind::Settings | BodyKind::Engine => false,
+            BodyKind::Settings | BodyKind::Engine(_) => false,
         })
     })
 }
 
 pub(super) fn write(args: &WriteArgs) -> anyhow::Result<()> {
     administer(&args.remote, async |admin| {
-        let kind = admin.body_kind(&args.path).await?;
+        let kind = admin.body_kind(&args.path, routes_of).await?;
         let body = args.fields.body(kind, if args.exact { InputMode::Exact } else { InputMode::Text })?;
         match kind {
             BodyKind::Secret if args.fields.is_empty() => {

@@ -12,10 +12,10 @@ use crate::vault::{ADMIN, Vault};
 
 const NONE: Value = Value::Null;
 const MIB: u64 = 1 << 20;
-const DISK_KIB: u32 = 64 * 1_024;
+pub(crate) const DISK_KIB: u32 = 64 * 1_024;
 
 /// The data and the audit log share the disk, as they do by default.
-fn start(disk: &SmallDisk) -> Vault {
+pub(crate) fn start(disk: &SmallDisk) -> Vault {
     let mut vault = Vault::prepare(&[("VAULT_READ_AUTH", "token")]);
     std::os::unix::fs::symlink(disk.path(), vault.data_dir()).unwrap();
     vault.resume();
@@ -23,7 +23,7 @@ fn start(disk: &SmallDisk) -> Vault {
 }
 
 /// Fills the disk until the server has seen it. Compaction may free some space meanwhile.
-async fn leave(vault: &Vault, disk: &SmallDisk, bytes: u64) {
+pub(crate) async fn leave(vault: &Vault, disk: &SmallDisk, bytes: u64) {
     wait_until("the disk is measured", async || {
         disk.leave(bytes);
         metric(vault, "disk_free_bytes").await <= bytes

@@ -11,6 +11,7 @@ use std::time::Duration;
 use reqwest::Method;
 use serde_json::{Value, json};
 
+pub(crate) use self::conformance::registered;
 use crate::vault::{ADMIN, Vault, expect};
 
 /// Sends `line`, a method and a path below `/v1/`, and checks the status. Returns the JSON body or null.

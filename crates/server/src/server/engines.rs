@@ -15,6 +15,7 @@ use hyperion_vault_database::Database;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_sql::accounts::DatabaseServers;
 use hyperion_vault_telemetry::request_id::RequestIds;
+use hyperion_vault_totp::Totp;
 use hyperion_vault_transit::Transit;
 
 use crate::adapters::executor::TokioExecutor;
@@ -25,6 +26,7 @@ use crate::config::Settings;
 pub fn registered(entropy: &Arc<dyn Entropy>) -> Vec<Arc<dyn Engine>> {
     vec![
         Arc::new(Transit::new()),
+        Arc::new(Totp),
         Arc::new(Database::new(Arc::new(DatabaseServers::new(Arc::clone(entropy))))),
     ]
 }
@@ -47,6 +49,7 @@ pub(super) fn dependencies(
         entropy: Arc::clone(entropy),
         executor: Arc::new(TokioExecutor),
         blocking_jobs_max: TokioExecutor::jobs_max(),
+        changes_outside: settings.workers.rotation_enabled,
         readers: settings.access.readers.clone(),
         audit_log: Arc::clone(audit_log),
         request_ids: request_ids.clone(),

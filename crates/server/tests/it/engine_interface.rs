@@ -23,6 +23,7 @@ const NOT_UTF_8: &[u8] = b"\x30\x82\xff\0";
 const CODES: Table = Table { id: 0, name: "codes", on_restore: OnRestore::Replace, is_external: false };
 const ROUTES: &[Route] = &[
     Route::new(Verb::Write, "codes/{}", "toy.issue", Effect::Change).without_data(),
+    Route::new(Verb::Read, "terms", "toy.terms", Effect::Inspect),
     public(Verb::Write, "verify", "toy.verify", Effect::Change).without_data(),
     public(Verb::Read, "ca", "toy.ca", Effect::Compute),
     public(Verb::Read, "ocsp/{*}", "toy.ocsp", Effect::Compute),
@@ -64,6 +65,12 @@ impl Engine for Toy {
             "ca" | "key" => return Ok(Response::raw(MediaType::Certificate, NOT_UTF_8.to_vec())),
             "ocsp/{*}" => return Ok(Response::raw(MediaType::OcspResponse, name.into())),
             "ocsp" => return Ok(Response::raw(MediaType::OcspResponse, request.raw_body.to_vec())),
+            "terms" => {
+                let caller = host.caller().map(|caller| caller.token.as_str());
+                return Response::json(
+                    &serde_json::json!({"caller": caller, "ttl": host.mount_limits()?.ttl.get()}),
+                );
+            }
             "codes/{}" => empty.put(&CODES, name, None, &(), None)?,
             "verify" => {
                 let code = request.fields.text("code")?.unwrap_or_default();
@@ -174,4 +181,13 @@ async fn idle_server_evicts_engine_caches() {
     let before = evictions();
     until("two more evictions", async || (evictions() >= before + 2).then_some(())).await;
     vault.server.stop().await.unwrap();
+}
+
+#[tokio::test]
+async fn an_engine_knows_its_caller_and_the_ttl_of_its_mount() {
+    let vault = Vault::start().await;
+    expect(vault.admin("POST sys/mounts/toy/tune").body(r#"{"default_lease_ttl":"1h"}"#), 204).await;
+    let terms: Value = expect(vault.admin("GET toy/terms"), 200).await.json().await.unwrap();
+    assert_eq!(terms["data"]["ttl"], 3_600);
+    assert_eq!(vault.stop("toy.terms").await, [format!("{} 200", terms["data"]["caller"].as_str().unwrap())]);
 }

@@ -5,6 +5,7 @@ mod credentials;
 mod database;
 mod quotas;
 mod secrets;
+mod totp;
 mod transit;
 mod watcher;
 
@@ -29,6 +30,7 @@ pub(crate) struct Workload {
     secrets: secrets::Secrets,
     credentials: credentials::Credentials,
     transit: transit::Transit,
+    totp: totp::Totp,
     database: database::Database,
     watcher: watcher::Watcher,
     backup_history: Mutex<Vec<(Span, Operation)>>,
@@ -41,6 +43,7 @@ impl Workload {
             secrets: secrets::Secrets::default(),
             credentials: credentials::Credentials::default(),
             transit: transit::Transit::default(),
+            totp: totp::Totp::default(),
             database: database::Database::default(),
             watcher: watcher::Watcher::default(),
             backup_history: Mutex::default(),
@@ -60,6 +63,7 @@ impl Workload {
     }
 
     pub(crate) async fn mount_engines(&self) {
+        totp::Totp::set_up(&self.client).await;
         transit::Transit::set_up(&self.client).await;
         database::Database::set_up(&self.client).await;
         quotas::set_up(&self.client).await;
@@ -70,6 +74,8 @@ impl Workload {
         while Instant::now() < until {
             if random.percent(35) {
                 self.transit.step(&self.client).await;
+            } else if random.percent(15) {
+                self.totp.step(&self.client).await;
             } else {
                 self.database.step(&self.client).await;
             }

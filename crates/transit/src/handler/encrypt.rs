@@ -99,7 +99,7 @@ pub(crate) async fn data_key(
     check_padding(request.fields)?;
     let bits = input::unsigned(request.fields, "bits")?.unwrap_or(DATA_KEY_BITS_DEFAULT);
     require(DATA_KEY_BITS.contains(&bits), "invalid bit length: use 128, 256 or 512")?;
-    let operation = DataKey { bytes: bits as usize / 8, includes_plaintext: request.route.discloses };
+    let operation = DataKey { bytes: bits as usize / 8, includes_plaintext: request.route.discloses() };
     batch::run(host, cache, request, &Items::Single(request.fields), &operation).await
 }
 

@@ -41,13 +41,28 @@ struct Exported<'a> {
 }
 
 pub(crate) async fn export(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-    let parameter = |index| request.parameters.get(index).copied();
-    let (part, format) = (read_part(request.name())?, read_format(request)?);
-    let named = NamedKey::load(host, parameter(1).unwrap_or_default())?.ok_or(EngineError::NotFound)?;
+    export_part(host, request, read_part(request.name())?, request.parameters.get(1..).unwrap_or_default())
+        .await
+}
+
+pub(crate) async fn export_public(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+    export_part(host, request, Part::Public, request.parameters).await
+}
+
+/// `parameters` are the name and an optional version.
+async fn export_part(
+    host: &dyn Host,
+    request: &Request<'_>,
+    part: Part,
+    parameters: &[&str],
+) -> Result<Response, EngineError> {
+    let parameter = |index: usize| parameters.get(index).copied();
+    let format = read_format(request)?;
+    let named = NamedKey::load(host, parameter(0).unwrap_or_default())?.ok_or(EngineError::NotFound)?;
     let kind = named.key.kind;
     check(&named.key, part, format)?;
     let versions: Vec<_> =
-        named.versions(host, select(&named.key, parameter(2))?).collect::<Result<_, _>>()?;
+        named.versions(host, select(&named.key, parameter(1))?).collect::<Result<_, _>>()?;
     let encode_all = move || {
         let keys =
             versions.iter().map(|(number, version)| Ok((*number, encode(kind, version, part, format)?)));
@@ -61,7 +76,7 @@ fn read_part(name: &str) -> Result<Part, EngineError> {
         "encryption-key" => Ok(Part::Encryption),
         "signing-key" => Ok(Part::Signing),
         "hmac-key" => Ok(Part::Hmac),
-        "public-key" => Ok(Part::Public),
+
         _ => Err(EngineError::invalid(
             "invalid export type: use encryption-key, signing-key, hmac-key or public-key",
         )),

@@ -1,15 +1,13 @@
-//! Creates, lists and deletes keys.
+//! Creates and deletes keys.
 
 use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_engine::{EngineError, Host, PAGE_ROWS_MAX, Request, Response, Transaction};
+use hyperion_vault_engine::{EngineError, Host, Request, Response, Transaction};
 
 use super::describe::describe;
 use crate::key::{Key, require, validate_name};
 use crate::store::{KEYS, NamedKey};
 use crate::version::Version;
 use crate::{input, sweep};
-
-const LISTED_KEYS_MAX: usize = 100_000;
 
 pub(crate) async fn create(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
     let (name, fields) = (request.name(), request.fields);
@@ -58,26 +56,6 @@ fn check_same_algorithm(
         ))),
         None => Ok(()),
     }
-}
-
-pub(crate) fn list(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-    let after = input::text(request.fields, "after")?;
-    let requested = request.fields.number("limit")?.and_then(|limit| usize::try_from(limit).ok());
-    let limit = requested.filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(LISTED_KEYS_MAX);
-    let mut names: Vec<String> = Vec::new();
-    while names.len() < limit {
-        let after = names.last().or(after.as_ref()).map(String::as_str);
-        let page = host.list(&KEYS, "", after, PAGE_ROWS_MAX.min(limit - names.len()))?;
-        if page.is_empty() {
-            break;
-        }
-        names.extend(page);
-    }
-    let response = Response::keys(&names)?;
-    if names.len() < LISTED_KEYS_MAX {
-        return Ok(response);
-    }
-    Ok(response.with_warning(format!("only {LISTED_KEYS_MAX} keys are listed: continue with `after`")))
 }
 
 pub(crate) async fn delete(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {

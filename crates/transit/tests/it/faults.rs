@@ -84,6 +84,14 @@ impl Host for Follower<'_> {
         self.leader.is_leased(resource)
     }
 
+    fn mount_limits(&self) -> Result<hyperion_vault_engine::LeaseLimits, EngineError> {
+        unreachable!("Transit issues no leases")
+    }
+
+    fn check_outside(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
     async fn run_blocking(&self, job: Box<dyn FnOnce() + Send>) -> Result<(), EngineError> {
         self.offloads.fetch_add(1, Relaxed);
         self.leader.run_blocking(job).await

@@ -119,11 +119,28 @@ fn routes_declare_disclosure_and_cryptographic_operations_need_no_barrier() {
     for route in Mount::new().engine.routes() {
         let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| route.pattern.starts_with(prefix));
         assert_eq!(
-            route.discloses,
+            route.discloses(),
             starts_with(&["decrypt", "datakey/plaintext", "export", "backup"]),
             "{route:?}"
         );
         let manages_keys = starts_with(&["keys", "config", "export", "backup", "restore", "wrapping_key"]);
         assert_eq!(route.effect == Effect::Compute, !manages_keys, "{route:?}");
     }
+}
+
+#[tokio::test]
+async fn an_exported_version_is_exposed_until_it_no_longer_decrypts() {
+    use hyperion_vault_engine::{Exposure, Host};
+    let mount = Mount::new();
+    let (seen_at, key) = (mount.host.now(), mount.engine.routes()[0].resource.unwrap());
+    let exposure = || mount.engine.exposure(&mount.host, key, "key", seen_at).unwrap();
+    assert_eq!(exposure(), Exposure::Missing);
+    // The clock of the audit log is behind.
+    mount.advance(2).await;
+    mount.create("key", "aes256-gcm96", 1).await;
+    assert_eq!(exposure(), Exposure::Current);
+    mount.call("keys/key/rotate", Value::Null).await;
+    assert_eq!(exposure(), Exposure::Superseded);
+    mount.call("keys/key/config", json!({"min_decryption_version": 2})).await;
+    assert_eq!(exposure(), Exposure::Ended);
 }

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_engine::memory::MemoryHost;
+use hyperion_vault_engine::memory::{MemoryHost, check_declared};
 use hyperion_vault_engine::{Engine, EngineError, Host, Request, Response, Table, Verb, resolve};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_transit::Transit;
@@ -54,12 +54,10 @@ impl Mount {
         };
         let (route, parameters) = resolve(self.engine.routes(), verb, path).expect(line);
         let fields = Fields::parse(body.as_bytes()).unwrap();
-        self.engine
-            .handle(
-                host,
-                &Request { route, parameters: &parameters, fields: &fields, raw_body: &[], display_name: "" },
-            )
-            .await
+        let request =
+            Request { route, parameters: &parameters, fields: &fields, raw_body: &[], display_name: "" };
+        let response = self.engine.handle(host, &request).await?;
+        check_declared(route, &fields).map(|()| response)
     }
 
     pub(crate) async fn send(&self, line: &str, body: Value) -> Result<Response, EngineError> {

@@ -1,75 +1,112 @@
-use hyperion_vault_web::view::{
-    AdminPage, Block, DisplayValue, Field, KeyOperation, KeyResult, KeyUse, Lookup,
-};
+use hyperion_vault_web::view::{Control, ControlKind, DisplayValue, EnginePage, Grid, Pane, RouteForm};
 
 use super::admin::{link, table};
 use super::{Sample, Text, frame, plain, sample};
 
+const ADDRESS: &str = "/ui/engines/transit";
 const CIPHERTEXT: &str = "vault:v3:bWFkZS11cCBjaXBoZXJ0ZXh0IG9mIHNvbWUgbGVuZ3RoIGZvciBhIHNhbXBsZQ==";
+const PIXEL: &str =
+    "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABAQAAAAA3bvkkAAAACklEQVR4AWNgAAAAAgABc3UBGAAAAABJRU5ErkJggg==";
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
-    let output = |value| Some(KeyResult::Output(DisplayValue::Open(plain(text, value))));
-    let encrypted = KeyUse {
-        warnings: vec![text("Key orders did not exist and was created.")],
-        ..key_use(text, KeyOperation::Encrypt, output(CIPHERTEXT))
+    let output = |value| Pane::Value(text("Result"), DisplayValue::Open(plain(text, value)));
+    let tabs = Pane::Tabs(vec![(true, link(text, "Keys", ADDRESS)), (false, link(text, "Leases", ADDRESS))]);
+    let lookup = Pane::Lookup { label: text("Key name"), target: text(ADDRESS), show: text("keys") };
+    let mount = EnginePage {
+        primary: Some(link(text, "New key", ADDRESS)),
+        settings: Vec::new(),
+        ..page(text, vec![tabs, Pane::List(grid(text)), lookup])
     };
-    let rejected = KeyUse {
-        problem: Some(text("Missing context for key derivation.")),
-        is_base64: true,
-        ..key_use(text, KeyOperation::Sign, None)
-    };
+    let encrypted = vec![
+        Pane::Warning(text("Key orders did not exist and was created.")),
+        output(CIPHERTEXT),
+        Pane::Form(form(text)),
+        Pane::Code(
+            text("Creation statements"),
+            text("CREATE ROLE \"{{name}}\";\nGRANT shop TO \"{{name}}\""),
+        ),
+        Pane::Table(grid(text)),
+    ];
+    let revealed = vec![
+        output("4111 1111 1111 1111"),
+        Pane::Image(text("QR code"), plain(text, PIXEL)),
+        Pane::Facts(vec![(text("Expires"), text("in 12 seconds"))]),
+    ];
+    let rejected = vec![Pane::Form(RouteForm { is_destructive: true, ..form(text) })];
+    let verdicts = vec![
+        Pane::Verdict(true, text("The code is valid.")),
+        Pane::Verdict(false, text("The code is not valid.")),
+        Pane::Form(RouteForm { is_sealed: true, ..form(text) }),
+        Pane::Text(text("You are not allowed to read its settings.")),
+    ];
     vec![
-        sample("10-engine", mount(text)),
-        sample("10-key", encrypted),
-        sample("10-key-decrypted", key_use(text, KeyOperation::Decrypt, output("4111 1111 1111 1111"))),
-        sample("10-key-rejected", rejected),
-        sample("10-key-valid", key_use(text, KeyOperation::Verify, Some(KeyResult::Valid))),
-        sample("10-key-invalid", key_use(text, KeyOperation::Verify, Some(KeyResult::Invalid))),
+        sample("10-engine", mount),
+        sample("10-key", page(text, encrypted)),
+        sample("10-key-decrypted", EnginePage { reveals: true, ..page(text, revealed) }),
+        sample(
+            "10-key-rejected",
+            EnginePage { problem: Some(text("Missing context.")), ..page(text, rejected) },
+        ),
+        sample("10-key-verdicts", page(text, verdicts)),
     ]
 }
 
-fn mount(text: Text) -> AdminPage {
-    let address = "/ui/engines/database";
-    AdminPage {
+fn page(text: Text, panes: Vec<Pane>) -> EnginePage {
+    EnginePage {
         frame: frame(text),
-        parent: link(text, "Engines", "/ui/engines"),
-        title: text("database"),
-        // This selects the entry of the navigation. The admin sample covers its escaping.
-        address: address.into(),
+        crumbs: vec![link(text, "Engines", "/ui/engines"), link(text, "transit", ADDRESS)],
+        title: text("orders"),
+        is_name: true,
+        subtitle: text("Encrypts and signs data."),
+        address: text(ADDRESS),
+        primary: None,
+        buttons: vec![link(text, "Edit", ADDRESS)],
+        menu: vec![link(text, "Delete", ADDRESS)],
         problem: None,
-        links: Vec::new(),
-        actions: Vec::new(),
-        blocks: vec![
-            Block::Tabs(vec![
-                (true, link(text, "Roles", address)),
-                (false, link(text, "Leases", "/ui/leases/database")),
-            ]),
-            Block::Table(table(text)),
-            Block::Lookup(Lookup { label: "Role name", address: text(address), show: "roles" }),
-            Block::Code {
-                title: text("Creation statements"),
-                text: text(
-                    "CREATE ROLE \"{{name}}\" LOGIN PASSWORD '{{password}}';\nGRANT shop TO \"{{name}}\"",
-                ),
-            },
-        ],
+        panes,
+        settings: vec![(text("Type"), text("aes256-gcm96")), (text("Issuer"), text(""))],
+        reveals: false,
     }
 }
 
-fn key_use(text: Text, operation: KeyOperation, result: Option<KeyResult>) -> KeyUse {
-    KeyUse {
-        frame: frame(text),
-        mount: link(text, "transit", "/ui/engines/transit"),
-        key: link(text, "orders", "/ui/engines/transit?name=orders"),
-        operation,
-        links: vec![link(text, "Decrypt", "/ui/engines/transit?show=decrypt&name=orders")],
-        problem: None,
-        warnings: Vec::new(),
-        input: plain(text, CIPHERTEXT),
-        is_base64: false,
-        signature: Field::new(text(CIPHERTEXT)),
-        context: Field::new(text("tenant-17")),
-        associated_data: Field::new(text("order-4711")),
-        result,
+fn grid(text: Text) -> Grid {
+    let table = table(text);
+    let columns = table.columns.iter().map(|column| text(column)).collect();
+    Grid {
+        title: text("Versions"),
+        columns,
+        rows: table.rows,
+        empty: text("There are none."),
+        links: table.links,
+    }
+}
+
+fn form(text: Text) -> RouteForm {
+    let control = |name, kind, value| Control {
+        name,
+        label: text(name),
+        hint: "Explains the field.",
+        placeholder: "default",
+        kind,
+        value: plain(text, value),
+        seen: text("before"),
+    };
+    RouteForm {
+        heading: text("Encrypt"),
+        help: "Encrypts data.",
+        controls: vec![
+            control("plaintext", ControlKind::Data(true), CIPHERTEXT),
+            control("context", ControlKind::Text, "tenant-17"),
+            control("password", ControlKind::Password, ""),
+        ],
+        advanced: vec![
+            control("signature", ControlKind::Lines, CIPHERTEXT),
+            control("derived", ControlKind::Checkbox(true), "true"),
+            control("format", ControlKind::Select(vec!["", "pem"]), "pem"),
+        ],
+        button: ("encrypt", "Encrypt"),
+        is_destructive: false,
+        is_sealed: false,
+        cancel: Some(text(ADDRESS)),
     }
 }

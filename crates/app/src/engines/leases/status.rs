@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
-use hyperion_vault_core::state::table::{engine_due, engine_state, leases};
+use hyperion_vault_core::state::table::{engine_due, leases};
 use hyperion_vault_core::time::Seconds;
 
-use crate::engines::Engines;
 use crate::engines::store::LEASES;
+use crate::engines::{Engines, Pause};
 use crate::error::AppError;
 
 /// How long after its deadline unfinished work counts as overdue.
@@ -25,7 +25,7 @@ pub struct LeaseStatus {
     pub overdue_deadlines: u64,
     /// How long the oldest overdue item has been due.
     pub overdue_for: Seconds,
-    /// Whether work on external systems is paused after a restore into another cluster.
+    /// Whether work on external systems is paused. [`Engines::pause`] says why.
     pub is_paused: bool,
 }
 
@@ -72,10 +72,9 @@ impl Engines {
     /// Lets revocations and rotations in external systems continue after a restore.
     pub async fn resume(&self, caller: &Principal, audit: &mut AuditContext) -> Result<(), AppError> {
         Requirement::WithSudo(Capability::Update).check(&caller.acl, "sys/leases/resume")?;
+        if !self.changes_outside {
+            return Err(Pause::Configured.refusal("changes to outside systems"));
+        }
         self.store.resume(audit).await
-    }
-
-    pub(in crate::engines) fn is_paused(&self) -> Result<bool, AppError> {
-        Ok(engine_state::paused_since(&*self.replica.view())?.is_some())
     }
 }

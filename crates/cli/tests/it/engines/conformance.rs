@@ -1,5 +1,6 @@
 //! Holds every registered secrets engine to the guarantees of the host. A new engine needs only a [`Sample`].
 
+mod declarations;
 mod expiry;
 mod restore;
 mod routes;
@@ -21,7 +22,7 @@ use crate::vault::{ADMIN, Vault};
 /// The name of every resource that a sample creates.
 const NAME: &str = "sample";
 
-/// A mount with typical contents, including a lease or deadline that is due within an hour.
+/// A mount with typical contents, including each kind of lease or deadline, due within an hour.
 struct Sample {
     engine: Arc<dyn Engine>,
     mount: String,
@@ -41,7 +42,7 @@ enum Observation {
     Query(String),
 }
 
-fn registered() -> Vec<Arc<dyn Engine>> {
+pub(crate) fn registered() -> Vec<Arc<dyn Engine>> {
     hyperion_vault_server::engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>))
 }
 
@@ -54,6 +55,7 @@ async fn samples(vault: &Vault, postgres: &Server, suffix: &str) -> Vec<Sample> 
         samples.push(match engine.kind() {
             "transit" => transit(vault, engine, mount).await,
             "database" => database(vault, postgres, engine, mount).await,
+            "totp" => totp(vault, engine, mount).await,
             other => panic!("the {other} engine has no conformance sample"),
         });
     }
@@ -74,6 +76,19 @@ async fn transit(vault: &Vault, engine: Arc<dyn Engine>, mount: String) -> Sampl
     let probe = ("POST", format!("decrypt/{NAME}"), json!({"ciphertext": encrypted["data"]["ciphertext"]}));
     let on_expiry = vec![Observation::Field(format!("keys/{NAME}"), "latest_version")];
     Sample { engine, mount, probe, secrets, on_expiry }
+}
+
+async fn totp(vault: &Vault, engine: Arc<dyn Engine>, mount: String) -> Sample {
+    const SEED: &str = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ";
+    call(vault, "POST", &format!("{mount}/keys/{NAME}"), json!({"key": SEED})).await;
+    let probe = ("GET", format!("code/{NAME}"), Value::Null);
+    Sample {
+        engine,
+        mount,
+        probe,
+        secrets: vec![SEED.to_owned(), "1234567890".repeat(2)],
+        on_expiry: Vec::new(),
+    }
 }
 
 async fn database(vault: &Vault, postgres: &Server, engine: Arc<dyn Engine>, mount: String) -> Sample {

@@ -1,4 +1,4 @@
-//! The screens of the Transit and database engines, used by an admin and with a least-privilege token.
+//! The screens of the secrets engines, used by an admin and with a least-privilege token.
 
 use hyperion_vault_fixtures::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server};
 use reqwest::Method;
@@ -38,17 +38,18 @@ async fn transit_screen_follows_policies() {
     let mut admin = Tab::admin(&vault).await;
     admin.open("/ui/secrets/").await.lacks("/ui/engines");
     enable(&mut admin, "team/transit", "transit", TRANSIT).await;
-    let new = format!("{TRANSIT}?show=new");
+    let new = format!("{TRANSIT}?do=new");
     admin.open(&new).await.press("create", &[("name", "orders"), ("derived", "true")]).await;
-    admin.shows("aes256-gcm96").shows("show=encrypt").lacks("show=sign");
-    admin.press("rotate", &[]).await.shows("<dt>Latest version</dt><dd>2<");
+    admin.shows("aes256-gcm96").shows("do=encrypt").lacks("do=sign");
+    admin.open(&format!("{TRANSIT}?name=orders&do=key_rotate")).await;
+    admin.press("key_rotate", &[]).await.shows("<dt>Latest version</dt><dd>2<");
     admin.open(&new).await.press("create", &[("name", "orders/rotate")]).await.expect(400, "slash");
     admin.press("create", &[("name", "orders"), ("derived", "true")]).await;
     admin.expect(400, "already exists").open(&new).await;
     admin.press("create", &[("name", "releases"), ("type", "ecdsa-p256")]).await.shows("BEGIN PUBLIC KEY");
-    admin.open(&format!("{TRANSIT}?show=sign&name=releases")).await.press("sign", &[("input", "1.0")]).await;
+    admin.open(&format!("{TRANSIT}?do=sign&name=releases")).await.press("sign", &[("input", "1.0")]).await;
     let signature = output(&admin);
-    admin.open(&format!("{TRANSIT}?show=verify&name=releases")).await;
+    admin.open(&format!("{TRANSIT}?do=verify&name=releases")).await;
     admin.press("verify", &[("input", "1.0"), ("signature", &signature)]).await.shows("is valid");
     admin.press("verify", &[("input", "1.1")]).await.shows("is not valid");
 
@@ -57,20 +58,20 @@ async fn transit_screen_follows_policies() {
     user.open("/ui/engines").await.shows(TRANSIT);
     user.open(TRANSIT).await.shows("Key name").lacks("releases").lacks("New key");
     user.open(&format!("{TRANSIT}?show=&name=orders")).await;
-    user.shows("show=encrypt").lacks("show=decrypt").lacks("Rotate").lacks("aes256");
-    user.open(&format!("{TRANSIT}?show=encrypt&name=orders")).await;
-    user.press("encrypt", &[("input", "CANARY ü")]).await.expect(400, "CANARY ü");
+    user.shows("do=encrypt").lacks("do=decrypt").lacks("Rotate").lacks("aes256");
+    user.open(&format!("{TRANSIT}?do=encrypt&name=orders")).await;
+    user.press("encrypt", &[("plaintext", "CANARY ü")]).await.expect(400, "CANARY ü");
     user.press("encrypt", &[("context", "a")]).await.shows("vault:v2:").lacks("CANARY");
     let ciphertext = output(&user);
     let body = json!({"ciphertext": ciphertext, "context": "YQ=="});
     let decrypted = send(&vault, ADMIN, "POST team/transit/decrypt/orders", body, 200).await;
     assert_eq!(decrypted["data"]["plaintext"], "Q0FOQVJZIMO8");
 
-    let fields = format!("input={}&context=a", ciphertext.replace('+', "%2B"));
-    let decrypt = format!("POST {TRANSIT}?show=decrypt&name=orders {fields}");
+    let fields = format!("ciphertext={}&context=a", ciphertext.replace('+', "%2B"));
+    let decrypt = format!("POST {TRANSIT}?do=decrypt&name=orders {fields}");
     assert!(!user.api.expect(&decrypt, 403).await.contains("CANARY"));
     assert!(admin.api.expect(&decrypt, 200).await.contains("CANARY ü"));
-    user.api.expect(&format!("POST {TRANSIT}?name=orders rotate="), 403).await;
+    user.api.expect(&format!("POST {TRANSIT}?name=orders&do=key_rotate key_rotate="), 403).await;
     let records = audit_records(&vault, "transit.decrypt").await;
     let audited = records.iter().map(|record| json!([record["mount"], record["name"], record["outcome"]]));
     let expected = ["ok", "denied", "ok"].map(|outcome| json!(["team/transit", "orders", outcome]));
@@ -103,9 +104,9 @@ async fn database_screen_follows_policies() {
     admin.open(&format!("{DATABASE}?show=connections&name=shop")).await.shows("postgresql-database-plugin");
     admin.open(&format!("{DATABASE}?show=roles&name=reader")).await.shows("CREATE ROLE");
     let static_role = format!("{DATABASE}?show=static-roles&name=app");
-    let first = output(admin.open(&static_role).await.press("reveal", &[]).await);
-    admin.open(&static_role).await.press("rotate", &[]).await.lacks(&first);
-    let second = output(admin.press("reveal", &[]).await);
+    let first = output(admin.open(&static_role).await.press("static_creds", &[]).await);
+    admin.open(&format!("{static_role}&do=rotate_role")).await.press("rotate_role", &[]).await.lacks(&first);
+    let second = output(admin.press("static_creds", &[]).await);
     assert!(server.can_log_in("app", &second) && !server.can_log_in("app", &first));
 
     let rules = [
@@ -115,10 +116,10 @@ async fn database_screen_follows_policies() {
     ];
     let mut user = Tab::new(&vault, &token_with(&vault, "analyst", &rules).await).await;
     user.open(DATABASE).await.shows("Role name").lacks("Static roles").lacks("Connections").lacks("Leases");
-    user.api.expect(&format!("POST {static_role} reveal="), 403).await;
+    user.api.expect(&format!("POST {static_role}&do=static_creds static_creds="), 403).await;
     user.api.expect("GET /ui/leases/database", 403).await;
     let role = format!("{DATABASE}?show=roles&name=reader");
-    user.open(&role).await.lacks("CREATE ROLE").press("issue", &[]).await;
+    user.open(&role).await.lacks("CREATE ROLE").press("creds", &[]).await;
     let (name, password) = (username(&user), output(&user));
     assert!(server.can_log_in(&name, &password));
     let lease = between(&user, "<dt>Lease</dt><dd>", "<");
@@ -130,7 +131,7 @@ async fn database_screen_follows_policies() {
     admin.open("/ui/audit?action=lease").await.shows("revoke lease").shows(&lease);
 
     // A lease belongs to the session that requested it.
-    user.open(&role).await.press("issue", &[]).await;
+    user.open(&role).await.press("creds", &[]).await;
     let count = format!("SELECT count(*) FROM pg_roles WHERE rolname = '{}'", username(&user));
     assert_eq!(server.sql(&count).trim(), "1");
     let saved = backup(&vault).await;
@@ -142,4 +143,53 @@ async fn database_screen_follows_policies() {
     let mut admin = Tab::admin(&copy).await;
     admin.open("/ui/health").await.shows("are paused").press("resume", &[]).await;
     admin.shows("<dt>Leases</dt>").lacks("are paused");
+}
+
+#[tokio::test]
+async fn an_edit_sends_only_what_was_changed() {
+    let vault = Vault::start(&[]);
+    let mut admin = Tab::admin(&vault).await;
+    enable(&mut admin, "team/transit", "transit", TRANSIT).await;
+    send(&vault, ADMIN, "POST team/transit/keys/orders", json!({"auto_rotate_period": "48h"}), 200).await;
+    admin.open(&format!("{TRANSIT}?name=orders&do=key_config")).await.shows("value=\"2d\"");
+    send(&vault, ADMIN, "POST team/transit/keys/orders/config", json!({"auto_rotate_period": "72h"}), 200)
+        .await;
+    admin.press("save", &[("deletion_allowed", "true"), ("exportable", "true")]).await.shows("3 days");
+    admin.open(&format!("{TRANSIT}?name=orders&do=key_export")).await.press("key_export", &[]).await;
+    let exported =
+        send(&vault, ADMIN, "GET team/transit/export/encryption-key/orders", json!(null), 200).await;
+    assert_eq!(exported["data"]["keys"]["1"], output(&admin));
+    let records = audit_records(&vault, "transit.key_export").await;
+    assert_eq!(Vec::from_iter(records.iter().map(|record| record["name"].clone())), ["orders", "orders"]);
+    admin.open(&format!("{TRANSIT}?name=orders&do=key_delete")).await.press("key_delete", &[]).await;
+    admin.shows("There are no keys");
+}
+
+#[tokio::test]
+async fn totp_screen_is_derived_from_its_routes() {
+    const TOTP: &str = "/ui/engines/totp";
+    let vault = Vault::start(&[]);
+    let mut admin = Tab::admin(&vault).await;
+    enable(&mut admin, "totp", "totp", TOTP).await;
+    let (new, key) = (format!("{TOTP}?do=new"), format!("{TOTP}?name=mail"));
+    admin
+        .open(&new)
+        .await
+        .press("create", &[("name", "mail"), ("key", "CANARY01"), ("issuer", "Postbox")])
+        .await;
+    admin.expect(400, "Postbox").lacks("CANARY");
+    admin.press("create", &[("generate", "true"), ("account_name", "ops")]).await;
+    admin.shows("data:image/png;base64,iVBOR").shows("otpauth://totp/Postbox:ops");
+    admin.open(&new).await.press("create", &[("name", "mail"), ("key", "MFRGGZDF")]).await;
+    admin.expect(400, "already exists").open(TOTP).await.shows("Postbox");
+
+    let token = token_with(&vault, "support", &[("totp/code/mail", "read"), ("totp/keys/", "list")]).await;
+    let mut user = Tab::new(&vault, &token).await;
+    user.open(TOTP).await.shows("name=mail").lacks("Postbox").lacks("New key");
+    user.open(&key).await.lacks("Validate").lacks("Delete");
+    assert!(audit_records(&vault, "totp.code_generate").await.is_empty(), "opening a page discloses nothing");
+    let code = output(user.press("code_generate", &[]).await);
+    user.api.expect(&format!("POST {key}&do=key_delete key_delete="), 403).await;
+    admin.open(&format!("{key}&do=code_validate")).await.press("code_validate", &[("code", &code)]).await;
+    admin.shows("The code is valid").press("code_validate", &[]).await.expect(400, "already used");
 }

@@ -1,4 +1,4 @@
-//! The commands of secrets engines, which all need feature level [`ENGINES_SINCE`](crate::state::ENGINES_SINCE).
+//! The commands of secrets engines, which need at least feature level [`ENGINES_SINCE`](crate::state::ENGINES_SINCE).
 
 use minicbor::{Decode, Encode};
 
@@ -17,9 +17,35 @@ pub enum EngineCommand {
     ReleaseLeases(#[n(0)] ReleaseLeases),
     #[n(3)]
     SetPause(#[n(0)] SetEnginePause),
+    /// Applied like `ChangeRows`.
+    #[n(110)]
+    ChangeRowsFor(#[n(0)] RowPurpose, #[n(1)] ChangeEngineRows),
+}
+
+/// What a route declares about its transactions. It decides their use of a nearly full disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum RowPurpose {
+    #[n(0)]
+    Removal,
+    #[n(1)]
+    Upkeep,
+}
+
+impl RowPurpose {
+    /// The feature level of [`EngineCommand::ChangeRowsFor`].
+    pub const SINCE: u32 = 14;
 }
 
 impl EngineCommand {
+    #[must_use]
+    pub fn change_rows(purpose: Option<RowPurpose>, change: ChangeEngineRows) -> EngineCommand {
+        match purpose {
+            Some(purpose) => EngineCommand::ChangeRowsFor(purpose, change),
+            None => EngineCommand::ChangeRows(change),
+        }
+    }
+
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,
@@ -27,7 +53,9 @@ impl EngineCommand {
     ) -> Result<Outcome, StateFault> {
         match self {
             EngineCommand::Enable(command) => command.apply(now, rows),
-            EngineCommand::ChangeRows(command) => command.apply(now, rows),
+            EngineCommand::ChangeRows(command) | EngineCommand::ChangeRowsFor(_, command) => {
+                command.apply(now, rows)
+            }
             EngineCommand::ReleaseLeases(command) => command.apply(now, rows),
             EngineCommand::SetPause(command) => command.apply(now, rows),
         }

@@ -1,75 +1,120 @@
 //! `/ui/engines` lists the mounts of secrets engines, and `/ui/engines/{mount}` is the screen of one.
 //!
-//! A request has one audit record, so it calls its engine at most once.
+//! Every page is derived from the engine's routes. `?show=` selects a kind of item, `?name=` an item, and `?do=` the form of
+//! a route. A request has one audit record, so it calls at most one route, and only inspects what it shows beside that.
 
-mod database;
+mod form;
+mod item;
 pub(crate) mod leases;
-mod transit;
+mod listing;
+mod output;
 
+use axum::http::StatusCode;
 use hyperion_vault_app::engines::{EngineCall, EngineMount, EngineReply};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_engine::Verb;
-use hyperion_vault_engine::fields::Fields;
+use hyperion_vault_engine::{Engine, Field, Placement, Resource, Route, Verb};
 use hyperion_vault_pipeline::Call;
-use serde_json::{Value, json};
-use zeroize::Zeroizing;
 
-use super::PAGE_ROWS;
-use super::links::{self, ENGINES};
-use crate::display;
-use crate::failure::{HandlerError, HandlerResult, sentence};
+use self::output::Data;
+use super::links::{self, Area, ENGINES};
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::frontend::WebUi;
+use crate::response::{render_mode, render_view};
 use crate::session::User;
-use crate::view::{AdminPage, Block, Link, Lookup, Row, Table, query_string};
+use crate::view::{EnginePage, Grid, Link, Pane, Row, query_string};
 
 const NO_SUCH_PAGE: AppError = AppError::NotFound("no such page");
-const SEE_OTHER: u16 = 303;
+/// The value of `?do=` that creates an item.
+const NEW: &str = "new";
 
 pub(crate) async fn list(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let [from] = call.query(["from"])?;
     let mut rows = Vec::new();
     for mount in ui.engines.mounts(&user.principal)? {
-        let description = ui.kv_mounts.record(&mount.id)?.and_then(|record| record.settings.description);
+        let (name, purpose) = ui.engines.of_kind(mount.kind).ok_or(NO_SUCH_PAGE)?.description();
+        let own = ui.kv_mounts.record(&mount.id)?.and_then(|record| record.settings.description);
+        let own = own.map(|text| text.to_string()).filter(|text| !text.is_empty());
         let link = Link::new(format!("{}/", mount.path), links::engine(&mount.path));
-        rows.push(Row::new(link, [mount.kind.to_owned(), description.unwrap_or_default().to_string()]));
+        rows.push(Row::new(link, [name.to_owned(), own.unwrap_or_else(|| purpose.to_owned())]));
     }
-    let table = Table {
-        title: "Mounts",
-        columns: &["Path", "Type", "Description"],
-        rows,
-        empty: "You have no access to any secrets engine.",
-        links: Vec::new(),
-    };
-    let parent = Link::new("Secrets", "/ui/secrets/");
-    let mut page = AdminPage::new(&user, call, parent, "Engines", ENGINES.to_owned());
-    page.blocks.push(Block::Table(table.paged(from.as_deref(), ENGINES)));
+    let mut page = EnginePage::new(&user, call, "Engines", ENGINES.to_owned());
+    page.primary = user.manages(Area::Mounts).then(|| Link::new("New mount", "/ui/kv-mount"));
+    let grid = Grid::new("Mounts", &["Path", "Type", "Description"], rows).paged(from.as_deref(), ENGINES);
+    page.panes
+        .push(Pane::List(Grid { empty: "You have no access to any secrets engine.".to_owned(), ..grid }));
     page.respond(call)
 }
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let screen = Screen::requested(ui, &user, call)?;
-    match screen.mount.kind {
-        "transit" => transit::show(&screen, call).await,
-        "database" => database::show(&screen, call).await,
-        kind => {
-            let mut page = screen.mount_page(call);
-            page.blocks.push(Block::Text(format!("Use the CLI or the API for {kind} mounts.")));
-            page.respond(call)
-        }
+    if screen.name.is_empty() && screen.action.is_empty() {
+        return listing::show(&screen, call).await;
     }
+    item::show(&screen, call).await
 }
 
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let screen = Screen::requested(ui, &user, call)?;
-    match screen.mount.kind {
-        "transit" => transit::submit(&screen, &form, call).await,
-        "database" => database::submit(&screen, &form, call).await,
-        _ => Err(NO_SUCH_PAGE.into()),
+    item::submit(&screen, &form, call).await
+}
+
+impl EnginePage {
+    fn new(user: &User, call: &Call, title: impl Into<String>, address: String) -> EnginePage {
+        EnginePage {
+            frame: user.frame(call),
+            crumbs: Vec::new(),
+            title: title.into(),
+            is_name: false,
+            subtitle: String::new(),
+            address,
+            primary: None,
+            buttons: Vec::new(),
+            menu: Vec::new(),
+            problem: None,
+            panes: Vec::new(),
+            settings: Vec::new(),
+            reveals: false,
+        }
+    }
+
+    fn respond(&self, call: &Call) -> HandlerResult {
+        render_view(StatusCode::OK, self, render_mode(&call.headers))
+    }
+
+    fn reject(mut self, error: AppError, call: &Call) -> HandlerResult {
+        let Problem { status, message } = HandlerError::from(error).into_problem()?;
+        self.problem = Some(message);
+        render_view(status, &self, render_mode(&call.headers))
+    }
+}
+
+impl Grid {
+    fn new(title: &str, columns: &[&str], rows: Vec<Row>) -> Grid {
+        let columns = columns.iter().map(|column| (*column).to_owned()).collect();
+        Grid { title: title.to_owned(), columns, rows, ..Grid::default() }
+    }
+
+    fn paged(self, from: Option<&str>, address: &str) -> Grid {
+        let (rows, next) = super::page_of(self.rows, from, address);
+        Grid { rows, links: Vec::from_iter(next), ..self }
+    }
+}
+
+/// A kind of item, with the route that lists it.
+#[derive(Clone, Copy)]
+struct Collection {
+    resource: &'static Resource,
+    listing: &'static Route,
+}
+
+impl Collection {
+    /// The value of `?show=`.
+    fn code(self) -> String {
+        self.resource.plural.replace(' ', "-")
     }
 }
 
@@ -78,13 +123,14 @@ struct Screen<'a> {
     ui: &'a WebUi,
     user: &'a User,
     mount: EngineMount,
-    /// Selects a tab or an operation.
-    show: String,
-    /// A key, role or connection.
+    engine: &'a dyn Engine,
+    /// `None` if the engine lists nothing.
+    collection: Option<Collection>,
     name: String,
+    action: String,
     /// The last entry of the previous page.
     after: String,
-    /// The version of a key.
+    /// Selects a public key.
     version: String,
     /// The first row of a table that is paged by position.
     from: String,
@@ -94,38 +140,108 @@ impl<'a> Screen<'a> {
     fn requested(ui: &'a WebUi, user: &'a User, call: &mut Call) -> Result<Screen<'a>, HandlerError> {
         let mount = ui.engines.select(&user.principal, &call.parameter)?;
         call.audit.set_mount(Some(&mount.path));
-        let [show, name, after, version, from] =
-            call.query(["show", "name", "after", "version", "from"])?.map(Option::unwrap_or_default);
-        Ok(Screen { ui, user, mount, show, name: parse_name(&name)?.to_owned(), after, version, from })
+        let engine = ui.engines.of_kind(mount.kind).ok_or(NO_SUCH_PAGE)?;
+        let [show, name, action, after, version, from] =
+            call.query(["show", "name", "do", "after", "version", "from"])?.map(Option::unwrap_or_default);
+        let name = parse_name(&name)?.to_owned();
+        let mut screen =
+            Screen { ui, user, mount, engine, collection: None, name, action, after, version, from };
+        let all = screen.collections();
+        screen.collection = match show.as_str() {
+            "" => all.iter().find(|each| screen.is_useful(**each)).or(all.first()).copied(),
+            _ => Some(all.into_iter().find(|each| each.code() == show).ok_or(NO_SUCH_PAGE)?),
+        };
+        Ok(screen)
+    }
+
+    fn collections(&self) -> Vec<Collection> {
+        let listings = self.engine.routes().iter().filter(|route| route.verb == Verb::List);
+        listings.filter_map(|listing| Some(Collection { resource: listing.resource?, listing })).collect()
+    }
+
+    /// Whether the user may do anything with items of this kind.
+    fn is_useful(&self, collection: Collection) -> bool {
+        let mut routes = self.engine.routes().iter().filter(|route| is_about(route, collection));
+        self.allows(collection.listing, "")
+            || routes.any(|route| self.user.principal.acl.has_access_under(&self.folder(route)))
+    }
+
+    /// Returns the path of a route as policies name it, up to its first placeholder.
+    fn folder(&self, route: &Route) -> String {
+        format!("{}/{}", self.mount.path, route.pattern.split('{').next().unwrap_or_default())
+    }
+
+    /// Returns the route that describes or creates an item: the one directly below the listing.
+    fn item_route(&self, verb: Verb) -> Option<&'static Route> {
+        let folder = self.collection?.listing.pattern;
+        self.engine
+            .routes()
+            .iter()
+            .find(|route| route.verb == verb && route.pattern.strip_suffix("/{}") == Some(folder))
+    }
+
+    /// Returns the routes that have a form on the page of the item, or of the mount if no item is named.
+    fn actions(&self) -> Vec<&'static Route> {
+        let mut found: Vec<&'static Route> = Vec::new();
+        for route in self.engine.routes() {
+            let belongs = match self.collection.filter(|_| !self.name.is_empty()) {
+                Some(collection) => is_about(route, collection) && Some(route) != self.item_route(Verb::Read),
+                None => {
+                    route.verb != Verb::List
+                        && (route.resource.is_none() || !route.path_fields().contains(&Field::NAME))
+                }
+            };
+            let is_first =
+                self.engine.routes().iter().find(|other| other.action == route.action) == Some(route);
+            if belongs && is_first && route.placement != Placement::Hidden && !route.takes_raw_body {
+                found.push(route);
+            }
+        }
+        found.sort_by_key(|route| (route.only_removes, route.verb == Verb::Delete));
+        found
     }
 
     fn address(&self, query: &[(&str, &str)]) -> String {
-        format!("{}{}", links::engine(&self.mount.path), query_string(query).trim_end_matches('?'))
+        let show = self.collection.map(Collection::code).unwrap_or_default();
+        self.address_in(&show, query)
     }
 
-    fn mount_link(&self, show: &str) -> Link {
-        Link::new(&self.mount.path, self.address(&[("show", show)]))
+    fn address_in(&self, show: &str, query: &[(&str, &str)]) -> String {
+        let query = query_string(&[[("show", show)].as_slice(), query].concat());
+        format!("{}{}", links::engine(&self.mount.path), query.trim_end_matches('?'))
     }
 
-    /// Returns an empty page about the whole mount.
-    fn mount_page(&self, call: &Call) -> AdminPage {
-        let title = format!("{}/", self.mount.path);
-        AdminPage::new(self.user, call, Link::new("Engines", ENGINES), title, self.address(&[]))
+    fn link_to(&self, route: &Route) -> Link {
+        let label = if route.edits && !self.name.is_empty() { "Edit" } else { route.title };
+        Link::new(label, self.address(&[("name", &self.name), ("do", code(route))]))
     }
 
-    /// Returns an empty page about the named entry of the tab `show`.
-    fn entry_page(&self, show: &str, call: &Call) -> AdminPage {
-        let address = self.address(&[("show", show), ("name", &self.name)]);
-        AdminPage::new(self.user, call, self.mount_link(show), &self.name, address)
+    /// Returns an empty page about the item, or about the mount if no item is named.
+    fn page(&self, call: &Call) -> EnginePage {
+        let address = self.address(&[("name", &self.name)]);
+        let mut page = EnginePage::new(self.user, call, format!("{}/", self.mount.path), address);
+        page.is_name = true;
+        page.crumbs.push(Link::new("Engines", ENGINES));
+        match self.collection.filter(|_| !self.name.is_empty()) {
+            Some(collection) => {
+                page.title.clone_from(&self.name);
+                page.crumbs.push(Link::new(&self.mount.path, self.address_in("", &[])));
+                page.crumbs.push(Link::new(collection.resource.plural, self.address(&[])));
+            }
+            None => self.engine.description().1.clone_into(&mut page.subtitle),
+        }
+        page
     }
 
-    /// Returns the path of the named entry in `folder`.
-    fn entry(&self, folder: &str) -> String {
-        format!("{folder}/{}", self.name)
-    }
-
-    fn allows(&self, verb: Verb, path: &str) -> bool {
-        self.ui.engines.allows(&self.user.principal, &self.mount, verb, path)
+    /// Whether the user may call a route for the item `name`, with some value of its other path parameters.
+    fn allows(&self, route: &Route, name: &str) -> bool {
+        let choices = route.path_fields().iter().flat_map(form::choices).copied();
+        choices.chain(["-"]).any(|other| {
+            let path = route.path(|field| {
+                if *field == Field::NAME && !name.is_empty() { name } else { other }.to_owned()
+            });
+            self.ui.engines.allows(&self.user.principal, &self.mount, route.verb, &path)
+        })
     }
 
     async fn send(
@@ -139,66 +255,24 @@ impl<'a> Screen<'a> {
         self.ui.engines.call(EngineCall { caller, client, mount, verb, path, body }, &mut call.audit).await
     }
 
-    /// Reads the settings of the named entry, and adds any warnings to `page`. Returns `None` if that is not allowed.
-    async fn settings(
-        &self,
-        folder: &str,
-        page: &mut AdminPage,
-        call: &mut Call,
-    ) -> Result<Option<Value>, AppError> {
-        let path = self.entry(folder);
-        if !self.allows(Verb::Read, &path) {
-            page.blocks.push(Block::Text("You are not allowed to read its settings.".to_owned()));
-            return Ok(None);
-        }
-        let reply = self.send(Verb::Read, &path, &[], call).await?;
-        page.blocks.extend(warnings(&reply).map(Block::Warning));
-        data(&reply).map(Some)
-    }
-
-    /// Returns one page of a listing. A form to open an entry by name is added if the page does not have all of them.
-    async fn listing(&self, listing: &Listing, call: &mut Call) -> Result<Vec<Block>, AppError> {
-        let Listing { show, folder, title, label, empty } = *listing;
-        let lookup = Block::Lookup(Lookup { label, address: self.address(&[]), show });
-        if !self.allows(Verb::List, folder) {
-            let text = format!("You are not allowed to list the {}. Enter a name.", title.to_lowercase());
-            return Ok(vec![Block::Text(text), lookup]);
-        }
-        let mut names = self.names(folder, call).await?;
-        let has_more = names.len() > PAGE_ROWS;
-        names.truncate(PAGE_ROWS);
-        let next = names.last().filter(|_| has_more);
-        let next = next.map(|last| Link::new("Next page", self.address(&[("show", show), ("after", last)])));
-        let row =
-            |name: &String| Row::new(Link::new(name, self.address(&[("show", show), ("name", name)])), []);
-        let rows = names.iter().map(row).collect();
-        let table =
-            Block::Table(Table { title, columns: &["Name"], rows, empty, links: Vec::from_iter(next) });
-        Ok(if has_more || !self.after.is_empty() { vec![table, lookup] } else { vec![table] })
-    }
-
-    /// Returns one name more than fits on a page, if there is one.
-    async fn names(&self, folder: &str, call: &mut Call) -> Result<Vec<String>, AppError> {
-        let after = Some(&self.after).filter(|after| !after.is_empty());
-        let body = json!({"after": after, "limit": PAGE_ROWS + 1}).to_string();
-        match self.send(Verb::List, folder, body.as_bytes(), call).await {
-            Ok(reply) => Ok(texts(data(&reply)?.get("keys"))),
-            Err(AppError::NotFound(_)) => Ok(Vec::new()),
+    /// Returns `None` if the settings don't exist, or the user may not read them.
+    async fn inspect(&self, route: &Route, name: &str, call: &mut Call) -> Result<Option<Data>, AppError> {
+        let path = route.path(|_| name.to_owned());
+        match self.ui.engines.inspect(&self.user.principal, &self.mount, &path, &mut call.audit).await {
+            Ok(response) => Data::parse(&response).map(Some),
+            Err(AppError::Denied { .. } | AppError::NotFound(_)) => Ok(None),
             Err(error) => Err(error),
         }
     }
 }
 
-/// The keys, roles or connections of a mount.
-#[derive(Clone, Copy)]
-struct Listing {
-    /// The value of `?show=`.
-    show: &'static str,
-    folder: &'static str,
-    title: &'static str,
-    /// Labels the input for a name.
-    label: &'static str,
-    empty: &'static str,
+fn is_about(route: &Route, collection: Collection) -> bool {
+    route.resource == Some(collection.resource) && route.path_fields().contains(&Field::NAME)
+}
+
+/// Returns the value of `?do=` for a route, which is also the name of its button.
+fn code(route: &Route) -> &'static str {
+    route.action.rsplit('.').next().unwrap_or(route.action)
 }
 
 /// A name with a slash would select another route of the engine.
@@ -207,67 +281,4 @@ fn parse_name(name: &str) -> Result<&str, AppError> {
         return Err(AppError::Invalid("a name must not contain a slash".to_owned()));
     }
     Ok(name.trim())
-}
-
-fn body(reply: &EngineReply) -> Result<&[u8], AppError> {
-    let data = reply.response.data.as_ref();
-    data.map(|data| data.as_slice()).ok_or_else(|| AppError::internal("an engine returned no data"))
-}
-
-/// Parses a response that contains no secret.
-fn data(reply: &EngineReply) -> Result<Value, AppError> {
-    serde_json::from_slice(body(reply)?).map_err(AppError::internal)
-}
-
-/// Returns one field of a response without copying the others, which may be secret.
-fn field(reply: &EngineReply, name: &'static str) -> Result<Zeroizing<String>, AppError> {
-    let text =
-        Fields::parse(body(reply)?).and_then(|fields| fields.text(name)).map_err(AppError::internal)?;
-    text.map(Zeroizing::new).ok_or_else(|| AppError::internal(format!("an engine returned no {name}")))
-}
-
-fn warnings(reply: &EngineReply) -> impl Iterator<Item = String> {
-    let of_lease = reply.lease.iter().flat_map(|lease| &lease.warnings);
-    reply.response.warnings.iter().chain(of_lease).map(|warning| sentence(warning))
-}
-
-/// Formats a setting, or each item if it is a list. An absent or empty one has no items.
-fn texts(value: Option<&Value>) -> Vec<String> {
-    match value {
-        None | Some(Value::Null) => Vec::new(),
-        Some(Value::String(text)) if text.is_empty() => Vec::new(),
-        Some(Value::String(text)) => vec![text.clone()],
-        Some(Value::Bool(flag)) => vec![if *flag { "yes" } else { "no" }.to_owned()],
-        Some(Value::Array(items)) => items.iter().flat_map(|item| texts(Some(item))).collect(),
-        Some(other) => vec![other.to_string()],
-    }
-}
-
-type Fact = (&'static str, Vec<Link>);
-
-fn fact(label: &'static str, text: impl Into<String>) -> Fact {
-    (label, vec![Link::plain(text)])
-}
-
-/// Returns the settings that are present. Each of `fields` is a label and a JSON pointer.
-fn facts(settings: &Value, fields: &[(&'static str, &str)]) -> Vec<Fact> {
-    let found = fields.iter().filter_map(|(label, pointer)| Some((*label, settings.pointer(pointer)?)));
-    found.map(|(label, value)| (label, texts(Some(value)).into_iter().map(Link::plain).collect())).collect()
-}
-
-/// Formats a setting in seconds, if it is present. `zero` is the meaning of 0.
-fn duration(settings: &Value, name: &str, zero: &str) -> Option<String> {
-    Some(match settings.get(name)?.as_u64()? {
-        0 => zero.to_owned(),
-        seconds => display::span(Seconds::new(seconds)),
-    })
-}
-
-/// Parses Unix seconds or an RFC 3339 time.
-fn time(value: &Value) -> Option<Timestamp> {
-    let ms = match value {
-        Value::String(text) => u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok()?,
-        number => number.as_u64()?.checked_mul(1_000)?,
-    };
-    Some(Timestamp::from_unix_ms(ms))
 }

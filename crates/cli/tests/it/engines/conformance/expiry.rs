@@ -43,7 +43,8 @@ async fn every_deadline_is_handled() {
     let samples = samples(&vault, &postgres, "").await;
     let scheduled = deadlines(&vault).await;
     let mounts: BTreeSet<_> = scheduled.iter().map(|(_, mount)| mount).collect();
-    assert_eq!(mounts.len(), samples.len(), "each sample needs a lease or deadline within an hour");
+    let timed = samples.iter().filter(|sample| sample.engine.kind() != "totp");
+    assert_eq!(mounts.len(), timed.count(), "each other sample needs a lease or deadline within an hour");
     assert_eq!(postgres.sql(ACCOUNTS).trim(), "1");
     let mut observed = Vec::new();
     for sample in &samples {

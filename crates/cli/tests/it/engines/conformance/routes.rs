@@ -108,7 +108,7 @@ async fn assert_admits(target: Target<'_>, tokens: &mut Tokens, outsider: &Clien
     }
     let token = Some(tokens.with(target.vault, needed).await);
     let from_outside = target.send(outsider, token, "scratch").await.status();
-    assert_eq!(from_outside == 403, target.route.discloses, "{:?}: {from_outside}", target.route);
+    assert_eq!(from_outside == 403, target.route.discloses(), "{:?}: {from_outside}", target.route);
     let response = target.send(&target.vault.http, token, "scratch").await;
     let status = response.status();
     assert!(status != 403 && status != 405 && !status.is_server_error(), "{:?}: {status}", target.route);
@@ -146,7 +146,7 @@ async fn every_route_is_authorized_and_audited() {
     let (samples, mut tokens) = (samples(&vault, &postgres, "").await, Tokens::default());
     for target in targets(&vault, &samples) {
         assert_refuses_missing_capability(target, &mut tokens).await;
-        if matches!(target.route.verb, Verb::Read | Verb::List) && !target.route.discloses {
+        if matches!(target.route.verb, Verb::Read | Verb::List) && !target.route.discloses() {
             assert_discloses_nothing(target).await;
         }
     }

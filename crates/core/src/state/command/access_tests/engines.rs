@@ -325,3 +325,25 @@ fn level_13_encoding_is_stable() {
     let expected = include_str!("../../../../tests/vectors/engine_encodings.txt");
     assert!(expected.lines().skip(1).eq(&encoded), "\n{}\n", encoded.join("\n"));
 }
+
+#[test]
+fn a_declared_purpose_decides_the_use_of_the_reserve() {
+    use crate::state::ReserveUse;
+    use crate::state::command::RowPurpose::{Removal, Upkeep};
+    let insert = put(RULES[0], "a", 0);
+    let delete = RowStep { change: RowChange::Delete, ..insert.clone() };
+    for (purpose, steps, class, level) in [
+        (None, vec![insert.clone(), delete.clone()], ReserveUse::None, 13),
+        (Some(Removal), vec![insert.clone(), delete], ReserveUse::Removal, 14),
+        (Some(Removal), vec![insert.clone()], ReserveUse::None, 14),
+        (Some(Upkeep), vec![insert], ReserveUse::Upkeep, 14),
+    ] {
+        let command = Command::Engine(EngineCommand::change_rows(purpose, change(1, steps)));
+        assert_eq!(
+            (command.reserve_use(&Vault::with_engine().visible_rows()).unwrap(), command.level()),
+            (class, level)
+        );
+    }
+    let encoded = minicbor::to_vec(EngineCommand::ChangeRowsFor(Upkeep, change(1, vec![]))).unwrap();
+    assert_eq!(hex::encode(encoded), "82186e8201845001010101010101010101010101010101f68080");
+}
