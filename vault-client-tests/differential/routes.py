@@ -1,6 +1,5 @@
 """Compares the routes in the vault's source with those that have a generator."""
 
-import itertools
 import re
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,30 +7,37 @@ from pathlib import Path
 from .generators import AREAS
 
 CRATES = Path(__file__).resolve().parents[2] / "crates"
-SOURCE = CRATES / "compat/src"
+TABLE = "compat/src/route.rs"
+AUTH_METHODS = "auth-methods/src"
 METHODS = {"Read": "GET", "List": "LIST", "Write": "POST", "Patch": "PATCH", "Delete": "DELETE"}
 VERB = rf"\(\s*(?:Verb::)?({'|'.join(METHODS)}),\s*"
 # `row(Read, "/v1/sys/mounts/{}", …)` in route.rs.
 TABLE_ROW = re.compile(VERB + r'"/v1/(\w[^"]*)"')
-# `(Read, ["role", name]) => …` in the module of an auth method.
-MANAGEMENT_ARM = re.compile(VERB + r"\[([^\]]*)\]")
-# `(AuthMethod::AppRole, [LOGIN])` in auth.rs.
-LOGIN_ARM = re.compile(r"\(AuthMethod::(\w+), \[LOGIN([^\]]*)\]")
-# Every line that starts a table row, and every match arm with a slice pattern, whatever its form.
+# `Route::new(Read, "role/{}", …)` or `Route::LOGIN` in the module of an auth method.
+AUTH_ROUTE = re.compile(r"Route::\w+" + VERB + r'"([^"]*)"')
+LOGINS = {
+    "Route::LOGIN": ("Write", "login"),
+    "Route::PASSWORD_LOGIN": ("Write", "login/{}"),
+    "Route::BEGIN_SIGN_ON": ("Write", "oidc/auth_url"),
+    "Route::FINISH_SIGN_ON": ("Read", "oidc/callback"),
+}
+# Every line that starts a table row, and every route of an auth method, whatever its form.
 ANY_ROW = re.compile(r"^\s*\w+\((.*), O::\w+\),$", re.MULTILINE)
-ANY_ARM = re.compile(r"^\s*(?:\| )?(\([^\n=]*\[[^\n=]*?\))(?: if .*| =>.*)?$", re.MULTILINE)
+ANY_AUTH_ROUTE = re.compile(r"\bRoute(?:::\w+(?:\([^)]*)?| \{)")
 # `Route::new(Verb::Read, "keys/{}", …)` in an engine's routes.rs.
-ENGINE_ROUTE = re.compile(r"Route::new" + VERB + r'"([^"]*)"')
-ENGINES = ("transit", "database")
+ENGINE_ROUTE = re.compile(r"(?:const (\w+): Route =\s*)?\b[\w:]+" + VERB + r'"([^"]*)"')
+# `SIGN.at("sign/{}/{}")`, another path of a route that a constant holds.
+ENGINE_ALIAS = re.compile(r'(\w+)\s*\.at\("([^"]*)"\)')
+ENGINES = ("totp", "transit", "database")
 
 EXEMPT = {
     # OpenBao maps groups through its identity store instead.
     "LIST auth/jwt/group",
     *(f"{method} auth/jwt/group/{{}}" for method in ("GET", "POST", "DELETE")),
     # These need an external issuer. The examples in ../logins run them against both servers.
-    *(f"POST auth/{method}/login" for method in ("jwt", "kubernetes", "certificate")),
-    "POST auth/{}/oidc/auth_url",
-    "GET auth/{}/oidc/callback",
+    *(f"POST auth/{method}/login" for method in ("jwt", "kubernetes", "cert")),
+    "POST auth/jwt/oidc/auth_url",
+    "GET auth/jwt/oidc/callback",
     # Only the vault keeps disabled mounts.
     "LIST sys/deleted-mounts",
     *(f"{method} sys/deleted-mounts/{{}}" for method in ("POST", "DELETE")),
@@ -46,6 +52,7 @@ EXEMPT = {
     *(f"POST sys/revoke-{mode}/{{}}" for mode in ("prefix", "force")),
     # OpenBao lacks these.
     "POST database/reload/{}",
+    "POST totp/keys/{}/rollback",
     "GET sys/leases/status",
     "POST sys/leases/resume",
     # Always refused here.
@@ -59,7 +66,7 @@ def generated() -> set[str]:
     return {generator.route for area in AREAS for generator in area.generators}
 
 
-def problems(source: Path = SOURCE) -> list[str]:
+def problems(source: Path = CRATES) -> list[str]:
     """Checks both directions, so the test also fails if the source changes into a form that isn't recognized."""
     served, covered = {*_served(source), *_engine_routes()}, generated() | EXEMPT
     return [
@@ -70,43 +77,35 @@ def problems(source: Path = SOURCE) -> list[str]:
 
 
 def _unreadable(source: Path) -> Iterator[str]:
-    for row in ANY_ROW.findall(_code(source / "route.rs")):
+    for row in ANY_ROW.findall(_code(source / TABLE)):
         if not re.fullmatch(VERB + r'"/v1/[^"]*"', f"({row}"):
             yield row
-    for module in (source / "auth").rglob("*.rs"):
-        for arm in ANY_ARM.findall(_code(module)):
-            if not re.fullmatch(MANAGEMENT_ARM.pattern + r"\)", arm):
-                yield arm
+    yield from (code for _, code in _auth_routes(source) if code not in LOGINS and not AUTH_ROUTE.match(code))
 
 
 def _served(source: Path) -> Iterator[str]:
-    for verb, pattern in TABLE_ROW.findall(_code(source / "route.rs")):
+    for verb, pattern in TABLE_ROW.findall(_code(source / TABLE)):
         yield f"{METHODS[verb]} {pattern.replace('{*}', '{}')}"
-    for module in (source / "auth").rglob("*.rs"):
-        method = module.relative_to(source / "auth").parts[0].removesuffix(".rs")
-        for verb, segments in MANAGEMENT_ARM.findall(_code(module)):
-            yield from _expand(f"{METHODS[verb]} auth/{method}", segments)
-    dispatcher = _code(source / "auth.rs")
-    for method, segments in LOGIN_ARM.findall(dispatcher):
-        yield from _expand(f"POST auth/{method.lower()}/login", segments)
-    for verb, segments in MANAGEMENT_ARM.findall(dispatcher):
-        # The other arms only classify routes that were found above.
-        if "LOGIN" not in segments and ".." not in segments:
-            yield from _expand(f"{METHODS[verb]} auth", segments)
+    for method, code in _auth_routes(source):
+        for verb, pattern in [LOGINS[code]] if code in LOGINS else AUTH_ROUTE.findall(code):
+            yield f"{METHODS[verb]} auth/{method}/{pattern.replace('{*}', '{}')}"
+
+
+def _auth_routes(source: Path) -> Iterator[tuple[str, str]]:
+    for module in (source / AUTH_METHODS).rglob("*.rs"):
+        method = module.relative_to(source / AUTH_METHODS).parts[0].removesuffix(".rs")
+        yield from ((method, code) for code in ANY_AUTH_ROUTE.findall(_code(module)))
 
 
 def _engine_routes() -> Iterator[str]:
     for engine in ENGINES:
         code = _code(CRATES / engine / "src/routes.rs")
         routes = ENGINE_ROUTE.findall(code)
-        yield from (f"{METHODS[verb]} {engine}/{pattern}" for verb, pattern in routes)
-        if len(routes) != code.count("Route::new"):
+        yield from (f"{METHODS[verb]} {engine}/{pattern}" for _, verb, pattern in routes)
+        verbs = {name: METHODS[verb] for name, verb, _ in routes}
+        yield from (f"{verbs[name]} {engine}/{pattern}" for name, pattern in ENGINE_ALIAS.findall(code))
+        if len(routes) != code.count(".titled("):
             yield f"an unreadable route of {engine}"
-
-
-def _expand(prefix: str, slice_pattern: str) -> Iterator[str]:
-    segments = (re.findall(r'"([^"]+)"', part) or ["{}"] for part in slice_pattern.split(",") if part.strip())
-    return ("/".join(path) for path in itertools.product([prefix], *segments))
 
 
 def _code(file: Path) -> str:

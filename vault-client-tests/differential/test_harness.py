@@ -16,18 +16,26 @@ from differential.shrink import shrink
 from differential.step import Exchange, Object, Response, Step, load, save
 from differential.world import World
 
+APPROLE = f"{routes.AUTH_METHODS}/approle/routes.rs"
+
+
+def _copy_with_route(copy: Path, file: str, code: str) -> None:
+    for folder in (Path(routes.TABLE).parent, Path(routes.AUTH_METHODS)):
+        shutil.copytree(routes.CRATES / folder, copy / folder)
+    (copy / file).touch()
+    (copy / file).write_text(f"{code}\n{(copy / file).read_text()}")
+
 
 @pytest.mark.parametrize(
     ("file", "code", "route"),
     [
-        ("route.rs", 'row(Read, "/v1/secret/scan/{*}", O::Scan),', "GET secret/scan/{}"),
-        ("auth/approle.rs", '(Write, ["role", name, "tidy"]) => tidy(),', "POST auth/approle/role/{}/tidy"),
-        ("auth.rs", "(AuthMethod::Ldap, [LOGIN, name]) => log_in(),", "POST auth/ldap/login/{}"),
+        (routes.TABLE, 'row(Read, "/v1/secret/scan/{*}", O::Scan),', "GET secret/scan/{}"),
+        (APPROLE, 'Route::secret_ids(Write, "role/{}/tidy"),', "POST auth/approle/role/{}/tidy"),
+        (f"{routes.AUTH_METHODS}/ldap.rs", "Route::PASSWORD_LOGIN,", "POST auth/ldap/login/{}"),
     ],
 )
 def test_a_route_without_a_generator_is_reported(tmp_path: Path, file: str, code: str, route: str) -> None:
-    shutil.copytree(routes.SOURCE, tmp_path, dirs_exist_ok=True)
-    (tmp_path / file).write_text(code + (tmp_path / file).read_text())
+    _copy_with_route(tmp_path, file, code)
     [problem] = routes.problems(tmp_path)
     assert problem.startswith(f"{route} has no generator")
 
@@ -35,18 +43,15 @@ def test_a_route_without_a_generator_is_reported(tmp_path: Path, file: str, code
 @pytest.mark.parametrize(
     ("file", "code"),
     [
-        ("route.rs", "row(Read, SCAN, O::Scan),"),
-        ("auth/approle.rs", '(Read | List, ["tidy"]) => tidy(),'),
-        ("auth/approle.rs", '(_, ["tidy"]) => tidy(),'),
-        ("auth/approle.rs", '(Write, ["role", name] | ["tidy"]) => tidy(),'),
-        ("auth/approle/tidy.rs", '(Write, ["tidy"]) => tidy(),'),
+        (routes.TABLE, "row(Read, SCAN, O::Scan),"),
+        (APPROLE, 'Route::secret_ids(verb, "tidy"),'),
+        (APPROLE, "Route::secret_ids(Write, TIDY),"),
+        (APPROLE, 'Route { pattern: "tidy", ..OTHER },'),
+        (f"{routes.AUTH_METHODS}/approle/tidy.rs", 'Route::secret_ids(Write, "tidy"),'),
     ],
 )
 def test_a_route_in_another_form_is_reported(tmp_path: Path, file: str, code: str) -> None:
-    shutil.copytree(routes.SOURCE, tmp_path, dirs_exist_ok=True)
-    (tmp_path / file).parent.mkdir(exist_ok=True)
-    (tmp_path / file).touch()
-    (tmp_path / file).write_text(f"{code}\n{(tmp_path / file).read_text()}")
+    _copy_with_route(tmp_path, file, code)
     assert len(routes.problems(tmp_path)) == 1
 
 
@@ -191,6 +196,6 @@ def test_a_creation_ttl_may_be_only_one_second_short(secs: int, is_different: bo
 
 
 def test_every_rule_belongs_to_a_documented_difference() -> None:
-    pages = ("vault-api", "transit", "database", "leases")
+    pages = ("vault-api", "totp", "transit", "database", "leases")
     document = "".join((Path(__file__).parents[2] / f"docs/{page}.md").read_text() for page in pages)
     assert [rule.name for rule in RULES if f"\n| {rule.entry} |" not in document] == []

@@ -1,44 +1,37 @@
-//! Auth methods: their configuration, and the logins that exchange credentials for tokens.
-//!
-//! Each method has a module with its role or user settings and its login flow. A successful login issues a service
-//! token in one replicated command. `settings.rs` and `issue.rs` contain the shared code.
+//! The host of auth methods. It authorizes their requests, stores their rows, and issues a token for each client that one
+//! of them verifies, in one replicated command.
 
-mod approle;
-mod certificate;
 mod default_method;
-mod identity_provider;
+mod groups;
+mod host;
 mod issue;
-mod jwt;
-mod kubernetes;
-mod passwords;
+mod manage;
+mod own_password;
 mod renewal;
 mod sealed_text;
+mod secret_ids;
 mod settings;
-mod token_input;
-mod userpass;
+mod target;
+mod verify;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hyperion_vault_auth::Method;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_telemetry::throttle::LogThrottle;
-use tokio::sync::Semaphore;
 
-pub use approle::{AppRoleInput, IssuedSecretId, SecretIdInput};
-pub use certificate::{CertificateRoleInput, CrlInput, PresentedCertificates, decimal_serials};
 pub use default_method::SingleSignOn;
-pub use identity_provider::{IdentityProvider, KubernetesApi, OAuthError, ProviderError, ProviderRequest};
-pub(crate) use jwt::with_group_rights;
-pub use jwt::{GroupInput, JwtConfigInput, JwtRoleInput, KeySource, SignOn, SignOnCallback};
-pub use kubernetes::{KubernetesConfigInput, KubernetesRoleInput};
-pub use settings::{MountedAuthMethod, SettingInput};
-pub use token_input::TokenSettingsInput;
-pub use userpass::{UserInput, VerifiedUser};
+pub use hyperion_vault_auth::{AuthError, OAuthError, PresentedCertificates, SignOn, SignOnCallback};
+pub use manage::{Entry, Mode};
+pub use own_password::VerifiedUser;
+pub use settings::MountedAuthMethod;
 
+pub(crate) use groups::with_group_rights;
 pub(crate) use issue::LOGIN_TTL_DEFAULT;
-pub(crate) use renewal::{current_login_limits, current_login_source};
+pub(crate) use renewal::current_login_limits;
 pub(crate) use sealed_text::reencrypt_credentials;
 
 use crate::auth_settings::AuthSettings;
@@ -47,8 +40,6 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
 use crate::sealing::Sealing;
-use jwt::IssuerKeys;
-use passwords::Passwords;
 
 /// Configures auth methods and handles logins.
 pub struct Logins {
@@ -58,11 +49,7 @@ pub struct Logins {
     settings: Arc<AuthSettings>,
     sealing: Arc<Sealing>,
     entropy: Arc<dyn Entropy>,
-    provider: Arc<dyn IdentityProvider>,
-    issuer_keys: IssuerKeys,
-    passwords: Passwords,
-    /// Limits concurrent `TokenReview` requests.
-    reviews: Semaphore,
+    methods: Vec<Arc<dyn Method>>,
     refusals: LogThrottle,
 }
 
@@ -98,6 +85,17 @@ impl LoginError {
     }
 }
 
+impl From<AuthError> for LoginError {
+    fn from(error: AuthError) -> LoginError {
+        match error {
+            AuthError::WrongCredentials(message) => LoginError::WrongCredentials(message),
+            AuthError::NotAdmitted { detail, reason } => LoginError::NotAdmitted { detail, reason },
+            AuthError::UnknownRole(message) => LoginError::UnknownRole(message),
+            other => LoginError::App(other.into()),
+        }
+    }
+}
+
 impl From<ChangeError> for LoginError {
     fn from(error: ChangeError) -> LoginError {
         LoginError::App(error.into())
@@ -118,20 +116,17 @@ impl Logins {
         settings: Arc<AuthSettings>,
         sealing: Arc<Sealing>,
         entropy: Arc<dyn Entropy>,
-        provider: Arc<dyn IdentityProvider>,
+        methods: Vec<Arc<dyn Method>>,
     ) -> Logins {
         Logins {
             acls: ServiceAcls::default(),
-            issuer_keys: IssuerKeys::new(Arc::clone(&provider)),
-            passwords: Passwords::default(),
-            reviews: Semaphore::new(kubernetes::CONCURRENT_REVIEWS_MAX),
             refusals: LogThrottle::default(),
             replica,
             grants,
             settings,
             sealing,
             entropy,
-            provider,
+            methods,
         }
     }
 

@@ -8,23 +8,24 @@ mod snippet;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtKeys, KubernetesConfig, SettingName};
+use hyperion_vault_auth::form::Submission;
+use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Acl, Action, Operation, PathPattern, Principal, Rule, call};
+use serde_json::Value;
 
 pub use questions::{Answers, Provider, Question, Style};
 
-use crate::auth_settings::{AuthSettings, auth_name};
+use crate::auth_settings::auth_name;
 use crate::error::AppError;
-use crate::logins::{KeySource, Logins, SettingInput};
+use crate::logins::{Entry, Logins, Mode};
 use crate::mounts::{MountChange, Mounts};
 use crate::roles::{NewRole, Roles};
 use recipe::Recipe;
 
 pub struct Setup {
     pub logins: Arc<Logins>,
-    pub settings: Arc<AuthSettings>,
     pub auth_methods: Mounts,
     pub roles: Roles,
 }
@@ -132,72 +133,50 @@ impl Run<'_> {
         answers: &Answers,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let (settings, logins, name) = (&self.setup.settings, &self.setup.logins, answers.get("login_role"));
+        let logins = &self.setup.logins;
+        let mounted = logins.mounted(self.path.as_str())?.ok_or(AppError::NotFound("no such auth method"))?;
+        let config = Entry { mounted: &mounted, caller: self.caller, pattern: "config", name: "" };
+        let (fields, difference) = recipe.provider_fields;
         audit.restart();
-        match recipe {
-            Recipe::Kubernetes { config, role } => {
-                let own = SettingName::<KubernetesConfig>::for_mount(self.path.clone());
-                match settings.named(&own)? {
-                    Some(old) if old.host == config.host.trim_end_matches('/') => {}
-                    Some(_) => return Err(self.taken("another API server")),
-                    None => {
-                        logins
-                            .write_kubernetes_config(&settings.permit_write(self.caller, own)?, config, audit)
-                            .await?
-                    }
-                }
-                self.create("login role", name, &**role, audit).await
-            }
-            Recipe::Jwt { config, role, group } => {
-                let own = SettingName::<JwtConfig>::for_mount(self.path.clone());
-                let is_same = |old: &JwtConfig| match (&old.keys, &config.keys) {
-                    (JwtKeys::Discovery(old_url), KeySource::Discovery { url, .. }) => {
-                        old_url == url && old.client_id == config.client_id
-                    }
-                    _ => false,
-                };
-                match settings.named(&own)? {
-                    Some(old) if is_same(&old) => {}
-                    Some(_) => return Err(self.taken("another issuer or client")),
-                    None => {
-                        logins
-                            .write_jwt_config(&settings.permit_write(self.caller, own)?, config, audit)
-                            .await?
-                    }
-                }
-                self.create("login role", config.default_role.as_deref().unwrap_or(name), &**role, audit)
-                    .await?;
-                match group {
-                    Some(group) => self.create("group mapping", answers.get("group"), group, audit).await,
-                    None => Ok(()),
-                }
+        match logins.read(config, Mode::Api, audit).await? {
+            Some(old)
+                if fields.iter().all(|field| text(old.get(field)) == text(recipe.config.get(field))) => {}
+            Some(_) => return Err(self.taken(difference)),
+            None => {
+                let conflict = &self.taken(difference).to_string();
+                logins.write(config, &recipe.config, Mode::Create { conflict }, audit).await?;
             }
         }
+        let name =
+            recipe.config.get("default_role").and_then(Value::as_str).unwrap_or(answers.get("login_role"));
+        self.create("login role", Entry { pattern: "role/{}", name, ..config }, &recipe.role, audit).await?;
+        let Some(group) = &recipe.group else { return Ok(()) };
+        self.create(
+            "group mapping",
+            Entry { pattern: "group/{*}", name: answers.get("group"), ..config },
+            group,
+            audit,
+        )
+        .await
     }
 
     /// Creates a setting, unless an equal one exists.
-    async fn create<I: SettingInput<Setting: PartialEq>>(
+    async fn create(
         &mut self,
         noun: &str,
-        name: &str,
-        input: &I,
+        entry: Entry<'_>,
+        fields: &Submission,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let (settings, label) = (&self.setup.settings, format!("the {noun} {}/{name}", self.path));
-        let name = SettingName::<I::Setting>::parse(self.path.clone(), name);
-        let name = name.map_err(|error| AppError::Invalid(format!("the name of the {noun} {error}")))?;
-        if settings.named(&name)? == Some(input.apply(None)?) {
-            return Ok(());
+        hyperion_vault_auth::name(&format!("the name of the {noun}"), entry.name)?;
+        let (logins, label) = (&self.setup.logins, format!("the {noun} {}/{}", self.path, entry.name));
+        let conflict = &format!("{label} exists with other settings; edit it, or name another {noun}");
+        let is_new = logins.read(entry, Mode::Api, audit).await?.is_none();
+        if is_new {
+            audit.restart();
         }
-        let create = |old: Option<I::Setting>| match old {
-            Some(_) => Err(AppError::Conflict(format!(
-                "{label} exists with other settings; edit it, or name another {noun}"
-            ))),
-            None => input.apply(None),
-        };
-        audit.restart();
-        settings.write(&settings.permit_write(self.caller, name)?, audit, create).await?;
-        self.created.push(label);
+        logins.write(entry, fields, Mode::Create { conflict }, audit).await?;
+        self.created.extend(is_new.then_some(label));
         Ok(())
     }
 
@@ -207,4 +186,8 @@ impl Run<'_> {
             self.path
         ))
     }
+}
+
+fn text(value: Option<&Value>) -> &str {
+    value.and_then(Value::as_str).unwrap_or_default()
 }

@@ -1,21 +1,13 @@
 //! `auth/MOUNT/…`: logins and auth method configuration. Operators choose mount names, so the mount is looked up first
-//! and its auth method interprets the rest of the path.
+//! and the rest of the path is matched against the routes that its auth method declares.
 
-mod approle;
-mod cert;
-mod jwt;
-mod kubernetes;
-mod management;
-pub(crate) mod sign_on;
-mod token_fields;
-mod userpass;
-
-use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::logins::{LoginError, MountedAuthMethod, Origin};
+use hyperion_vault_app::logins::{Entry, LoginError, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
-use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_auth::{Credential, Purpose, Response, SignOn, SignOnCallback, required};
 use hyperion_vault_pipeline::{Admission, Call, Freshness, RequestError, Route};
 use serde::Serialize;
+use serde_json::json;
+use zeroize::Zeroizing;
 
 use crate::error::invalid;
 use crate::fields::Fields;
@@ -23,8 +15,7 @@ use crate::operation::Operation;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Access, Endpoint, Row, Verb};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, fallback};
-use management::ManagementRequest;
+use crate::{VaultApi, fallback, query};
 
 /// Matches the paths of all auth methods except `token`, whose routes are in the main table.
 const PATTERN: &str = "/v1/auth/{*}";
@@ -94,105 +85,119 @@ pub(crate) fn method_path(path: &str) -> Option<&str> {
         .filter(|rest| !matches!(rest.split('/').next(), Some("token")) && !rest.is_empty())
 }
 
-/// An enabled auth method and the path segments after its mount.
-struct AuthTarget {
-    mounted: MountedAuthMethod,
-    rest: Vec<String>,
-}
-
-impl AuthTarget {
-    fn find(api: &VaultApi, call: &Call) -> Result<Option<AuthTarget>, RequestError> {
-        let Some(mounted) = api.logins.containing(&call.parameter)? else { return Ok(None) };
-        let rest = call.parameter.split('/').skip(mounted.name().as_str().split('/').count());
-        Ok(Some(AuthTarget { mounted, rest: rest.map(str::to_owned).collect() }))
-    }
-
-    /// Borrows the segments for matching against slice patterns.
-    fn rest(&self) -> Vec<&str> {
-        self.rest.iter().map(String::as_str).collect()
-    }
-}
-
 /// Dispatches a management request to the auth method at its mount.
 pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = match matched.verb {
         Verb::Write => matched.body(call).await?,
         _ => (call.principal()?, Vec::new().into()),
     };
-    let Some(target) = AuthTarget::find(api, call)? else {
+    let path = call.parameter.clone();
+    let Some((mounted, route)) = api.logins.resolve(matched.verb, &path)? else {
         return fallback::no_such_path(api, matched, call).await;
     };
-    let request = ManagementRequest {
-        api,
-        caller,
-        verb: matched.verb,
-        target: &target,
-        fields: &Fields::parse(&body)?,
+    let fields = Fields::parse(&body)?;
+    let Some((route, name)) = route else { return Ok(unsupported()) };
+    let entry = Entry { mounted: &mounted, caller: &caller, pattern: route.pattern, name };
+    let (response, warnings) =
+        api.logins.manage(route.verb, entry, (&fields, Mode::Api), &mut call.audit).await?;
+    let reply = match response {
+        Response::Empty => Reply::no_content(),
+        Response::NotFound => Reply::not_found(),
+        Response::Data(json) => Reply::data(json),
+        Response::SecretId(json, accessor) => Reply::secret_id(json, accessor),
+        Response::Keys(keys) => keys_reply(&keys),
     };
-    let audit = &mut call.audit;
-    match target.mounted.method() {
-        AuthMethod::AppRole => approle::manage(&request, audit).await,
-        AuthMethod::Jwt => jwt::manage(&request, audit).await,
-        AuthMethod::Kubernetes => kubernetes::manage(&request, audit).await,
-        AuthMethod::UserPass => userpass::manage(&request, audit).await,
-        AuthMethod::Certificate => cert::manage(&request, audit).await,
-        AuthMethod::Token => Ok(unsupported()),
-    }
+    Ok(reply.with_warnings(warnings))
 }
 
+/// Handles the routes that need no token.
 pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
-    let Some(target) = AuthTarget::find(api, call)? else {
+    let path = call.parameter.clone();
+    let Some((mounted, route)) = api.logins.resolve(matched.verb, &path)? else {
         return fallback::no_such_path(api, matched, call).await;
     };
-    let body = call.bytes().await?;
-    let request = (api, &target.mounted, body.as_slice());
+    let Some((route, name)) = route else { return Ok(unsupported()) };
     let origin = Origin { path: &matched.path, client: call.client, session_max: None };
-    let result = match (target.mounted.method(), target.rest().as_slice()) {
-        (AuthMethod::AppRole, [LOGIN]) => approle::log_in(request, origin, &mut call.audit).await?,
-        (AuthMethod::Jwt, [LOGIN]) => jwt::log_in(request, origin, &mut call.audit).await?,
-        (AuthMethod::Kubernetes, [LOGIN]) => {
-            let result = kubernetes::log_in(request, origin, &mut call.audit).await?;
-            // Kubernetes auth clients expect 403 for a rejected login.
-            if let Err(LoginError::NotAdmitted { reason, .. }) = &result {
-                return Ok(Reply::errors(403, &[reason]));
-            }
-            result
+    let login = Login { api, mounted: &mounted, origin };
+    let result = match route.purpose {
+        Purpose::Login => login.with_request(call).await?,
+        Purpose::PasswordLogin => login.with_password(name, call).await?,
+        Purpose::SignOn if route.verb == Verb::Write => return login.begin_sign_on(call).await,
+        Purpose::SignOn => login.finish_sign_on(call).await?,
+        Purpose::Setting(_) | Purpose::SecretIds => return Ok(unsupported()),
+    };
+    match result {
+        Err(LoginError::NotAdmitted { reason, .. })
+            if api.logins.declaration(mounted.method()).refuses_as_denied =>
+        {
+            Ok(Reply::errors(403, &[&reason]))
         }
-        (AuthMethod::Certificate, [LOGIN]) => {
-            let certificates = call.certificates.clone();
-            let certificates = certificates.as_ref().map_or(&[][..], |chain| &chain.0);
-            cert::log_in(request, certificates, origin, &mut call.audit).await?
-        }
-        _ => return Ok(unsupported()),
-    };
-    login_reply(api, result)
-}
-
-/// Separate from other logins because wrong passwords count towards the lockout.
-pub(crate) async fn log_in_by_password(
-    api: &VaultApi,
-    matched: &RouteMatch,
-    call: &mut Call,
-) -> HandlerResult {
-    let Some(target) = AuthTarget::find(api, call)? else {
-        return fallback::no_such_path(api, matched, call).await;
-    };
-    let rest = target.rest();
-    let (AuthMethod::UserPass, [LOGIN, name]) = (target.mounted.method(), rest.as_slice()) else {
-        return Ok(unsupported());
-    };
-    let body = call.bytes().await?;
-    let origin = Origin { path: &matched.path, client: call.client, session_max: None };
-    let guess = target.mounted.password_guess(name);
-    call.admit_password(&guess)?;
-    let result = userpass::log_in((api, &target.mounted, &body), name, origin, &mut call.audit).await?;
-    if !matches!(result, Err(LoginError::App(_))) {
-        call.record_password(&guess, !matches!(result, Err(LoginError::WrongCredentials(_))))?;
+        result => login_reply(api, result),
     }
-    login_reply(api, result)
 }
 
-fn login_reply(api: &VaultApi, result: Result<IssuedServiceToken, LoginError>) -> HandlerResult {
+struct Login<'a> {
+    api: &'a VaultApi,
+    mounted: &'a MountedAuthMethod,
+    origin: Origin<'a>,
+}
+
+type LoginResult = Result<IssuedServiceToken, LoginError>;
+
+impl Login<'_> {
+    async fn with(&self, credential: Credential<'_>, call: &mut Call) -> LoginResult {
+        self.api.logins.log_in(self.mounted, credential, self.origin, &mut call.audit).await
+    }
+
+    async fn with_request(&self, call: &mut Call) -> Result<LoginResult, RequestError> {
+        let (body, chain) = (call.bytes().await?, call.certificates.clone());
+        let (fields, certificates) =
+            (&Fields::parse(&body)?, chain.as_ref().map_or(&[][..], |chain| &chain.0));
+        Ok(self.with(Credential::Request { fields, client: call.client, certificates }, call).await)
+    }
+
+    /// Wrong passwords count towards the lockout.
+    async fn with_password(&self, name: &str, call: &mut Call) -> Result<LoginResult, RequestError> {
+        let (body, guess) = (call.bytes().await?, self.mounted.password_guess(name));
+        call.admit_password(&guess)?;
+        let password = Zeroizing::new(required(Fields::parse(&body)?.text("password")?, "password")?);
+        let result = self.with(Credential::Password { name, password }, call).await;
+        if !matches!(result, Err(LoginError::App(_))) {
+            call.record_password(&guess, !matches!(result, Err(LoginError::WrongCredentials(_))))?;
+        }
+        Ok(result)
+    }
+
+    async fn begin_sign_on(&self, call: &mut Call) -> HandlerResult {
+        let body = call.bytes().await?;
+        let (role, redirect_uri, client_nonce) = {
+            let fields = Fields::parse(&body)?;
+            let text = |name| fields.text(name).map(Option::unwrap_or_default);
+            (text("role")?, required(fields.text("redirect_uri")?, "redirect_uri")?, text("client_nonce")?)
+        };
+        let request = SignOn { role: &role, redirect_uri: &redirect_uri, client_nonce: &client_nonce };
+        match self.api.logins.begin_sign_on(self.mounted, request).await {
+            Ok(auth_url) => {
+                // Distinguishes this audit record from that of a completed login.
+                call.audit.detail("redirected to the identity provider");
+                Ok(Reply::json(&json!({"auth_url": auth_url})))
+            }
+            Err(LoginError::App(error)) => Err(error.into()),
+            Err(error) => Err(invalid(error)),
+        }
+    }
+
+    async fn finish_sign_on(&self, call: &mut Call) -> Result<LoginResult, RequestError> {
+        let parameters = call.raw_query().to_owned();
+        let text = |name| query::value(&parameters, name).unwrap_or_default();
+        let (state, client_nonce) = (text("state"), text("client_nonce"));
+        let code = Zeroizing::new(required(Some(text("code").into_owned()), "code")?);
+        let callback = SignOnCallback { state: &state, code, issuer: None, client_nonce: &client_nonce };
+        Ok(self.with(Credential::SignOn(callback), call).await)
+    }
+}
+
+fn login_reply(api: &VaultApi, result: LoginResult) -> HandlerResult {
     match result {
         Ok(IssuedServiceToken { token, row, warnings }) => {
             let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);
@@ -214,11 +219,6 @@ pub(crate) fn keys_reply(keys: &[String]) -> Reply {
         keys: &'a [String],
     }
     if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) }
-}
-
-/// Rejects a missing or empty field.
-fn required(text: Option<String>, name: &str) -> Result<String, AppError> {
-    text.filter(|text| !text.is_empty()).ok_or_else(|| AppError::Invalid(format!("missing {name}")))
 }
 
 #[cfg(test)]

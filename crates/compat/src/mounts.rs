@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{MountChange, NamedMount, TOKEN_MOUNT};
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, KvMount, SecretsMount};
+use hyperion_vault_core::auth::{AuthMount, KvMount, SecretsMount};
 use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, MountId};
 use hyperion_vault_core::policy::call::{
     DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneMount, TuneRoute,
@@ -346,23 +346,13 @@ pub(crate) async fn enable_auth_method(
         return Err(invalid(format!("path is already in use at {name}/")));
     }
     let kind = fields.text("type")?.unwrap_or_default();
-    let method = AUTH_METHODS.iter().find(|(known, _)| *known == kind).map(|(_, method)| *method);
+    let method = api.logins.method_of_type(&kind);
     let method = method.ok_or_else(|| invalid("plugin not found in the catalog: unknown auth method"))?;
     let change = enabling_change(&fields, auth_mount_change)?;
     let permit = caller.permit(EnableAuthMethod(auth_name(name)?))?;
     api.mounts.enable(&permit, (method, kind == OIDC), &change, &mut call.audit).await?;
     Ok(Reply::no_content())
 }
-
-/// The auth method types that can be enabled.
-const AUTH_METHODS: [(&str, AuthMethod); 6] = [
-    ("approle", AuthMethod::AppRole),
-    ("cert", AuthMethod::Certificate),
-    ("jwt", AuthMethod::Jwt),
-    ("kubernetes", AuthMethod::Kubernetes),
-    (OIDC, AuthMethod::Jwt),
-    ("userpass", AuthMethod::UserPass),
-];
 
 pub(crate) async fn disable_auth_method(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(DisableAuthMethod(auth_name(&call.parameter)?))?;

@@ -5,6 +5,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_api::json::InvalidBody;
 use hyperion_vault_app::error::{self as app_error, AppError};
+use hyperion_vault_app::logins::AuthError;
 use hyperion_vault_app::memory;
 use hyperion_vault_audit::AuditError;
 use hyperion_vault_core::policy::Denied;
@@ -42,6 +43,12 @@ pub enum RequestError {
 impl From<InvalidFields> for RequestError {
     fn from(error: InvalidFields) -> RequestError {
         AppError::Invalid(error.to_string()).into()
+    }
+}
+
+impl From<AuthError> for RequestError {
+    fn from(error: AuthError) -> RequestError {
+        AppError::from(error).into()
     }
 }
 

@@ -9,3 +9,4 @@ pub mod identity_provider;
 pub mod kms_metrics;
 pub mod membership;
 pub mod peers;
+pub mod s3;

@@ -3,6 +3,7 @@
 //! Start with `server.rs`, which connects the components.
 
 pub mod adapters;
+pub mod auth_methods;
 pub mod config;
 pub mod dev;
 pub mod hardening;

@@ -1,7 +1,8 @@
 //! Selects the auth method for users who sign in without specifying one.
 
-use hyperion_vault_core::auth::{AuthMethod, AuthName, JwtConfig, JwtRole};
+use hyperion_vault_auth::Purpose;
 
+use super::host::MountHost;
 use super::{Logins, MountedAuthMethod};
 use crate::error::AppError;
 
@@ -19,21 +20,17 @@ pub struct SingleSignOn {
 }
 
 impl Logins {
-    /// Returns the userpass mount named `userpass`, or else the first by name.
+    /// Returns the mount for passwords that is named `userpass`, or else the first by name.
     pub fn for_passwords(&self) -> Result<Option<MountedAuthMethod>, AppError> {
-        Ok(self.mounts_by_method(AuthMethod::UserPass, PASSWORDS_MOUNT)?.into_iter().next())
+        Ok(self.mounts_with(Purpose::PasswordLogin, PASSWORDS_MOUNT)?.into_iter().next())
     }
 
     /// Returns an OIDC mount whose default role allows a redirect to `path`, preferring the mount named `oidc`. `host`
     /// is the host that the browser requested.
     pub fn for_single_sign_on(&self, host: &str, path: &str) -> Result<Option<SingleSignOn>, AppError> {
-        for mounted in self.mounts_by_method(AuthMethod::Jwt, SIGN_ON_MOUNT)? {
-            let config: Option<JwtConfig> = self.setting(&mounted, &AuthName::default())?;
-            let config = config.filter(|config| config.client_id.is_some());
-            let Some(role) = config.and_then(|config| config.default_role) else { continue };
-            let role: Option<JwtRole> = self.setting(&mounted, &role)?;
-            let role = role.filter(|role| role.is_interactive);
-            let uris = role.and_then(|role| role.allowed_redirect_uris).unwrap_or_default();
+        for mounted in self.mounts_with(Purpose::SignOn, SIGN_ON_MOUNT)? {
+            let uris =
+                self.implementation(mounted.method())?.sign_on_uris(&MountHost::new(self, mounted.name()))?;
             if let Some(redirect_uri) = select_redirect_uri(&uris, host, path) {
                 return Ok(Some(SingleSignOn { mounted, redirect_uri }));
             }
@@ -41,16 +38,12 @@ impl Logins {
         Ok(None)
     }
 
-    /// Returns a method's mounts sorted by name, with `preferred` first.
-    fn mounts_by_method(
-        &self,
-        method: AuthMethod,
-        preferred: &str,
-    ) -> Result<Vec<MountedAuthMethod>, AppError> {
+    /// Returns the mounts that offer a kind of login, sorted by name, with `preferred` first.
+    fn mounts_with(&self, login: Purpose, preferred: &str) -> Result<Vec<MountedAuthMethod>, AppError> {
         let mounts = self.settings.mounts()?;
         let found = mounts.iter().map(|found| self.mounted(found.mount.as_str()));
         let mut found: Vec<_> = found.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect();
-        found.retain(|mounted| mounted.method() == method);
+        found.retain(|mounted| self.declaration(mounted.method()).has(login));
         found.sort_by_key(|mounted| mounted.name().as_str() != preferred);
         Ok(found)
     }

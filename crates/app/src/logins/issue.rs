@@ -1,16 +1,16 @@
 //! Issues the token for a successful login with any auth method.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::allowlist::Allowlist;
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, TokenSettings};
+use hyperion_vault_auth::token_input::allows;
+use hyperion_vault_auth::{INVALID_SECRET_ID, Verified};
+use hyperion_vault_core::auth::{AuthMount, AuthName, TokenSettings};
 use hyperion_vault_core::identity::{CallerEntity, IdentityConflict};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenMetadata, TokenText};
-use hyperion_vault_core::state::command::{IssueServiceToken, TokenCharge};
+use hyperion_vault_core::state::command::{IssueServiceToken, LoginWithSecretId, TokenCharge};
 use hyperion_vault_core::state::{Command, Effect, Refusal, owners};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -32,18 +32,7 @@ pub(crate) const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
 /// Maximum attempts at a login whose entity is changed concurrently.
 const LOGIN_TRIES_MAX: usize = 8;
 
-/// An authenticated identity.
-pub(super) struct LoginIdentity<'a> {
-    /// The role, user or account name within the auth method.
-    pub subject: &'a str,
-    pub display_name: String,
-    pub metadata: Vec<(String, String)>,
-    pub settings: &'a TokenSettings,
-    pub groups: Option<Memberships>,
-    pub alias: LoginAlias<'a>,
-}
-
-/// The groups of a JWT or OIDC user, which the token records for its renewals.
+/// The groups of a client, which the token records for its renewals.
 pub(super) struct Memberships {
     /// The groups whose mappings contributed to the token's rights.
     pub mapped: Vec<AuthName>,
@@ -52,31 +41,34 @@ pub(super) struct Memberships {
 }
 
 impl Logins {
-    /// Issues a token atomically. `command` builds the replicated command, which may include related changes.
+    /// Issues a token atomically.
     pub(super) async fn issue(
         &self,
         mounted: &MountedAuthMethod,
         origin: Origin<'_>,
-        identity: LoginIdentity<'_>,
+        mut verified: Verified,
         audit: &mut AuditContext,
-        command: impl Fn(IssueServiceToken) -> Command,
     ) -> Result<IssuedServiceToken, LoginError> {
-        let settings = identity.settings;
-        // An orchestrator may log in with an AppRole on behalf of the machine that the token is bound to.
-        let must_be_usable = mounted.method() != AuthMethod::AppRole;
-        if must_be_usable && !allows(settings.allowed_ips.as_deref(), origin.client) {
+        let mut groups = None;
+        if let Some(names) = &verified.groups {
+            let (token, memberships) = self.with_groups(mounted, verified.token, names)?;
+            (verified.token, groups) = (token, Some(memberships));
+        }
+        if !verified.may_delegate && !allows(verified.token.allowed_ips.as_deref(), origin.client) {
             let reason = "login is not allowed for this address (token_bound_cidrs)";
             return Err(LoginError::not_admitted("login not allowed from this address", reason));
         }
         let now = self.replica.now(&self.replica.view())?;
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let accessor = Accessor::from_bytes(self.random());
-        let grant = grant(mounted, origin, &identity, (accessor, &token), now)?;
+        let grant = grant(mounted, origin, (&verified, groups.as_ref()), (accessor, &token), now)?;
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.set_name(&accessor.to_string());
-        let mapped = identity.groups.as_ref().map_or(&[][..], |groups| &groups.mapped);
-        let login = EntityLogin::new(&identity.alias, mounted.mount(), &grant.metadata, mapped)?;
+        let mapped = groups.as_ref().map_or(&[][..], |groups| &groups.mapped);
+        let alias = login_alias(mounted, &verified);
+        let command = |issue| login_command(mounted, &verified, issue);
+        let login = EntityLogin::new(&alias, mounted.mount(), &grant.metadata, mapped)?;
         match self.commit_login(mounted, login, &grant, audit, command).await {
             Ok(Effect::ServiceToken(row)) => {
                 Ok(IssuedServiceToken { token, row: *row, warnings: Vec::new() })
@@ -86,7 +78,9 @@ impl Logins {
                 Err(AppError::Invalid(refusal.to_string()).into())
             }
             // The secret ID was exhausted or revoked concurrently.
-            Err(ChangeError::Refused(Refusal::SecretIdGone)) => Err(super::approle::INVALID_CREDENTIALS),
+            Err(ChangeError::Refused(Refusal::SecretIdGone)) => {
+                Err(LoginError::WrongCredentials(INVALID_SECRET_ID))
+            }
             Err(ChangeError::Refused(refusal @ Refusal::TooManyServiceTokens)) => {
                 Err(AppError::unavailable(refusal.to_string(), refusal).into())
             }
@@ -159,34 +153,54 @@ impl Logins {
     }
 }
 
-/// Returns whether `entries` allows `client`. `None` allows every address.
-pub(super) fn allows(entries: Option<&[String]>, client: IpAddr) -> bool {
-    entries.is_none_or(|entries| Allowlist::parse(&entries.join(",")).is_ok_and(|list| list.permits(client)))
+fn login_alias<'a>(mounted: &MountedAuthMethod, verified: &'a Verified) -> LoginAlias<'a> {
+    let alias = &verified.alias;
+    // Access reviews need the role of the last login, which is otherwise in the alias metadata.
+    let needs_role = mounted.method().has_shared_roles() && !alias.has_metadata;
+    LoginAlias {
+        name: &alias.name,
+        groups: verified.groups.as_deref().unwrap_or_default(),
+        has_metadata: alias.has_metadata,
+        is_person: alias.is_person,
+        certificate_role: needs_role.then_some(&verified.role),
+    }
+}
+
+fn login_command(mounted: &MountedAuthMethod, verified: &Verified, issue: IssueServiceToken) -> Command {
+    let Some((role_id, accessor)) = verified.secret_id else { return Command::IssueServiceToken(issue) };
+    let (mount, role) = (mounted.name().clone(), verified.role.clone());
+    Command::LoginWithSecretId(LoginWithSecretId { mount, role, role_id, accessor, issue })
 }
 
 fn grant(
     mounted: &MountedAuthMethod,
     origin: Origin<'_>,
-    identity: &LoginIdentity<'_>,
+    (verified, groups): (&Verified, Option<&Memberships>),
     (accessor, token): (Accessor, &Zeroizing<String>),
     now: Timestamp,
 ) -> Result<TokenGrant, AppError> {
-    let settings = identity.settings;
+    let settings = &verified.token;
     let limits = login_limits(settings, mounted.mount(), origin.session_max, now)?;
-    let metadata = identity.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let metadata = TokenMetadata::parse(metadata);
+    let metadata = verified.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    // The role comes last, so that no claim or secret ID can name another.
+    let role = mounted.method().role_kind().map(|(_, key)| (key, verified.role.as_str()));
+    let metadata = TokenMetadata::parse(metadata.chain(role));
+    let display_name = match &verified.display_name {
+        Some(name) => format!("{}-{name}", mounted.name()),
+        None => mounted.name().to_string(),
+    };
     Ok(TokenGrant {
         policies: policies(settings)?,
         roles: settings.roles.clone(),
         path: truncate_text(origin.path),
         // Token names cannot contain a slash, so this identity cannot be confused with a named token.
-        identity: truncate_text(&format!("{}/{}", mounted.name(), identity.subject)),
-        display_name: truncate_text(&identity.display_name),
+        identity: truncate_text(&format!("{}/{}", mounted.name(), verified.subject)),
+        display_name: truncate_text(&display_name),
         metadata: metadata.map_err(|error| AppError::Invalid(format!("invalid token metadata: {error}")))?,
         is_login: true,
         is_renewable: origin.session_max.is_none(),
-        groups: identity.groups.as_ref().map(|groups| groups.mapped.clone()),
-        unmapped_groups: identity.groups.as_ref().and_then(|groups| groups.unmapped.clone()),
+        groups: groups.map(|groups| groups.mapped.clone()),
+        unmapped_groups: groups.and_then(|groups| groups.unmapped.clone()),
         allowed_ips: settings.allowed_ips.clone(),
         ..TokenGrant::new(accessor, TokenFingerprint::of(token.as_bytes()), now, &limits)
     })

@@ -1,47 +1,51 @@
-//! Checks at renewal that a login token's role, user, groups and certificate still justify it.
+//! Checks at renewal that a login token's role, user, groups and credential still justify it.
 
-use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, Group, JwtRole, TokenSettings};
+use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, Group, TokenSettings};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::PolicyNames;
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::{login_mount, login_role};
-use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token_limits::MountLimits;
 
-use super::{PresentedCertificates, certificate};
+use super::host::MountHost;
+use super::{LoginError, Logins, PresentedCertificates};
 use crate::auth_settings::AuthSettings;
 use crate::error::AppError;
 use crate::service_tokens::renewal_refused;
 
-/// Returns the current limits of the mount and of the role or user that issued a login token.
-///
-/// # Errors
-/// [`AppError::Invalid`] if a new login would grant other policies or roles. An added policy counts too, because it
-/// may contain a `deny` rule.
-pub(crate) fn current_login_source(
-    settings: &AuthSettings,
-    grant: &TokenGrant,
-    certificates: &PresentedCertificates,
-    now: Timestamp,
-) -> Result<(MountLimits, TokenSettings), AppError> {
-    let (mount_name, mount, source) = find_source(settings, grant)?;
-    if let AuthSetting::CertificateRole(role) = &source {
-        certificate::check_renewal(settings, &mount_name, role, grant, certificates, now)?;
-    }
-    let groups = match &source {
-        AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => {
-            current_groups(settings, &mount_name, grant)?
+impl Logins {
+    /// Returns the current limits of the mount and of the role or user that issued a login token.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if a new login would grant other policies or roles. An added policy counts too, because it
+    /// may contain a `deny` rule.
+    pub(crate) async fn current_login_source(
+        &self,
+        grant: &TokenGrant,
+        certificates: &PresentedCertificates,
+    ) -> Result<(MountLimits, TokenSettings), AppError> {
+        let (mount_name, mount, source) = find_source(&self.settings, grant)?;
+        let host = MountHost::new(self, &mount_name);
+        let checked =
+            self.implementation(mount.method)?.check_renewal(&host, &source, grant, certificates).await;
+        checked.map_err(|error| match LoginError::from(error) {
+            LoginError::App(error) => error,
+            refusal => renewal_refused(refusal),
+        })?;
+        let groups = if source.has_groups() {
+            current_groups(&self.settings, &mount_name, grant)?
+        } else {
+            Vec::new()
+        };
+        let token = source.token_settings().ok_or_else(gone)?;
+        if !grants_same_rights(token, &groups, grant) {
+            return Err(renewal_refused("its policies or roles have changed; log in again"));
         }
-        _ => Vec::new(),
-    };
-    let token = source.token_settings().ok_or_else(gone)?;
-    if !grants_same_rights(token, &groups, grant) {
-        return Err(renewal_refused("its policies or roles have changed; log in again"));
+        Ok(((&mount).into(), token.clone()))
     }
-    Ok(((&mount).into(), token.clone()))
 }
 
-/// Like [`current_login_source`], without checking that the source still justifies the token.
+/// Like [`Logins::current_login_source`], without checking that the source still justifies the token.
 pub(crate) fn current_login_limits(
     settings: &AuthSettings,
     grant: &TokenGrant,

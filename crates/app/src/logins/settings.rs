@@ -1,10 +1,11 @@
-//! Lookup of auth mounts and their settings.
+//! Lookup of auth mounts and their methods.
 
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, MethodSetting};
+use hyperion_vault_auth::{Declaration, Method};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::state::table::roles;
 
-use super::{LoginError, Logins};
+use super::Logins;
 use crate::error::AppError;
 
 /// An enabled auth method, obtained from [`Logins::mounted`].
@@ -29,14 +30,6 @@ impl MountedAuthMethod {
     pub(super) fn mount(&self) -> &AuthMount {
         &self.mount
     }
-}
-
-/// A partial update to a setting.
-pub trait SettingInput: Sync {
-    type Setting: MethodSetting;
-
-    /// Applies the update to `old` and validates the result.
-    fn apply(&self, old: Option<Self::Setting>) -> Result<Self::Setting, AppError>;
 }
 
 impl Logins {
@@ -65,30 +58,28 @@ impl Logins {
         Ok(missing)
     }
 
-    pub(super) fn setting<S: MethodSetting>(
-        &self,
-        mounted: &MountedAuthMethod,
-        name: &AuthName,
-    ) -> Result<Option<S>, AppError> {
-        self.settings.find(&mounted.name, name)
+    /// Returns the declarations of the registered methods.
+    pub fn declarations(&self) -> impl Iterator<Item = &'static Declaration> {
+        self.methods.iter().map(|method| method.declaration())
     }
 
-    /// Returns the auth method's configuration.
-    pub(super) fn config<S: MethodSetting>(&self, mounted: &MountedAuthMethod) -> Result<S, LoginError> {
-        let config = self.setting(mounted, &AuthName::default())?;
-        config.ok_or(LoginError::UnknownRole("the auth method is not configured"))
+    /// A method that is not registered has no routes.
+    #[must_use]
+    pub fn declaration(&self, method: AuthMethod) -> &'static Declaration {
+        self.declarations().find(|declared| declared.method == method).unwrap_or(&Declaration::EMPTY)
     }
-}
 
-/// Builds a validation error from a field name and the rule it violates.
-pub(super) fn invalid(field: &str, rule: impl std::fmt::Display) -> AppError {
-    AppError::Invalid(format!("{field} {rule}"))
-}
-
-/// Parses a non-empty role or user name.
-pub(super) fn name(field: &str, text: &str) -> Result<AuthName, AppError> {
-    if text.is_empty() {
-        return Err(invalid(field, "must not be empty"));
+    /// Returns the method for a type such as `approle`.
+    #[must_use]
+    pub fn method_of_type(&self, name: &str) -> Option<AuthMethod> {
+        let found = self.declarations().find(|declared| declared.types.iter().any(|(own, _)| *own == name));
+        found.map(|declared| declared.method)
     }
-    AuthName::parse(text).map_err(|error| invalid(field, error))
+
+    pub(super) fn implementation(&self, method: AuthMethod) -> Result<&dyn Method, AppError> {
+        let found = self.methods.iter().find(|found| found.declaration().method == method);
+        found.map(|found| &**found).ok_or_else(|| {
+            AppError::Invalid("this server does not support the type of this auth method".to_owned())
+        })
+    }
 }

@@ -1,8 +1,6 @@
 //! Converts between the path of a quota and the mount that it is bound to.
 
-use hyperion_vault_core::auth::{
-    AuthKind, AuthMethod, AuthName, AuthSetting, QuotaMount, QuotaPath, QuotaScope,
-};
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, QuotaMount, QuotaPath, QuotaScope};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, enclosing_paths};
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::{auth_settings, kv_mounts};
@@ -92,12 +90,10 @@ impl RateLimits {
         }))
     }
 
-    /// Each of these methods calls [`charge_login`](super::meter::charge_login) before it issues a token.
+    /// A login with a role calls [`charge_login`](super::meter::charge_login) before it issues a token.
     fn has_login_roles(&self, mount: &QuotaMount) -> Result<bool, AppError> {
         let QuotaMount::Auth(name, _) = mount else { return Ok(false) };
-        Ok(self.settings.mount(name)?.is_some_and(|mount| match mount.method {
-            AuthMethod::AppRole | AuthMethod::Certificate | AuthMethod::Jwt | AuthMethod::Kubernetes => true,
-            AuthMethod::Token | AuthMethod::UserPass => false,
-        }))
+        let roles = self.settings.mount(name)?.and_then(|mount| mount.method.role_kind());
+        Ok(roles.is_some_and(|(kind, _)| kind != AuthKind::User))
     }
 }

@@ -1,16 +1,11 @@
 //! The settings that each setup creates.
 
-use std::collections::BTreeMap;
-
-use hyperion_vault_core::auth::InertChange;
+use hyperion_vault_auth::form::Submission;
 use hyperion_vault_core::time::Seconds;
+use serde_json::{Value, json};
 
 use super::questions::{Answers, Provider};
 use crate::error::AppError;
-use crate::logins::{
-    GroupInput, JwtConfigInput, JwtRoleInput, KeySource, KubernetesConfigInput, KubernetesRoleInput,
-    TokenSettingsInput,
-};
 
 /// The audience of a pod's projected token.
 pub(super) const POD_AUDIENCE: &str = "vault";
@@ -21,9 +16,13 @@ const CI_TOKEN_TTL: Seconds = Seconds::new(15 * 60);
 /// Excludes `pull_request_target`, whose runs for a fork's pull request have the default branch as their ref.
 const GITHUB_EVENTS: [&str; 3] = ["push", "schedule", "workflow_dispatch"];
 
-pub(super) enum Recipe {
-    Jwt { config: JwtConfigInput, role: Box<JwtRoleInput>, group: Option<GroupInput> },
-    Kubernetes { config: KubernetesConfigInput, role: Box<KubernetesRoleInput> },
+/// The fields that setup writes to the routes of an auth method.
+pub(super) struct Recipe {
+    pub config: Submission,
+    /// The fields in which an existing configuration must agree, and what a difference means.
+    pub provider_fields: (&'static [&'static str], &'static str),
+    pub role: Submission,
+    pub group: Option<Submission>,
 }
 
 impl Recipe {
@@ -34,8 +33,6 @@ impl Recipe {
             ));
         }
         let (one, branch) = (|text: &str| vec![text.to_owned()], answers.get("branch"));
-        let token =
-            TokenSettingsInput { roles: Some(one(answers.get("role"))), ..TokenSettingsInput::default() };
         let claims = match answers.provider() {
             Provider::GitHub => vec![
                 ("repository", one(answers.get("repository"))),
@@ -48,20 +45,16 @@ impl Recipe {
                 ("ref_type", one("branch")),
                 ("ref_protected", one("true")),
             ],
-            Provider::Kubernetes => return Ok(kubernetes(answers, token)),
-            Provider::SingleSignOn => return single_sign_on(answers, token),
+            Provider::Kubernetes => return Ok(kubernetes(answers)),
+            Provider::SingleSignOn => return single_sign_on(answers),
         };
-        let role = JwtRoleInput {
-            role_type: Some("jwt".to_owned()),
-            user_claim: Some("sub".to_owned()),
-            bound_audiences: Some(one(answers.get("vault_url"))),
-            bound_claims: Some(
-                claims.into_iter().map(|(claim, values)| (claim.to_owned(), values)).collect(),
-            ),
-            token: TokenSettingsInput { ttl: Some(CI_TOKEN_TTL), ..token },
-            ..JwtRoleInput::default()
-        };
-        Ok(Recipe::Jwt { config: jwt_config(answers), role: Box::new(role), group: None })
+        let role = granting(Submission::default(), answers)
+            .with("role_type", "jwt")
+            .with("user_claim", "sub")
+            .with("bound_audiences", one(answers.get("vault_url")))
+            .with("bound_claims", Value::from_iter(claims))
+            .with("token_ttl", CI_TOKEN_TTL.get());
+        Ok(jwt(answers, role))
     }
 }
 
@@ -69,61 +62,58 @@ pub(super) fn redirect_uris(answers: &Answers) -> Vec<String> {
     vec![format!("{}/ui/signed-in", answers.get("vault_url")), CLI_REDIRECT_URI.to_owned()]
 }
 
-fn jwt_config(answers: &Answers) -> JwtConfigInput {
-    JwtConfigInput {
-        keys: KeySource::Discovery { url: answers.get("issuer").to_owned(), ca_pem: answers.optional("ca") },
-        algorithms: Vec::new(),
-        bound_issuer: None,
-        default_role: None,
-        client_id: answers.optional("client_id"),
-        client_secret: answers.secret("client_secret"),
-        inert: InertChange::default(),
+fn granting(fields: Submission, answers: &Answers) -> Submission {
+    fields.with("token_roles", vec![answers.get("role")])
+}
+
+fn jwt(answers: &Answers, role: Submission) -> Recipe {
+    let config = Submission::default()
+        .with("oidc_discovery_url", answers.get("issuer"))
+        .with("oidc_discovery_ca_pem", answers.optional("ca"))
+        .with("oidc_client_id", answers.optional("client_id"))
+        .with_secret("oidc_client_secret", answers.secret("client_secret"));
+    Recipe {
+        config,
+        provider_fields: (&["oidc_discovery_url", "oidc_client_id"], "another issuer or client"),
+        role,
+        group: None,
     }
 }
 
-fn kubernetes(answers: &Answers, token: TokenSettingsInput) -> Recipe {
-    let config = KubernetesConfigInput {
-        host: answers.get("host").to_owned(),
-        ca_pem: answers.optional("ca"),
-        reviewer_jwt: answers.secret("reviewer_token"),
-        ..KubernetesConfigInput::default()
-    };
-    let role = KubernetesRoleInput {
-        service_accounts: Some(vec![answers.get("service_account").to_owned()]),
-        namespaces: Some(vec![answers.get("namespace").to_owned()]),
-        audience: Some(POD_AUDIENCE.to_owned()),
-        token,
-        inert: InertChange::default(),
-    };
-    Recipe::Kubernetes { config, role: Box::new(role) }
+fn kubernetes(answers: &Answers) -> Recipe {
+    let config = Submission::default()
+        .with("kubernetes_host", answers.get("host").trim_end_matches('/'))
+        .with("kubernetes_ca_cert", answers.optional("ca"))
+        .with_secret("token_reviewer_jwt", answers.secret("reviewer_token"));
+    let role = granting(Submission::default(), answers)
+        .with("bound_service_account_names", vec![answers.get("service_account")])
+        .with("bound_service_account_namespaces", vec![answers.get("namespace")])
+        .with("audience", POD_AUDIENCE);
+    Recipe { config, provider_fields: (&["kubernetes_host"], "another API server"), role, group: None }
 }
 
 /// Grants the role through a group mapping, or to everyone with a claim.
-fn single_sign_on(answers: &Answers, token: TokenSettingsInput) -> Result<Recipe, AppError> {
+fn single_sign_on(answers: &Answers) -> Result<Recipe, AppError> {
     let scopes = answers.get("scopes").split([',', ' ']).filter(|scope| !scope.is_empty());
-    let mut role = JwtRoleInput {
-        role_type: Some("oidc".to_owned()),
-        user_claim: Some(answers.get("user_claim").to_owned()),
-        allowed_redirect_uris: Some(redirect_uris(answers)),
-        scopes: Some(scopes.map(str::to_owned).collect()),
-        ..JwtRoleInput::default()
-    };
-    let mut group = None;
-    match (answers.is_given("group"), answers.is_given("claim"), answers.get("claim").split_once('=')) {
-        (true, false, _) => {
-            role.groups_claim = Some("groups".to_owned());
-            group = Some(GroupInput { roles: token.roles, policies: None });
-        }
-        (false, _, Some((claim, value))) if !claim.is_empty() && !value.is_empty() => {
-            role.bound_claims =
-                Some(BTreeMap::from([(claim.trim().to_owned(), vec![value.trim().to_owned()])]));
-            role.token = token;
-        }
-        _ => {
-            let message = "give either a group, or a claim in the form NAME=VALUE, to say who gets the role";
-            return Err(AppError::Invalid(message.to_owned()));
-        }
-    }
-    let config = JwtConfigInput { default_role: Some(PEOPLE_ROLE.to_owned()), ..jwt_config(answers) };
-    Ok(Recipe::Jwt { config, role: Box::new(role), group })
+    let role = Submission::default()
+        .with("role_type", "oidc")
+        .with("user_claim", answers.get("user_claim"))
+        .with("allowed_redirect_uris", redirect_uris(answers))
+        .with("oidc_scopes", Value::from_iter(scopes));
+    let (role, group) =
+        match (answers.is_given("group"), answers.is_given("claim"), answers.get("claim").split_once('=')) {
+            (true, false, _) => {
+                (role.with("groups_claim", "groups"), Some(granting(Submission::default(), answers)))
+            }
+            (false, _, Some((claim, value))) if !claim.is_empty() && !value.is_empty() => {
+                (granting(role, answers).with("bound_claims", json!({claim.trim(): [value.trim()]})), None)
+            }
+            _ => {
+                let message =
+                    "give either a group, or a claim in the form NAME=VALUE, to say who gets the role";
+                return Err(AppError::Invalid(message.to_owned()));
+            }
+        };
+    let recipe = jwt(answers, role);
+    Ok(Recipe { config: recipe.config.with("default_role", PEOPLE_ROLE), group, ..recipe })
 }

@@ -1,5 +1,6 @@
 //! Token issuance and rejection by each auth method.
 
+mod new_method;
 mod repeated_use;
 
 use std::net::IpAddr;
@@ -8,20 +9,21 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use hyperion_vault_app::auth_settings::AuthSettings;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::logins::{
-    AppRoleInput, IdentityProvider, KubernetesApi, KubernetesConfigInput, KubernetesRoleInput, LoginError,
-    Logins, MountedAuthMethod, Origin, ProviderError, ProviderRequest, SecretIdInput, SettingInput,
-    TokenSettingsInput, UserInput,
-};
+use hyperion_vault_app::logins::{Entry, LoginError, Logins, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::mounts::Mounts;
 use hyperion_vault_app::policies::Policies;
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::sealing::Sealing;
-use hyperion_vault_app::service_tokens::{ServiceTokens, TokenRef};
+use hyperion_vault_app::service_tokens::{IssuedServiceToken, ServiceTokens, TokenRef};
 use hyperion_vault_app::worker::Job;
 use hyperion_vault_audit::Actor;
+use hyperion_vault_auth::{Credential, Response, SecretIdInput, Verb};
+use hyperion_vault_auth_methods::{
+    AppRoleMethod, IdentityProvider, KubernetesApi, KubernetesMethod, ProviderError, ProviderRequest,
+    UserPassMethod,
+};
 use hyperion_vault_core::auth::{
-    AppRoleSecretId, AuthMethod, AuthMount, AuthName, AuthSetting, MethodSetting, SettingName, User,
+    AppRoleSecretId, AuthMethod, AuthMount, AuthName, AuthSetting, MethodSetting, SettingName,
 };
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector, TokenSelector};
@@ -35,6 +37,7 @@ use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
@@ -76,7 +79,6 @@ struct Fixture {
     node: Node,
     logins: Logins,
     kubernetes: Arc<FakeKubernetes>,
-    settings: Arc<AuthSettings>,
 }
 
 impl Fixture {
@@ -92,9 +94,14 @@ impl Fixture {
             Arc::clone(&settings),
             sealing,
             Arc::new(TestEntropy),
-            Arc::clone(&kubernetes) as Arc<_>,
+            vec![
+                Arc::new(AppRoleMethod),
+                Arc::new(UserPassMethod::default()),
+                Arc::new(KubernetesMethod::new(Arc::clone(&kubernetes) as Arc<_>)),
+                Arc::new(new_method::Directory),
+            ],
         );
-        Fixture { env, node, logins, kubernetes, settings }
+        Fixture { env, node, logins, kubernetes }
     }
 
     /// Mounts an auth method at `name`.
@@ -117,6 +124,54 @@ impl Fixture {
         self.logins.mounted(name).unwrap().unwrap()
     }
 
+    /// Calls `auth/<path>`.
+    async fn call(
+        &self,
+        caller: &Principal,
+        verb: Verb,
+        path: &str,
+        body: Value,
+    ) -> Result<Response, AppError> {
+        let (mounted, route) = self.logins.resolve(verb, path).unwrap().unwrap();
+        let ((route, name), body) = (route.unwrap(), body.to_string());
+        let entry = Entry { mounted: &mounted, caller, pattern: route.pattern, name };
+        let fields = Fields::parse(body.as_bytes()).unwrap();
+        Ok(self.logins.manage(verb, entry, (&fields, Mode::Api), &mut self.node.audit_context()).await?.0)
+    }
+
+    async fn write(&self, path: &str, body: Value) {
+        self.call(&admin(), Verb::Write, path, body).await.unwrap();
+    }
+
+    async fn log_in(
+        &self,
+        mounted: &MountedAuthMethod,
+        body: Value,
+    ) -> Result<IssuedServiceToken, LoginError> {
+        let (path, body) = (format!("auth/{}/login", mounted.name()), body.to_string());
+        let fields = &Fields::parse(body.as_bytes()).unwrap();
+        let credential = Credential::Request { fields, client: CLIENT, certificates: &[] };
+        self.logins.log_in(mounted, credential, from(&path, CLIENT), &mut self.node.audit_context()).await
+    }
+
+    async fn log_in_as(
+        &self,
+        mounted: &MountedAuthMethod,
+        name: &str,
+        password: &str,
+    ) -> Result<IssuedServiceToken, LoginError> {
+        let path = format!("auth/{}/login/{name}", mounted.name());
+        let credential = Credential::Password { name, password: secret(password) };
+        self.logins.log_in(mounted, credential, from(&path, CLIENT), &mut self.node.audit_context()).await
+    }
+
+    fn tokens(&self) -> ServiceTokens {
+        let (replica, grants) = (Arc::clone(&self.node.replica), Arc::clone(&self.node.grants));
+        let sealing = Arc::new(Sealing::new(Arc::clone(&self.env.kms) as Arc<_>, Arc::new(TestEntropy)));
+        let settings = Arc::new(AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants)));
+        ServiceTokens::new(replica, grants, sealing, Arc::new(TestEntropy), settings)
+    }
+
     fn is_admitted(&self, token: &str) -> bool {
         self.node.authenticate(token).is_ok()
     }
@@ -126,23 +181,22 @@ fn setting_name<S: MethodSetting>(mounted: &MountedAuthMethod, name: &str) -> Se
     SettingName::parse(mounted.name().clone(), name).unwrap()
 }
 
-fn write<S: MethodSetting>(mounted: &MountedAuthMethod, name: &str) -> Permit<call::WriteSetting<S>> {
-    permit(call::WriteSetting(setting_name(mounted, name)))
+fn permit<C: ApiCall>(call: C) -> Permit<C> {
+    admin().permit(call).unwrap()
 }
 
-fn permit<C: ApiCall>(call: C) -> Permit<C> {
+fn admin() -> Principal {
     let role = Role::built_in(Timestamp::from_unix_ms(0)).unwrap();
     let acl = Arc::new(Acl::from_role(&role));
     let fingerprint = TokenFingerprint::from_bytes([0; 32]);
-    let admin = Principal {
+    Principal {
         token: token("test"),
         fingerprint,
-        role: Some(role.name),
+        named_roles: Some([role.name].into()),
         acl,
         entity: None,
         mount: hyperion_vault_core::mount::Mount::default(),
-    };
-    admin.permit(call).unwrap()
+    }
 }
 
 fn auth_name(text: &str) -> AuthName {
@@ -166,27 +220,24 @@ async fn enforces_secret_id_use_limit() {
     let fixture = Fixture::new().await;
     let (mounted, name) = (fixture.enable("approle", AuthMethod::AppRole), "shop");
     let audit = || fixture.node.audit_context();
-    let input = AppRoleInput {
-        role_id: Some("shop-id".to_owned()),
-        secret_id_uses_max: Some(2),
-        token: TokenSettingsInput { ttl: Some(Seconds::new(60)), ..TokenSettingsInput::default() },
-        ..AppRoleInput::default()
-    };
-    fixture.logins.write_app_role(&write(&mounted, name), &input, &mut audit()).await.unwrap();
+    fixture
+        .write("approle/role/shop", json!({"role_id": "shop-id", "secret_id_num_uses": 2, "token_ttl": 60}))
+        .await;
     let metadata = vec![("host".to_owned(), "a".to_owned())];
     let created = SecretIdInput { metadata, ..SecretIdInput::default() };
     let create =
         permit(call::CreateSecretId(NewSecretId { role: setting_name(&mounted, name), custom: None }));
     let created = fixture.logins.issue_secret_id(&create, created, &mut audit()).await;
     let created = created.unwrap().unwrap();
-    let origin = from("auth/approle/login", CLIENT);
+    let log_in = |(role_id, secret_id): (&str, &str)| {
+        fixture.log_in(&mounted, json!({"role_id": role_id, "secret_id": secret_id}))
+    };
     // A secret ID read from a file may end in a newline.
     let line = format!("{}\n", *created.secret_id);
     for secret_id in [created.secret_id.as_str(), &line] {
         let before = fixture.env.disk.applied_index();
         let credentials = ("shop-id", secret_id);
-        let login =
-            fixture.logins.log_in_by_app_role(&mounted, credentials, origin, &mut audit()).await.unwrap();
+        let login = log_in(credentials).await.unwrap();
         assert_eq!(fixture.env.disk.applied_index(), before + 1, "a login should be one log entry");
         assert!(fixture.is_admitted(&login.token));
         let metadata: Vec<_> = login.row.grant.metadata.iter().collect();
@@ -196,9 +247,7 @@ async fn enforces_secret_id_use_limit() {
     for wrong in
         [("shop-id", created.secret_id.as_str()), ("other-id", &created.secret_id), ("shop-id", "wrong")]
     {
-        assert!(is_wrong_credentials(
-            &fixture.logins.log_in_by_app_role(&mounted, wrong, origin, &mut audit()).await
-        ));
+        assert!(is_wrong_credentials(&log_in(wrong).await));
     }
     let path = SecretIdPath {
         role: setting_name(&mounted, name),
@@ -210,18 +259,9 @@ async fn enforces_secret_id_use_limit() {
 #[tokio::test]
 async fn password_login_is_audited() {
     let fixture = Fixture::new().await;
-    let (mounted, name) = (fixture.enable("people", AuthMethod::UserPass), "Ada");
-    let audit = || fixture.node.audit_context();
-    let input = UserInput { password: Some(secret("right")), ..UserInput::default() };
-    fixture.logins.write_user(&write(&mounted, name), input, &mut audit()).await.unwrap();
-    let origin = from("auth/people/login/ada", CLIENT);
-    let login = |name, password| {
-        let mut audit = audit();
-        let (fixture, mounted) = (&fixture, &mounted);
-        async move {
-            fixture.logins.log_in_by_password(mounted, (name, secret(password)), origin, &mut audit).await
-        }
-    };
+    let mounted = fixture.enable("people", AuthMethod::UserPass);
+    fixture.write("people/users/Ada", json!({"password": "right"})).await;
+    let login = |name, password| fixture.log_in_as(&mounted, name, password);
     let issued = login("ADA", "right").await.unwrap();
     assert!(fixture.is_admitted(&issued.token));
     let record = fixture.env.records().pop().unwrap();
@@ -230,8 +270,7 @@ async fn password_login_is_audited() {
     for wrong in [("ada", "wrong"), ("eve", "right"), ("", ""), ("a\n", "right")] {
         assert!(is_wrong_credentials(&login(wrong.0, wrong.1).await), "{wrong:?}");
     }
-    let update = UserInput { password: Some(secret("new")), ..UserInput::default() };
-    fixture.logins.write_user(&write(&mounted, name), update, &mut audit()).await.unwrap();
+    fixture.write("people/users/Ada", json!({"password": "new"})).await;
     assert!(is_wrong_credentials(&login("ada", "right").await) && login("ada", "new").await.is_ok());
 }
 
@@ -243,32 +282,22 @@ async fn revokes_tokens_with_user_or_auth_method() {
     let mut audit = fixture.node.audit_context();
     let mut issued = Vec::new();
     for name in ["ada", "eve"] {
-        let token = TokenSettingsInput { period: Some(Seconds::new(10)), ..TokenSettingsInput::default() };
-        let input = UserInput { password: Some(secret("right")), token };
-        fixture.logins.write_user(&write(&mounted, name), input, &mut audit).await.unwrap();
-        let path = format!("auth/people/login/{name}");
-        let credentials = (name, secret("right"));
-        let created =
-            fixture.logins.log_in_by_password(&mounted, credentials, from(&path, CLIENT), &mut audit).await;
-        issued.push(created.unwrap().token);
+        fixture
+            .write(&format!("people/users/{name}"), json!({"password": "right", "token_period": 10}))
+            .await;
+        issued.push(fixture.log_in_as(&mounted, name, "right").await.unwrap().token);
     }
-    let (replica, grants) = (Arc::clone(&fixture.node.replica), Arc::clone(&fixture.node.grants));
-    let sealing = Arc::new(Sealing::new(Arc::clone(&fixture.env.kms) as Arc<_>, Arc::new(TestEntropy)));
-    let settings = Arc::new(AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants)));
-    let mounts = Mounts::new(Arc::clone(&replica), Arc::clone(&settings), Arc::new(TestEntropy));
-    let tokens = ServiceTokens::new(replica, grants, sealing, Arc::new(TestEntropy), settings);
+    let replica = Arc::clone(&fixture.node.replica);
+    let settings = Arc::new(AuthSettings::new(Arc::clone(&replica), Arc::clone(&fixture.node.grants)));
+    let (mounts, tokens) = (Mounts::new(replica, settings, Arc::new(TestEntropy)), fixture.tokens());
     let [ada, eve] =
         [&issued[0], &issued[1]].map(|token| permit(call::RenewToken(TokenSelector::Token(token))));
-    assert!(tokens.renew(&eve, None, &[], &mut audit).await.is_ok());
+    assert!(tokens.renew(&eve, None, (&fixture.logins, &[]), &mut audit).await.is_ok());
 
-    fixture
-        .settings
-        .delete::<User>(&permit(call::DeleteSetting(setting_name(&mounted, "eve"))), &mut audit)
-        .await
-        .unwrap();
+    fixture.call(&admin(), Verb::Delete, "people/users/eve", Value::Null).await.unwrap();
     assert!(!fixture.is_admitted(&issued[1]) && fixture.is_admitted(&issued[0]));
-    assert!(tokens.renew(&eve, None, &[], &mut audit).await.is_err());
-    assert!(tokens.renew(&ada, None, &[], &mut audit).await.is_ok());
+    assert!(tokens.renew(&eve, None, (&fixture.logins, &[]), &mut audit).await.is_err());
+    assert!(tokens.renew(&ada, None, (&fixture.logins, &[]), &mut audit).await.is_ok());
     assert_eq!(tokens.accessors(&permit(call::ListAccessors(()))).unwrap().len(), 1);
 
     mounts.disable(&permit(call::DisableAuthMethod(auth_name("people"))), &mut audit).await.unwrap();
@@ -289,33 +318,20 @@ fn account_token(account: &str) -> String {
 #[tokio::test]
 async fn reviews_bound_accounts_with_reviewer_token() {
     let fixture = Fixture::new().await;
-    let (mounted, name) = (fixture.enable("kubernetes", AuthMethod::Kubernetes), "shop");
-    let audit = || fixture.node.audit_context();
-    let config = KubernetesConfigInput {
-        host: "https://kubernetes.example".to_owned(),
-        reviewer_jwt: Some(secret("eyJ-of-the-reviewer")),
-        ..KubernetesConfigInput::default()
-    };
-    let configure = permit(call::WriteSetting(SettingName::for_mount(mounted.name().clone())));
-    fixture.logins.write_kubernetes_config(&configure, &config, &mut audit()).await.unwrap();
+    let mounted = fixture.enable("kubernetes", AuthMethod::Kubernetes);
+    let config =
+        json!({"kubernetes_host": "https://kubernetes.example", "token_reviewer_jwt": "eyJ-of-the-reviewer"});
+    fixture.write("kubernetes/config", config).await;
     let rows = fixture.env.disk.rows();
     let is_stored =
         |text: &str| rows.values().any(|row| row.windows(text.len()).any(|part| part == text.as_bytes()));
     assert!(is_stored("kubernetes.example") && !is_stored("eyJ-of-the-reviewer"));
-    let role = KubernetesRoleInput {
-        service_accounts: Some(vec!["app".to_owned()]),
-        namespaces: Some(vec!["prod".to_owned()]),
-        audience: Some("vault".to_owned()),
-        ..KubernetesRoleInput::default()
-    };
-    fixture.settings.write(&write(&mounted, name), &mut audit(), |old| role.apply(old)).await.unwrap();
+    let role = json!({
+        "bound_service_account_names": "app", "bound_service_account_namespaces": "prod", "audience": "vault",
+    });
+    fixture.write("kubernetes/role/shop", role).await;
     let user = json!({"username": "system:serviceaccount:prod:app", "uid": "7"});
-    let origin = from("auth/kubernetes/login", CLIENT);
-    let login = |jwt: String| {
-        let mut audit = audit();
-        let (fixture, mounted) = (&fixture, &mounted);
-        async move { fixture.logins.log_in_by_kubernetes(mounted, ("shop", &jwt), origin, &mut audit).await }
-    };
+    let login = |jwt: String| fixture.log_in(&mounted, json!({"role": "shop", "jwt": jwt}));
     for (status, succeeds) in [
         (json!({"authenticated": true, "user": user, "audiences": ["vault"]}), true),
         (json!({"authenticated": true, "user": user, "audiences": ["other"]}), false),
@@ -339,10 +355,8 @@ async fn reviews_bound_accounts_with_reviewer_token() {
 async fn rejects_user_with_altered_row() {
     let fixture = Fixture::new().await;
     let mounted = fixture.enable("people", AuthMethod::UserPass);
-    let mut audit = fixture.node.audit_context();
     for (name, password) in [("ada", "right"), ("eve", "own")] {
-        let input = UserInput { password: Some(secret(password)), ..UserInput::default() };
-        fixture.logins.write_user(&write(&mounted, name), input, &mut audit).await.unwrap();
+        fixture.write(&format!("people/users/{name}"), json!({"password": password})).await;
     }
     let mut rows = fixture.env.disk.rows();
     let find_key = |name: &str| rows.keys().find(|key| key.ends_with(name.as_bytes())).unwrap().clone();
@@ -350,13 +364,10 @@ async fn rejects_user_with_altered_row() {
     let attacker_row: StoredSetting = record(&rows, &eve);
     edit(&mut rows, &ada, |row: &mut StoredSetting| row.setting = attacker_row.setting);
     fixture.env.disk.overwrite(rows);
-    let origin = from("auth/people/login/ada", CLIENT);
     for password in ["own", "right"] {
-        let credentials = ("ada", secret(password));
-        assert!(fixture.logins.log_in_by_password(&mounted, credentials, origin, &mut audit).await.is_err());
+        assert!(fixture.log_in_as(&mounted, "ada", password).await.is_err());
     }
-    let eve = ("eve", secret("own"));
-    assert!(fixture.logins.log_in_by_password(&mounted, eve, origin, &mut audit).await.is_ok());
+    assert!(fixture.log_in_as(&mounted, "eve", "own").await.is_ok());
 }
 
 /// An altered policy was displayed, so an admin who saved an edit signed the altered text.
@@ -383,11 +394,7 @@ async fn mac_scan_finds_altered_secret_id() {
     let fixture = Fixture::new().await;
     let mounted = fixture.enable("approle", AuthMethod::AppRole);
     let mut audit = fixture.node.audit_context();
-    fixture
-        .logins
-        .write_app_role(&write(&mounted, "shop"), &AppRoleInput::default(), &mut audit)
-        .await
-        .unwrap();
+    fixture.write("approle/role/shop", json!({})).await;
     let create =
         permit(call::CreateSecretId(NewSecretId { role: setting_name(&mounted, "shop"), custom: None }));
     let input = SecretIdInput { uses_max: Some(1), ..SecretIdInput::default() };
@@ -407,15 +414,8 @@ async fn mac_scan_finds_altered_secret_id() {
 async fn altered_entity_grants_nothing_and_is_reported() {
     let fixture = Fixture::new().await;
     let mounted = fixture.enable("people", AuthMethod::UserPass);
-    let mut audit = fixture.node.audit_context();
-    let input = UserInput { password: Some(secret("right")), ..UserInput::default() };
-    fixture.logins.write_user(&write(&mounted, "ada"), input, &mut audit).await.unwrap();
-    let origin = from("auth/people/login/ada", CLIENT);
-    let login = fixture
-        .logins
-        .log_in_by_password(&mounted, ("ada", secret("right")), origin, &mut audit)
-        .await
-        .unwrap();
+    fixture.write("people/users/ada", json!({"password": "right"})).await;
+    let login = fixture.log_in_as(&mounted, "ada", "right").await.unwrap();
     let mut rows = fixture.env.disk.rows();
     let key = rows.keys().find(|key| key[0] == Tag::Identities as u8).unwrap().clone();
     edit(&mut rows, &key, |row: &mut StoredIdentity| {

@@ -4,7 +4,6 @@
 
 #[path = "../../../audit/tests/it/audit_fixture.rs"]
 mod audit_fixture;
-mod backup_s3;
 mod backup_schedule;
 mod consensus_fixture;
 mod disk_fixture;
@@ -12,13 +11,13 @@ mod grants;
 mod grants_fixture;
 mod grants_startup;
 mod hidden_secrets;
+mod key_sample;
 mod lagging_node;
 mod logins;
 mod rewrap_fixture;
 mod rewrap_requests;
 mod rewrap_worker;
 mod rotation_attempt;
-mod s3_store;
 mod slow_kms;
 mod stale_tokens;
 mod supervisor;

@@ -32,6 +32,7 @@ pub(crate) struct Vault {
     settings: BTreeMap<String, String>,
     running: Option<Running>,
     pub(crate) http: Client,
+    pub(crate) scheme: &'static str,
 }
 
 struct Running {
@@ -65,7 +66,7 @@ impl Vault {
         // Plain HTTP needs no CA certificates, and the system's are slow to load.
         let http = Client::builder().tls_certs_only([]).build().unwrap();
         let program = env!("CARGO_BIN_EXE_hyperion-vault").to_owned();
-        Vault { dir, launcher: Vec::new(), program, settings, running: None, http }
+        Vault { dir, launcher: Vec::new(), program, settings, running: None, http, scheme: "http" }
     }
 
     /// Sets a wrapper command, which must `exec` the server.
@@ -198,7 +199,7 @@ impl Vault {
 
     /// Builds a request without a token.
     pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        self.http.request(method, format!("http://{}{path}", self.address()))
+        self.http.request(method, format!("{}://{}{path}", self.scheme, self.address()))
     }
 
     /// Builds a request with the admin token.

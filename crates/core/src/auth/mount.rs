@@ -2,27 +2,9 @@
 
 use minicbor::{Decode, Encode};
 
-use super::InertFields;
+use super::{AuthMethod, InertFields};
 use crate::service_token::{Accessor, TokenText};
 use crate::time::Seconds;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum AuthMethod {
-    #[n(0)]
-    Token,
-    #[n(1)]
-    AppRole,
-    /// Includes interactive OpenID Connect sign-in.
-    #[n(2)]
-    Jwt,
-    #[n(3)]
-    Kubernetes,
-    #[n(4)]
-    UserPass,
-    #[n(5)]
-    Certificate,
-}
 
 /// Accessor suffix for mounts enabled with type `oidc`.
 ///
@@ -61,8 +43,8 @@ impl AuthMount {
 
     /// Returns the type as the API shows it.
     #[must_use]
-    pub fn type_name(&self) -> &'static str {
-        match self.method {
+    pub fn type_name(&self) -> &str {
+        match &self.method {
             AuthMethod::Token => "token",
             AuthMethod::AppRole => "approle",
             AuthMethod::Jwt if self.is_oidc() => "oidc",
@@ -70,6 +52,7 @@ impl AuthMount {
             AuthMethod::Kubernetes => "kubernetes",
             AuthMethod::UserPass => "userpass",
             AuthMethod::Certificate => "cert",
+            AuthMethod::Named(name) => name.as_str(),
         }
     }
 

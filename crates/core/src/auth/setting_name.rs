@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::{
     AppRole, AuthKind, AuthName, AuthSetting, CertificateConfig, CertificateRole, Crl, Group, JwtConfig,
-    JwtRole, KubernetesConfig, KubernetesRole, TokenRole, User,
+    JwtRole, KubernetesConfig, KubernetesRole, MethodData, MethodRole, TokenRole, User,
 };
 use crate::short_text::ShortTextError;
 
@@ -47,6 +47,8 @@ method_settings! {
     JwtRole "role",
     KubernetesConfig "config",
     KubernetesRole "role",
+    MethodData "config",
+    MethodRole "role",
     TokenRole "roles",
     User "users",
 }

@@ -63,7 +63,7 @@ pub fn login_source_exists(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> 
     let found = auth_settings::get(rows, &mount, AuthKind::Mount, &AuthName::default())?;
     let Some(found) = found.filter(|found| predates_token(found, grant, now)) else { return Ok(false) };
     let AuthSetting::Mount(method) = &found.setting else { return Ok(false) };
-    let Some((kind, key)) = subject_kind(method.method) else { return Ok(false) };
+    let Some((kind, key)) = method.method.role_kind() else { return Ok(false) };
     let Some(name) = named_in_metadata(grant, key) else { return Ok(true) };
     Ok(auth_settings::get(rows, &mount, kind, &name)?.is_some_and(|found| predates_token(&found, grant, now)))
 }
@@ -71,11 +71,11 @@ pub fn login_source_exists(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> 
 /// Returns the kind and name of the role or user that a login token was issued for.
 #[must_use]
 pub fn login_role(grant: &TokenGrant, method: AuthMethod) -> Option<(AuthKind, AuthName)> {
-    let (kind, key) = subject_kind(method)?;
+    let (kind, key) = method.role_kind()?;
     Some((kind, named_in_metadata(grant, key)?))
 }
 
-/// The auth method writes this key last, so client-supplied metadata can't override it.
+/// A login writes this key last, so client-supplied metadata can't override it.
 fn named_in_metadata(grant: &TokenGrant, key: &str) -> Option<AuthName> {
     AuthName::parse(grant.metadata.get(key)?).ok()
 }
@@ -84,18 +84,6 @@ fn named_in_metadata(grant: &TokenGrant, key: &str) -> Option<AuthName> {
 fn predates_token(found: &StoredSetting, grant: &TokenGrant, now: Timestamp) -> bool {
     // A future timestamp comes from a backup of a cluster whose clock was ahead.
     found.created_at <= grant.created_at || found.created_at > now
-}
-
-/// Returns the method's role or user kind, and the token metadata key that holds its name.
-fn subject_kind(method: AuthMethod) -> Option<(AuthKind, &'static str)> {
-    Some(match method {
-        AuthMethod::Token => return None,
-        AuthMethod::AppRole => (AuthKind::AppRole, "role_name"),
-        AuthMethod::Jwt => (AuthKind::JwtRole, "role"),
-        AuthMethod::Kubernetes => (AuthKind::KubernetesRole, "role"),
-        AuthMethod::UserPass => (AuthKind::User, "username"),
-        AuthMethod::Certificate => (AuthKind::CertificateRole, "cert_name"),
-    })
 }
 
 /// Extracts the mount from `auth/MOUNT/login`, `auth/MOUNT/login/USER` or `auth/MOUNT/oidc/callback`. Mount names may

@@ -13,10 +13,7 @@ use crate::usage::{Owner, Ownership};
 #[must_use]
 pub fn of_login(grant: &TokenGrant, mount: &AuthName, method: AuthMethod) -> Ownership {
     let role = login_role(grant, method).map(|(_, name)| name).unwrap_or_default();
-    let entity = match method {
-        AuthMethod::Jwt | AuthMethod::Kubernetes | AuthMethod::Certificate => grant.entity,
-        AuthMethod::AppRole | AuthMethod::UserPass | AuthMethod::Token => None,
-    };
+    let entity = grant.entity.filter(|_| method.has_shared_roles());
     Ownership { owner: Owner::login(mount, &role), creates_for: entity.map(Owner::entity) }
 }
 
@@ -62,14 +59,12 @@ pub(super) fn of_stored(rows: &dyn Rows, token: &ServiceToken) -> Result<Ownersh
     }
 }
 
-/// Whether the token has the `root` policy or an admin role.
-fn is_root(rows: &dyn Rows, token: &Bearer) -> Result<bool, StateFault> {
-    let names = match token {
-        Bearer::Named(token) => std::slice::from_ref(&token.role),
-        Bearer::Service(token) if token.grant.policies.contains_root() => return Ok(true),
-        Bearer::Service(token) => token.grant.roles.as_slice(),
-    };
-    for name in names {
+/// Whether the token itself has the `root` policy or an admin role.
+pub fn is_root(rows: &dyn Rows, token: &Bearer) -> Result<bool, StateFault> {
+    if token.policies().contains_root() {
+        return Ok(true);
+    }
+    for name in token.roles() {
         if roles::get(rows, name)?.is_some_and(|role| role.is_admin) {
             return Ok(true);
         }

@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
-use hyperion_vault_app::backup::{S3Location, Schedule};
+use hyperion_vault_app::backup::Schedule;
 use hyperion_vault_core::time::Seconds;
 
 use super::environment::Environment;
 use super::error::quote;
 use super::settings_table::{BACKUP_DIR, BACKUP_INTERVAL_SECS, BACKUP_KEEP, BACKUP_S3_URL};
+use crate::adapters::s3::S3Location;
 
 /// Scheduled backups are disabled unless at least one destination is set.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,6 +6,8 @@
 #[macro_use(test)]
 extern crate hyperion_vault_harness as tokio;
 
+mod backup_s3;
 mod engine_interface;
 mod hardening;
 mod request_body;
+mod s3_store;

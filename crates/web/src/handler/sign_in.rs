@@ -6,6 +6,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::{LoginError, Origin};
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_app::shares::parse_code;
+use hyperion_vault_auth::Credential;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_pipeline::{Call, PresentedToken, RequestError};
 use zeroize::Zeroizing;
@@ -105,7 +106,12 @@ impl WebUi {
                 call.admit_password(&guess)?;
                 let result = self
                     .logins
-                    .log_in_by_password(&mounted, (username, password), origin, &mut call.audit)
+                    .log_in(
+                        &mounted,
+                        Credential::Password { name: username, password },
+                        origin,
+                        &mut call.audit,
+                    )
                     .await;
                 if !matches!(result, Err(LoginError::App(_))) {
                     call.record_password(&guess, !matches!(result, Err(LoginError::WrongCredentials(_))))?;

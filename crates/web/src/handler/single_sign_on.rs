@@ -6,6 +6,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::{LoginError, OAuthError, Origin, SignOn, SignOnCallback};
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
+use hyperion_vault_auth::Credential;
 use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zeroize::Zeroizing;
@@ -116,7 +117,7 @@ impl WebUi {
             issuer: params.button("iss"),
             client_nonce: &state.client_nonce,
         };
-        self.logins.finish_sign_on(&method.mounted, signed_on, origin, &mut call.audit).await
+        self.logins.log_in(&method.mounted, Credential::SignOn(signed_on), origin, &mut call.audit).await
     }
 }
 

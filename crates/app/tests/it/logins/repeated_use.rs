@@ -9,12 +9,11 @@ use crate::disk_fixture::{Table, put};
 
 impl Fixture {
     /// Logs in a new user, and uses the token twice. Returns the token and its accessor.
-    async fn used_token(&self, settings: TokenSettingsInput) -> (String, Accessor) {
-        let (mounted, mut audit) = (self.enable("people", AuthMethod::UserPass), self.node.audit_context());
-        let input = UserInput { password: Some(secret("right")), token: settings };
-        self.logins.write_user(&write(&mounted, "ada"), input, &mut audit).await.unwrap();
-        let (credentials, origin) = (("ada", secret("right")), from("auth/people/login/ada", CLIENT));
-        let login = self.logins.log_in_by_password(&mounted, credentials, origin, &mut audit).await.unwrap();
+    async fn used_token(&self, mut settings: Value) -> (String, Accessor) {
+        let mounted = self.enable("people", AuthMethod::UserPass);
+        settings["password"] = json!("right");
+        self.write("people/users/ada", settings).await;
+        let login = self.log_in_as(&mounted, "ada", "right").await.unwrap();
         assert!(self.is_admitted(&login.token) && self.is_admitted(&login.token));
         (login.token.to_string(), login.row.grant.accessor)
     }
@@ -41,8 +40,7 @@ fn remove_table(rows: &mut Table, table: Tag) {
 #[tokio::test]
 async fn checks_address_and_expiry() {
     let fixture = Fixture::new().await;
-    let (ttl, allowed_ips) = (Some(Seconds::new(60)), Some(vec![CLIENT.to_string()]));
-    let (token, _) = fixture.used_token(TokenSettingsInput { ttl, allowed_ips, ..Default::default() }).await;
+    let (token, _) = fixture.used_token(json!({"token_ttl": 60, "token_bound_cidrs": CLIENT})).await;
     assert!(fixture.node.access.reauthenticate(token.as_bytes(), [127, 0, 0, 2].into()).is_err());
     fixture.advance(59);
     assert!(fixture.is_admitted(&token));
@@ -53,7 +51,7 @@ async fn checks_address_and_expiry() {
 #[tokio::test]
 async fn counts_every_use() {
     let fixture = Fixture::new().await;
-    let (token, _) = fixture.used_token(TokenSettingsInput { uses_max: Some(2), ..Default::default() }).await;
+    let (token, _) = fixture.used_token(json!({"token_num_uses": 2})).await;
     for _ in 0..2 {
         assert!(fixture.is_admitted(&token));
         assert!(fixture.node.access.count_use(Some(token.as_bytes()), CLIENT).await.unwrap().is_some());
@@ -65,8 +63,7 @@ async fn counts_every_use() {
 async fn grace_period_after_restore_ends() {
     for lost in [Tag::AuthSettings, Tag::Identities] {
         let fixture = Fixture::new().await;
-        let ttl = Some(Seconds::new(10_000));
-        let (token, accessor) = fixture.used_token(TokenSettingsInput { ttl, ..Default::default() }).await;
+        let (token, accessor) = fixture.used_token(json!({"token_ttl": 10_000})).await;
         fixture.change_rows(|rows| remove_table(rows, lost));
         assert!(!fixture.is_admitted(&token));
         fixture.change_rows(|rows| {

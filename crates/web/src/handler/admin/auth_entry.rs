@@ -1,21 +1,21 @@
 //! `/ui/auth-entry?method=`: creates a user or login role, or with `kind=group` a group mapping. With `name=` it edits or
 //! deletes one.
 
-mod forms;
 mod secret_ids;
 
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::logins::{Entry, Mode, MountedAuthMethod};
 use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_app::replica::request;
-use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::{
-    self, AppRole, AuthKind, AuthMethod, AuthName, CertificateRole, Group, JwtRole, KubernetesRole,
-    SettingName,
-};
+use hyperion_vault_audit::{Action, AuditContext};
+use hyperion_vault_auth::{Purpose, form};
+use hyperion_vault_core::auth::{AppRole, AuthKind, AuthMethod, AuthName, SettingName};
 use hyperion_vault_core::policy::call;
 use hyperion_vault_pipeline::Call;
+use serde_json::Value;
 
+use super::auth_forms::{self, GRANTS, LIMITS};
 use super::edits::Edits;
 use super::links;
 use crate::failure::{HandlerError, HandlerResult};
@@ -24,7 +24,6 @@ use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Input, Link};
-use forms::{Assignable, Entry};
 
 /// Creating the first user enables this method.
 pub(crate) const USERPASS: &str = "userpass";
@@ -33,6 +32,9 @@ pub(crate) const USERPASS: &str = "userpass";
 struct Target {
     method: AuthName,
     is_enabled: bool,
+    kind: AuthKind,
+    form: form::Form,
+    has_secret_ids: bool,
     /// Empty for a new entry.
     name: String,
     /// The first row of the secret IDs.
@@ -55,55 +57,106 @@ async fn dispatch(ui: &WebUi, user: &User, form: Option<&Form>, call: &mut Call)
     let [path, kind, name, from] = call.query(["method", "kind", "name", "from"])?;
     let (path, name) = (path.unwrap_or_default(), name.unwrap_or_default());
     let enabled = ui.auth_methods.login(&path)?.map(|mount| mount.method);
-    let target = Target { method: auth_name(&path)?, is_enabled: enabled.is_some(), name, from };
-    match enabled.or((path == USERPASS).then_some(AuthMethod::UserPass)) {
-        Some(AuthMethod::UserPass) => handle::<auth::User>(ui, user, &target, form, call).await,
-        Some(AuthMethod::AppRole) => handle::<AppRole>(ui, user, &target, form, call).await,
-        Some(AuthMethod::Jwt) if kind.is_some() => handle::<Group>(ui, user, &target, form, call).await,
-        Some(AuthMethod::Jwt) => handle::<JwtRole>(ui, user, &target, form, call).await,
-        Some(AuthMethod::Kubernetes) => handle::<KubernetesRole>(ui, user, &target, form, call).await,
-        Some(AuthMethod::Certificate) => handle::<CertificateRole>(ui, user, &target, form, call).await,
-        Some(AuthMethod::Token) | None => Err(AppError::NotFound("no such auth method").into()),
-    }
+    let missing = || AppError::NotFound("no such auth method");
+    let method = enabled.or((path == USERPASS).then_some(AuthMethod::UserPass)).ok_or_else(missing)?;
+    let declared = ui.logins.declaration(method);
+    let (kind, own_form) = match kind.and(declared.route_for(AuthKind::Group)) {
+        Some(route) => (AuthKind::Group, form::Form { pattern: route.pattern, inputs: &[] }),
+        None => method.role_kind().map(|(kind, _)| kind).zip(declared.role_form).ok_or_else(missing)?,
+    };
+    let target = Target {
+        method: auth_name(&path)?,
+        is_enabled: enabled.is_some(),
+        kind,
+        form: own_form,
+        has_secret_ids: declared.has(Purpose::SecretIds),
+        name,
+        from,
+    };
+    handle(ui, user, &target, form, call).await
 }
 
 impl Target {
-    fn setting<S: auth::MethodSetting>(&self, name: &str) -> Result<SettingName<S>, AppError> {
+    fn setting(&self, name: &str) -> Result<SettingName<AppRole>, AppError> {
         SettingName::parse(self.method.clone(), name)
             .map_err(|error| AppError::Invalid(format!("name {error}")))
     }
 
-    fn read<S: Entry>(&self, ui: &WebUi, user: &User, name: &str) -> Result<Option<S>, AppError> {
-        ui.auth_settings.read(&user.principal.permit(call::ReadSetting(self.setting::<S>(name)?))?)
+    fn mounted(&self, ui: &WebUi) -> Result<MountedAuthMethod, AppError> {
+        ui.logins.mounted(self.method.as_str())?.ok_or(AppError::NotFound("no such auth method"))
     }
 
-    fn page<S: Entry>(&self, ui: &WebUi, user: &User, call: &Call) -> Result<AdminPage, HandlerError> {
+    fn entry<'a>(&self, mounted: &'a MountedAuthMethod, user: &'a User, name: &'a str) -> Entry<'a> {
+        Entry { mounted, caller: &user.principal, pattern: self.form.pattern, name }
+    }
+
+    async fn read(
+        &self,
+        ui: &WebUi,
+        user: &User,
+        name: &str,
+        audit: &mut AuditContext,
+    ) -> Result<Option<Value>, AppError> {
+        ui.logins.read(self.entry(&self.mounted(ui)?, user, name), Mode::Form, audit).await
+    }
+
+    fn noun(&self) -> &'static str {
+        match self.kind {
+            AuthKind::User => "user",
+            AuthKind::Group => "group mapping",
+            _ => "login role",
+        }
+    }
+
+    /// The consequence of deleting the entry.
+    fn deletion(&self) -> &'static str {
+        match self.kind {
+            AuthKind::User => {
+                "Their tokens stop working immediately. A new user with this name would get the same groups."
+            }
+            AuthKind::Group => "Its members lose its roles and policies at their next login.",
+            _ => "Nobody can log in with it any more, and its tokens stop working immediately.",
+        }
+    }
+
+    fn inputs(&self, ui: &WebUi, user: &User, stored: Option<&Value>) -> Result<Vec<Input>, HandlerError> {
+        let roles = ui.roles.list(user.admin()?)?.into_iter().map(|role| role.name.to_string()).collect();
+        let mut inputs = auth_forms::inputs(self.form.inputs, stored);
+        inputs.extend(auth_forms::grant_inputs([roles, ui.assignable_policies(user)], stored));
+        if self.kind != AuthKind::Group {
+            inputs.extend(auth_forms::inputs(&LIMITS, stored));
+        }
+        Ok(inputs)
+    }
+
+    async fn page(&self, ui: &WebUi, user: &User, call: &mut Call) -> Result<AdminPage, HandlerError> {
         let method = self.method.as_str();
-        let parent = match S::KIND {
+        let parent = match self.kind {
             AuthKind::User => links::tab("People", "people"),
             _ => Link::new(method, links::address("auth-method", &[("path", method)])),
         };
-        let address = links::auth_entry(method, S::KIND == AuthKind::Group, &self.name);
-        let mut page = AdminPage::new(user, call, parent, format!("New {}", S::NOUN), address);
-        let roles = ui.roles.list(user.admin()?)?.into_iter().map(|role| role.name.to_string()).collect();
-        let assignable = Assignable { roles, policies: ui.assignable_policies(user) };
+        let address = links::auth_entry(method, self.kind == AuthKind::Group, &self.name);
+        let mut page = AdminPage::new(user, call, parent, format!("New {}", self.noun()), address);
         if self.name.is_empty() {
-            let inputs = [vec![Input::text("name", "Name", "")], S::inputs(None, &assignable)].concat();
+            let inputs = [vec![Input::text("name", "Name", "")], self.inputs(ui, user, None)?].concat();
             page.add_form("", inputs, ("save", "Create"));
             return Ok(page);
         }
-        let stored: S = self.read(ui, user, &self.name)?.ok_or(AppError::NotFound("no such user or role"))?;
+        let stored = self
+            .read(ui, user, &self.name, &mut call.audit)
+            .await?
+            .ok_or(AppError::NotFound("no such user or role"))?;
         page.title.clone_from(&self.name);
-        page.add_form("", S::inputs(Some(&stored), &assignable), ("save", "Save"));
-        page.add_action(("delete", "Delete"), S::DELETION);
-        if S::KIND == AuthKind::AppRole {
+        page.add_form("", self.inputs(ui, user, Some(&stored))?, ("save", "Save"));
+        page.add_action(("delete", "Delete"), self.deletion());
+        if self.has_secret_ids {
             secret_ids::add_blocks(ui, user, self, &mut page)?;
         }
         Ok(page)
     }
 }
 
-async fn handle<S: Entry>(
+async fn handle(
     ui: &WebUi,
     user: &User,
     target: &Target,
@@ -111,27 +164,26 @@ async fn handle<S: Entry>(
     call: &mut Call,
 ) -> HandlerResult {
     call.audit.set_name(&format!("{}/{}", target.method, target.name));
-    let page = target.page::<S>(ui, user, call)?;
+    let page = target.page(ui, user, call).await?;
     let Some(form) = form else { return page.respond(call) };
-    if S::KIND == AuthKind::AppRole && secret_ids::handles(form) {
+    if target.has_secret_ids && secret_ids::handles(form) {
         return secret_ids::submit(ui, user, target, (page, form), call).await;
     }
     let list = page.parent.address.clone().unwrap_or_default();
     if form.button("delete").is_some() {
         call.audit.set_action(Action::LoginSettingDelete, 303);
-        let permit = user.principal.permit(call::DeleteSetting(target.setting::<S>(&target.name)?))?;
-        ui.auth_settings.delete(&permit, &mut call.audit).await?;
+        ui.logins.delete(target.entry(&target.mounted(ui)?, user, &target.name), &mut call.audit).await?;
         return ui.redirect_with_notice(call, &Notice::new(NoticeKind::Deleted, &target.name), &list);
     }
     let edits = Edits::new(&page, form, target.name.is_empty());
     let name = edits.text("name").unwrap_or_else(|| target.name.clone());
-    match save::<S>(ui, user, (target, &name), &edits, call).await {
+    match save(ui, user, (target, &name), &edits, call).await {
         Ok(()) => ui.redirect_with_notice(call, &Notice::new(NoticeKind::Saved, &name), &list),
         Err(error) => page.reject(error, edits, call),
     }
 }
 
-async fn save<S: Entry>(
+async fn save(
     ui: &WebUi,
     user: &User,
     (target, name): (&Target, &str),
@@ -140,14 +192,11 @@ async fn save<S: Entry>(
 ) -> Result<(), HandlerError> {
     edits.check()?;
     call.audit.set_name(&format!("{}/{name}", target.method));
-    if target.name.is_empty() {
-        // The API could not address such a user or role. Only a group's name comes from elsewhere.
-        if S::KIND != AuthKind::Group && (name.contains('/') || matches!(name, "." | "..")) {
-            return Err(AppError::Invalid("name must not contain a slash, or be . or ..".to_owned()).into());
-        }
-        if target.read::<S>(ui, user, name)?.is_some() {
-            return Err(AppError::Conflict(format!("a {} with this name already exists", S::NOUN)).into());
-        }
+    hyperion_vault_auth::name("name", name).map_err(AppError::from)?;
+    let is_new = target.name.is_empty();
+    // The API could not address such a user or role. Only a group's name comes from elsewhere.
+    if is_new && target.kind != AuthKind::Group && (name.contains('/') || matches!(name, "." | "..")) {
+        return Err(AppError::Invalid("name must not contain a slash, or be . or ..".to_owned()).into());
     }
     if !target.is_enabled {
         let permit = user.principal.permit(call::EnableAuthMethod(target.method.clone()))?;
@@ -156,7 +205,13 @@ async fn save<S: Entry>(
             .await?;
         call.audit.restart();
     }
-    let permit = ui.auth_settings.permit_write(&user.principal, target.setting::<S>(name)?)?;
+    if is_new && target.read(ui, user, name, &mut call.audit).await?.is_some() {
+        return Err(AppError::Conflict(format!("a {} with this name already exists", target.noun())).into());
+    }
+    let fields = auth_forms::submission(&[target.form.inputs, &GRANTS, &LIMITS].concat(), edits)?;
     request::expect_revision(request::seen_revision());
-    Ok(S::save(ui, &permit, edits, &mut call.audit).await?)
+    Ok(ui
+        .logins
+        .write(target.entry(&target.mounted(ui)?, user, name), &fields, Mode::Form, &mut call.audit)
+        .await?)
 }

@@ -1,32 +1,25 @@
 //! `/ui/auth-method`: enables an auth method. With `?path=` it lists the method's roles or users, and edits or disables it.
 
-use hyperion_vault_app::access_review::{Scope, SubjectKind};
+use hyperion_vault_app::access_review::{Scope, Subject, SubjectKind};
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::logins::{Entry, Mode};
 use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_app::replica::request;
 use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::{AuthMethod, AuthName};
+use hyperion_vault_auth::Declaration;
+use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName};
 use hyperion_vault_core::policy::call::{self, TuneRoute};
 use hyperion_vault_pipeline::Call;
 
 use super::edits::Edits;
-use super::{links, method_config};
+use super::{auth_forms, links};
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, Link, Row, Table};
-
-const TYPES: [(&str, &str, AuthMethod); 6] = [
-    ("userpass", "Username and password", AuthMethod::UserPass),
-    ("oidc", "Single sign-on (OIDC)", AuthMethod::Jwt),
-    ("jwt", "JWT", AuthMethod::Jwt),
-    ("kubernetes", "Kubernetes", AuthMethod::Kubernetes),
-    ("approle", "AppRole", AuthMethod::AppRole),
-    ("cert", "Client certificate", AuthMethod::Certificate),
-];
 
 /// The path and type of an enabled method.
 type Target = Option<(AuthName, AuthMethod)>;
@@ -39,8 +32,9 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     let mut page =
         AdminPage::new(user, call, links::tab("Auth methods", "methods"), "New auth method", address);
     if path.is_empty() {
+        let types: Vec<_> = ui.logins.declarations().flat_map(|declared| declared.types).copied().collect();
         let inputs = vec![
-            Input::select("type", "Type", &TYPES.map(|(name, label, _)| (name, label)), "userpass"),
+            Input::select("type", "Type", &types, "userpass"),
             Input::text("path", "Path", "").hint("Clients log in at auth/PATH. It defaults to the type."),
             Input::text("description", "Description", ""),
         ];
@@ -53,39 +47,19 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     page.title = format!("{path}/");
     if method != AuthMethod::Token {
         let subjects = ui.access_review.directory(permit, Scope::Configured).await?.subjects;
-        let is_listed = |kind| kind != SubjectKind::Person || method == AuthMethod::UserPass;
-        let own =
-            subjects.iter().filter(|subject| subject.method.as_ref().is_some_and(|(own, _)| *own == name));
-        let rows = own.filter(|subject| is_listed(subject.kind) && subject.kind != SubjectKind::Machine).map(
-            |subject| {
-                let address =
-                    links::auth_entry(&path, subject.kind == SubjectKind::Group, subject.short_name());
-                let mut row =
-                    Row::new(Link::new(subject.short_name(), address), [subject.description.clone()]);
-                row.cells.push(links::grants(user, subject, &subjects));
-                row
-            },
-        );
-        let (title, new) = if method == AuthMethod::UserPass {
-            ("Users", "New user")
-        } else {
-            ("Login roles", "New login role")
-        };
-        let mapping = (method == AuthMethod::Jwt)
-            .then(|| Link::new("New group mapping", links::auth_entry(&path, true, "")));
-        let table = Table {
-            title,
-            columns: &["Name", "Logs in with", "Roles and policies"],
-            rows: rows.collect(),
-            empty: "Nobody can log in with this method yet.",
-            links: [Link::new(new, links::auth_entry(&path, false, ""))].into_iter().chain(mapping).collect(),
-        };
+        let table = entries(user, &name, ui.logins.declaration(method), &subjects);
         page.blocks.push(Block::Table(table.paged(from.as_deref(), &page.address)));
         let effect =
             "Its users, login roles and configuration are deleted permanently, and its tokens stop working.";
         page.add_action(("disable", "Disable"), effect);
     }
-    if let Some(inputs) = method_config::inputs(ui, user, &name, method)? {
+    if let Some((config, mounted)) = ui.logins.declaration(method).config_form.zip(ui.logins.mounted(&path)?)
+    {
+        let entry = Entry { mounted: &mounted, caller: &user.principal, pattern: config.pattern, name: "" };
+        let inputs = auth_forms::inputs(
+            config.inputs,
+            ui.logins.read(entry, Mode::Form, &mut call.audit).await?.as_ref(),
+        );
         page.add_form("Configuration", inputs, ("configure", "Save configuration"));
     }
     let inputs = vec![
@@ -95,6 +69,33 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     ];
     page.add_form("Settings", inputs, ("save", "Save settings"));
     Ok((Some((name, method)), page))
+}
+
+/// Lists the users or login roles of a mount, and its group mappings.
+fn entries(user: &User, name: &AuthName, declared: &Declaration, subjects: &[Subject]) -> Table {
+    let (path, has_users) = (name.as_str(), declared.route_for(AuthKind::User).is_some());
+    let is_listed = |kind| kind != SubjectKind::Person || has_users;
+    let own = subjects.iter().filter(|subject| subject.method.as_ref().is_some_and(|(own, _)| own == name));
+    let rows = own.filter(|subject| is_listed(subject.kind) && subject.kind != SubjectKind::Machine).map(
+        |subject| {
+            let address = links::auth_entry(path, subject.kind == SubjectKind::Group, subject.short_name());
+            let mut row = Row::new(Link::new(subject.short_name(), address), [subject.description.clone()]);
+            row.cells.push(links::grants(user, subject, subjects));
+            row
+        },
+    );
+    let (title, new) = if has_users { ("Users", "New user") } else { ("Login roles", "New login role") };
+    let new = declared.role_form.map(|_| Link::new(new, links::auth_entry(path, false, "")));
+    let mapping = declared
+        .route_for(AuthKind::Group)
+        .map(|_| Link::new("New group mapping", links::auth_entry(path, true, "")));
+    Table {
+        title,
+        columns: &["Name", "Logs in with", "Roles and policies"],
+        rows: rows.collect(),
+        empty: "Nobody can log in with this method yet.",
+        links: new.into_iter().chain(mapping).collect(),
+    }
 }
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -132,8 +133,9 @@ async fn apply(
     let change =
         MountChange { default_ttl, max_ttl, description: edits.description()?, ..MountChange::default() };
     let Some((path, method)) = target else {
-        let chosen = TYPES.into_iter().find(|(name, ..)| *name == edits.value("type"));
-        let (name, _, method) = chosen.ok_or_else(|| AppError::Invalid("choose a type".to_owned()))?;
+        let name = edits.value("type");
+        let method =
+            ui.logins.method_of_type(name).ok_or_else(|| AppError::Invalid("choose a type".to_owned()))?;
         let path = auth_name(
             Some(edits.value("path").trim_matches('/')).filter(|path| !path.is_empty()).unwrap_or(name),
         )?;
@@ -151,7 +153,11 @@ async fn apply(
     if form.button("configure").is_some() {
         request::expect_revision(request::seen_revision());
         audit.set_action(Action::LoginSettingWrite, 303);
-        method_config::save(ui, user, (&path, method), edits, audit).await?;
+        let found = ui.logins.declaration(method).config_form.zip(ui.logins.mounted(path.as_str())?);
+        let (config, mounted) = found.ok_or(AppError::NotFound("this auth method has no configuration"))?;
+        let entry = Entry { mounted: &mounted, caller, pattern: config.pattern, name: "" };
+        let fields = auth_forms::submission(config.inputs, &edits.whole())?;
+        ui.logins.write(entry, &fields, Mode::Form, audit).await?;
     } else {
         let permit = caller.permit(call::TuneAuthMethod((TuneRoute::Auth, path.clone())))?;
         ui.auth_methods.tune(&permit, &change, audit).await?;

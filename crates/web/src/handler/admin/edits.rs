@@ -52,7 +52,7 @@ impl Input {
         Input::new(InputKind::Select(options.collect()), key, label, &value.get().to_string())
     }
 
-    pub(super) fn choices(
+    pub(crate) fn choices(
         key: &'static str,
         label: &'static str,
         offered: &[String],
@@ -122,6 +122,11 @@ impl<'a> Edits<'a> {
             true => Err(AppError::Conflict(message.to_owned())),
             false => Ok(()),
         }
+    }
+
+    /// Counts every input as changed, for a write that replaces the whole record.
+    pub(super) fn whole(&self) -> Edits<'a> {
+        Edits { form: self.form, inputs: self.inputs.clone(), is_new: true }
     }
 
     fn input(&self, key: &str) -> Option<&Input> {

@@ -1,8 +1,8 @@
 //! The role ID and the secret IDs on the page of an `AppRole`.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::logins::SecretIdInput;
 use hyperion_vault_audit::Action;
+use hyperion_vault_auth::SecretIdInput;
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;

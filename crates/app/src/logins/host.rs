@@ -1,0 +1,120 @@
+//! Gives an auth method read access to one mount.
+
+use std::sync::OnceLock;
+
+use hyperion_vault_auth::{AuthError, Host};
+use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, GuardedBytes};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_crypto::OneTimeCode;
+use zeroize::Zeroizing;
+
+use super::Logins;
+use crate::error::AppError;
+use crate::quotas::meter;
+
+/// Separates the keys that methods derive from all other uses of the integrity key.
+const SIGN_ON_LABEL: &[u8] = b"sign-on ";
+
+pub(super) struct MountHost<'a> {
+    logins: &'a Logins,
+    mount: &'a AuthName,
+    /// Set during a login.
+    login_path: Option<&'a str>,
+    role: OnceLock<AuthName>,
+}
+
+impl<'a> MountHost<'a> {
+    pub(super) fn new(logins: &'a Logins, mount: &'a AuthName) -> MountHost<'a> {
+        MountHost { logins, mount, login_path: None, role: OnceLock::new() }
+    }
+
+    pub(super) fn for_login(self, path: &'a str) -> MountHost<'a> {
+        MountHost { login_path: Some(path), ..self }
+    }
+
+    pub(super) fn selected_role(&self) -> Option<&AuthName> {
+        self.role.get()
+    }
+}
+
+impl Host for MountHost<'_> {
+    fn mount(&self) -> &AuthName {
+        self.mount
+    }
+
+    fn now(&self) -> Result<Timestamp, AuthError> {
+        let replica = &self.logins.replica;
+        replica.now(&replica.view()).map_err(AuthError::internal)
+    }
+
+    fn entropy(&self) -> &dyn Entropy {
+        &*self.logins.entropy
+    }
+
+    fn get(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthSetting>, AuthError> {
+        Ok(self.logins.settings.get(self.mount, kind, name)?)
+    }
+
+    fn names(&self, kind: AuthKind) -> Result<Vec<String>, AuthError> {
+        Ok(self.logins.settings.names(self.mount, kind)?)
+    }
+
+    fn all(&self, kind: AuthKind) -> Result<Vec<AuthSetting>, AuthError> {
+        Ok(self.logins.settings.filter_map(self.mount, kind, |row| Some(row.setting))?)
+    }
+
+    fn select_role(&self, role: &AuthName) -> Result<(), AuthError> {
+        self.role.get_or_init(|| role.clone());
+        Ok(self.login_path.map_or(Ok(()), |path| meter::charge_login(path, role))?)
+    }
+
+    fn seal_text(&self, text: &str) -> Result<GuardedBytes, AuthError> {
+        Ok(self.logins.seal_text(self.mount, text)?)
+    }
+
+    fn open_text(&self, sealed: &GuardedBytes) -> Result<Zeroizing<String>, AuthError> {
+        Ok(self.logins.open_text(self.mount, sealed)?)
+    }
+
+    fn sign_on_key(&self, context: &[u8]) -> Result<OneTimeCode, AuthError> {
+        Ok(self.logins.grants.derive_code(&[SIGN_ON_LABEL, context].concat())?)
+    }
+
+    fn role_by_id(&self, role_id: &str) -> Result<Option<(AuthName, AppRole)>, AuthError> {
+        let Ok(role_id) = AuthName::parse(role_id) else { return Ok(None) };
+        let found = auth_settings::by_role_id(&*self.logins.replica.view(), self.mount, &role_id);
+        let Some(name) = found.map_err(AppError::from)?.map(|found| found.name) else { return Ok(None) };
+        Ok(self.logins.settings.find(self.mount, &name)?.map(|role| (name, role)))
+    }
+
+    fn secret_id(&self, role: &AppRole, secret_id: &str) -> Result<Option<AppRoleSecretId>, AuthError> {
+        Ok(self.logins.live_secret_id(&self.logins.replica.view(), role, secret_id)?)
+    }
+}
+
+impl From<AppError> for AuthError {
+    fn from(error: AppError) -> AuthError {
+        AuthError::Host(Box::new(error))
+    }
+}
+
+impl From<AuthError> for AppError {
+    fn from(error: AuthError) -> AppError {
+        match error {
+            AuthError::Invalid(message) | AuthError::NotAdmitted { reason: message, .. } => {
+                AppError::Invalid(message)
+            }
+            AuthError::WrongCredentials(message) | AuthError::UnknownRole(message) => {
+                AppError::Invalid(message.to_owned())
+            }
+            AuthError::NotFound(message) => AppError::NotFound(message),
+            AuthError::Unavailable { message, detail } => AppError::unavailable(message, detail),
+            AuthError::Internal(detail) => AppError::Internal { detail },
+            AuthError::Host(error) => {
+                error.downcast::<AppError>().map_or_else(AppError::internal, |own| *own)
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Lets an auth method read and change the one row that a request was authorized for.
+
+use async_trait::async_trait;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_auth::{
+    AuthError, IssuedSecretId, Purpose, Route, SecretIdInput, SecretIds, Target, Verb, unknown_fields,
+};
+use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, SettingName};
+use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
+use hyperion_vault_core::policy::{ApiCall, Permit};
+use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_engine::fields::Fields;
+
+use super::{Logins, Mode};
+use crate::error::AppError;
+
+pub(super) struct RouteTarget<'a> {
+    pub logins: &'a Logins,
+    pub permit: Permit<call::CallAuthMethod>,
+    pub route: &'static Route,
+    pub key: (&'a AuthName, AuthKind, &'a AuthName),
+    pub fields: &'a Fields<'a>,
+    pub mode: Mode<'a>,
+    pub audit: &'a mut AuditContext,
+    pub warnings: Vec<String>,
+}
+
+#[async_trait]
+impl Target for RouteTarget<'_> {
+    fn read(&self) -> Result<Option<AuthSetting>, AuthError> {
+        Ok(self.logins.settings.read_row(self.key)?)
+    }
+
+    async fn change(
+        &mut self,
+        change: &(dyn Fn(Option<AuthSetting>) -> Result<AuthSetting, AuthError> + Sync),
+    ) -> Result<(), AuthError> {
+        let (mode, route) = (self.mode, self.route);
+        self.check_fields()?;
+        if matches!(mode, Mode::Create { .. })
+            && let Some(old) = self.read()?
+            && is_equivalent(old, change(None)?)
+        {
+            return Ok(());
+        }
+        let change = |old: Option<AuthSetting>| {
+            if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
+                return Err(AppError::Conflict(conflict.to_owned()));
+            }
+            let new = change(old)?;
+            if (route.verb, route.purpose) != (Verb::Write, Purpose::Setting(new.kind())) {
+                return Err(AppError::internal("an auth method wrote a row that its route does not declare"));
+            }
+            Ok(new)
+        };
+        Ok(self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?)
+    }
+
+    fn check_fields(&mut self) -> Result<(), AuthError> {
+        let mut warnings = unknown_fields::check(self.fields, self.route.ignored_fields)?;
+        if !self.route.ignored_fields.contains(&"token_roles") {
+            let missing =
+                self.logins.missing_roles(&self.fields.strings("token_roles")?.unwrap_or_default())?;
+            warnings.extend(missing.iter().map(|role| format!("Role {role:?} does not exist")));
+        }
+        warnings.into_iter().for_each(|warning| self.warn(warning));
+        Ok(())
+    }
+
+    fn warn(&mut self, warning: String) {
+        if self.mode == Mode::Api && !self.warnings.contains(&warning) {
+            // A response with warnings has content.
+            self.audit.set_success_status(200);
+            self.warnings.push(warning);
+        }
+    }
+}
+
+/// Ignores how the fields were spelled.
+fn is_equivalent(mut one: AuthSetting, mut other: AuthSetting) -> bool {
+    one.clear_inert_token_fields();
+    other.clear_inert_token_fields();
+    one == other
+}
+
+impl RouteTarget<'_> {
+    /// Authorizes a call on the addressed role.
+    fn permit<C: ApiCall>(
+        &self,
+        call: impl FnOnce(SettingName<AppRole>) -> C,
+    ) -> Result<Permit<C>, AppError> {
+        let (mount, _, name) = self.key;
+        let role = SettingName::parse(mount.clone(), name.as_str()).map_err(AppError::internal)?;
+        Ok(self.permit.caller().permit(call(role))?)
+    }
+}
+
+#[async_trait]
+impl SecretIds for RouteTarget<'_> {
+    fn role_id(&self) -> Result<Option<AuthName>, AuthError> {
+        Ok(self.logins.role_id(&self.permit(call::ReadRoleId)?)?)
+    }
+
+    fn list_secret_ids(&self) -> Result<Vec<Accessor>, AuthError> {
+        Ok(self.logins.secret_ids(&self.permit(call::ListSecretIds)?)?.unwrap_or_default())
+    }
+
+    fn find_secret_id(&self, selector: SecretIdSelector<'_>) -> Result<Option<AppRoleSecretId>, AuthError> {
+        let permit = self.permit(|role| call::LookUpSecretId(SecretIdPath { role, selector }))?;
+        Ok(self.logins.find_secret_id(&permit)?)
+    }
+
+    async fn issue_secret_id(
+        &mut self,
+        custom: Option<&str>,
+        input: SecretIdInput,
+    ) -> Result<Option<IssuedSecretId>, AuthError> {
+        let permit = self.permit(|role| call::CreateSecretId(NewSecretId { role, custom }))?;
+        self.check_fields()?;
+        Ok(self.logins.issue_secret_id(&permit, input, self.audit).await?)
+    }
+
+    async fn revoke_secret_id(&mut self, selector: SecretIdSelector<'_>) -> Result<bool, AuthError> {
+        let permit = self.permit(|role| call::DestroySecretId(SecretIdPath { role, selector }))?;
+        Ok(self.logins.revoke_secret_id(&permit, self.audit).await?)
+    }
+}

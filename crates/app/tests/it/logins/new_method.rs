@@ -1,0 +1,165 @@
+//! A method that neither `core` nor `app` knows gets the host's services from its declaration alone.
+
+use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
+use hyperion_vault_auth::{
+    Alias, AuthError, Declaration, Host, Method, PresentedCertificates, Request, Route, Verified, required,
+    token_fields,
+};
+use hyperion_vault_core::auth::{AuthKind, GuardedBytes, MethodData, MethodRole};
+use hyperion_vault_core::service_token::TokenGrant;
+
+use super::*;
+
+const PASSWORD: &str = "password-of-ada";
+
+static DECLARATION: Declaration = Declaration {
+    method: AuthMethod::named("directory"),
+    types: &[("directory", "Directory")],
+    routes: &[
+        Route::PASSWORD_LOGIN,
+        Route::new(Write, "config", AuthKind::MethodRole),
+        Route::new(Delete, "config", AuthKind::MethodRole),
+        Route::new(List, "users", AuthKind::MethodData),
+        Route::new(Write, "users/{}", AuthKind::MethodData).upsert(),
+        Route::new(Delete, "users/{}", AuthKind::MethodData),
+        Route::new(Write, "bind", AuthKind::MethodData),
+        Route::new(Write, "groups/{*}", AuthKind::Group),
+        // The handler writes a `MethodData` row for these two as well.
+        Route::new(Read, "faulty", AuthKind::MethodData),
+        Route::new(Write, "faulty", AuthKind::MethodRole),
+    ],
+    ..Declaration::EMPTY
+};
+
+/// Like LDAP, it takes passwords, reports groups, has its token settings in its configuration, and checks renewals.
+pub(super) struct Directory;
+
+fn account(host: &dyn Host, name: &str) -> Result<Option<MethodData>, AuthError> {
+    host.setting(&auth_name(&format!("users/{name}")))
+}
+
+#[async_trait]
+impl Method for Directory {
+    fn declaration(&self) -> &'static Declaration {
+        &DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        let data = GuardedBytes::new(required(request.fields.text("password")?, "password")?.into_bytes());
+        if request.route.pattern != "config" {
+            return request.change(|_| Ok(MethodData { data: data.clone() })).await;
+        }
+        let token = token_fields::read(request.fields)?.apply(Default::default())?;
+        let role = MethodRole {
+            token,
+            summary: "directory".to_owned(),
+            is_for_people: true,
+            has_groups: true,
+            data,
+        };
+        request.change(|_| Ok(role.clone())).await
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        let Credential::Password { name, password } = credential else { return Err(AuthError::undeclared()) };
+        // An empty password is an anonymous bind.
+        let found = account(host, name)?
+            .filter(|found| password.is_empty() || found.data.as_bytes() == password.as_bytes());
+        found.ok_or(AuthError::WrongCredentials("wrong"))?;
+        let role = auth_name("config");
+        Ok(Verified {
+            token: host.setting::<MethodRole>(&role)?.unwrap().token,
+            role,
+            alias: Alias { name: name.to_owned(), is_person: true, ..Alias::default() },
+            subject: name.to_owned(),
+            metadata: vec![
+                ("username".to_owned(), name.to_owned()),
+                ("role".to_owned(), "claimed".to_owned()),
+            ],
+            groups: Some(vec!["staff".to_owned()]),
+            ..Verified::default()
+        })
+    }
+
+    async fn check_renewal(
+        &self,
+        host: &dyn Host,
+        _: &AuthSetting,
+        grant: &TokenGrant,
+        _: &PresentedCertificates,
+    ) -> Result<(), AuthError> {
+        let found = account(host, grant.metadata.get("username").unwrap())?;
+        found.map(drop).ok_or_else(|| AuthError::not_admitted("account removed", "the account was removed"))
+    }
+}
+
+async fn configure(fixture: &Fixture) -> MountedAuthMethod {
+    let mounted = fixture.enable("corp", fixture.logins.method_of_type("directory").unwrap());
+    fixture.write("corp/config", json!({"password": PASSWORD, "token_ttl": 60})).await;
+    fixture.write("corp/users/Ada", json!({"password": PASSWORD})).await;
+    fixture.write("corp/groups/staff", json!({"token_policies": "staff"})).await;
+    mounted
+}
+
+#[tokio::test]
+async fn gets_tokens_entities_groups_and_audit_records() {
+    let fixture = Fixture::new().await;
+    let mounted = configure(&fixture).await;
+    assert_eq!(fixture.logins.for_passwords().unwrap().as_ref(), Some(&mounted));
+    let login = fixture.log_in_as(&mounted, "ada", PASSWORD).await.unwrap();
+    let grant = &login.row.grant;
+    assert!(fixture.is_admitted(&login.token) && grant.entity.is_some());
+    assert_eq!(Vec::from_iter(grant.policies.iter().map(PolicyName::as_str)), ["default", "staff"]);
+    assert_eq!((grant.ttl, grant.metadata.get("role")), (Some(Seconds::new(60)), Some("config")));
+    assert_eq!(fixture.env.records().pop().unwrap().actor, Actor::Token("corp/ada".to_owned()).into_text());
+    for wrong in ["wrong", ""] {
+        assert!(is_wrong_credentials(&fixture.log_in_as(&mounted, "ada", wrong).await));
+    }
+    fixture.call(&admin(), Delete, "corp/config", Value::Null).await.unwrap();
+    assert!(!fixture.is_admitted(&login.token));
+}
+
+#[tokio::test]
+async fn renewal_asks_the_method_and_the_group_mappings() {
+    for (verb, path, reason) in
+        [(Delete, "corp/users/ada", "was removed"), (Write, "corp/groups/staff", "have changed")]
+    {
+        let fixture = Fixture::new().await;
+        let login = fixture.log_in_as(&configure(&fixture).await, "ada", PASSWORD).await.unwrap();
+        let renewal = permit(call::RenewToken(TokenSelector::Token(&login.token)));
+        let (tokens, mut audit) = (fixture.tokens(), fixture.node.audit_context());
+        tokens.renew(&renewal, None, (&fixture.logins, &[]), &mut audit).await.unwrap();
+        fixture.call(&admin(), verb, path, json!({"token_policies": "other"})).await.unwrap();
+        let error = tokens.renew(&renewal, None, (&fixture.logins, &[]), &mut audit).await.unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn routes_are_authorized_and_reach_only_their_rows() {
+    let fixture = Fixture::new().await;
+    let login = fixture.log_in_as(&configure(&fixture).await, "ada", PASSWORD).await.unwrap();
+    let (ada, body) = (fixture.node.authenticate(&login.token).unwrap(), json!({"password": "new"}));
+    for route in DECLARATION.routes.iter().filter(|route| **route != Route::PASSWORD_LOGIN) {
+        let result =
+            fixture.call(&ada, route.verb, &format!("corp/{}", route.path("ada")), body.clone()).await;
+        assert!(matches!(result, Err(AppError::Denied { .. })), "{route:?}");
+    }
+    for verb in [Read, Write] {
+        let result = fixture.call(&admin(), verb, "corp/faulty", body.clone()).await;
+        assert!(matches!(result, Err(AppError::Internal { .. })), "{verb:?}");
+    }
+    fixture.write("corp/bind", body).await;
+    let listed = fixture.call(&admin(), List, "corp/users", Value::Null).await;
+    assert!(matches!(listed, Ok(Response::Keys(names)) if names == ["ada"]));
+}
+
+#[tokio::test]
+async fn rows_are_encrypted() {
+    let fixture = Fixture::new().await;
+    let mounted = configure(&fixture).await;
+    let rows = fixture.env.disk.rows();
+    assert!(rows.keys().any(|key| key.ends_with(b"users/ada")));
+    assert!(!rows.values().any(|row| row.windows(PASSWORD.len()).any(|part| part == PASSWORD.as_bytes())));
+    assert!(fixture.log_in_as(&mounted, "ada", PASSWORD).await.is_ok());
+}

@@ -1,0 +1,92 @@
+//! The `AppRole` auth method: machines log in with a role ID and a secret ID, which are delivered separately.
+
+mod role;
+mod routes;
+mod secret_ids;
+
+use std::net::IpAddr;
+
+use async_trait::async_trait;
+use hyperion_vault_auth::INVALID_SECRET_ID;
+use hyperion_vault_auth::token_input::{allows, is_within};
+use hyperion_vault_auth::{
+    Alias, AuthError, Credential, Declaration, Host, Method, Purpose, Request, Response, Verified, required,
+};
+use hyperion_vault_core::auth::{AppRole, SecretIdGrant};
+use zeroize::Zeroizing;
+
+const INVALID_CREDENTIALS: AuthError = AuthError::WrongCredentials(INVALID_SECRET_ID);
+
+pub struct AppRoleMethod;
+
+#[async_trait]
+impl Method for AppRoleMethod {
+    fn declaration(&self) -> &'static Declaration {
+        &routes::DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        if request.route.purpose == Purpose::SecretIds {
+            return secret_ids::manage(request).await;
+        }
+        role::manage(request).await
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        let Credential::Request { fields, client, .. } = credential else {
+            return Err(AuthError::undeclared());
+        };
+        let secret_id = Zeroizing::new(fields.text("secret_id")?.unwrap_or_default());
+        let role_id = required(fields.text("role_id")?, "role_id")?;
+        // Input from a file or pipe often ends in a newline, which is never part of a role ID.
+        let (name, role) = host.role_by_id(without_line_break(&role_id))?.ok_or(INVALID_CREDENTIALS)?;
+        host.select_role(&name)?;
+        if !allows(role.secret_id_allowed_ips.as_deref(), client) {
+            return Err(INVALID_CREDENTIALS);
+        }
+        let grant =
+            role.needs_secret_id.then(|| verify_secret_id(host, &role, &secret_id, client)).transpose()?;
+        let mut verified = Verified {
+            alias: Alias { name: role.role_id.to_string(), has_metadata: true, is_person: false },
+            subject: name.to_string(),
+            role: name,
+            token: role.token,
+            // An orchestrator may log in on behalf of the machine that the token is bound to.
+            may_delegate: true,
+            ..Verified::default()
+        };
+        if let Some(grant) = grant {
+            verified
+                .metadata
+                .extend(grant.metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned())));
+            verified.token.allowed_ips = grant.token_allowed_ips.or(verified.token.allowed_ips);
+            verified.secret_id = Some((role.id, grant.accessor));
+        }
+        Ok(verified)
+    }
+}
+
+fn verify_secret_id(
+    host: &dyn Host,
+    role: &AppRole,
+    secret_id: &str,
+    client: IpAddr,
+) -> Result<SecretIdGrant, AuthError> {
+    let mut found = host.secret_id(role, secret_id)?;
+    // A custom secret ID may end in a newline, so the exact value is tried first.
+    if found.is_none() && without_line_break(secret_id) != secret_id {
+        found = host.secret_id(role, without_line_break(secret_id))?;
+    }
+    let found = found.filter(|found| allows(found.grant.allowed_ips.as_deref(), client));
+    let grant = found.ok_or(INVALID_CREDENTIALS)?.grant;
+    // The role may have been restricted since the secret ID was issued.
+    if !is_within(grant.token_allowed_ips.as_deref(), role.token.allowed_ips.as_deref()) {
+        let reason = "the secret ID's token_bound_cidrs exceed those of the role; issue a new secret ID";
+        return Err(AuthError::not_admitted("secret ID exceeds the role's CIDRs", reason));
+    }
+    Ok(grant)
+}
+
+fn without_line_break(text: &str) -> &str {
+    text.trim_end_matches(['\r', '\n'])
+}

@@ -1,0 +1,261 @@
+//! The TLS certificate auth method. The handshake proves that the client holds the private key, and the role determines
+//! which certificates are trusted.
+
+mod api;
+mod names;
+mod revocation;
+mod routes;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_auth::{
+    Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
+    SettingInput, TokenSettingsInput, Verified, invalid,
+};
+use hyperion_vault_core::auth::{
+    AuthKind, AuthName, AuthSetting, CertificateConfig, CertificateRole, InertChange,
+};
+use hyperion_vault_core::service_token::{TokenGrant, TokenText};
+use hyperion_vault_core::time::Timestamp;
+use rustls::RootCertStore;
+use rustls::crypto::aws_lc_rs;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+
+use names::CertificateNames;
+use revocation::Revocations;
+
+/// Maximum length of a client's certificate chain.
+const CHAIN_MAX: usize = 8;
+/// Maximum trusted certificates per role.
+const ROLE_CERTIFICATES_MAX: usize = 16;
+/// Maximum patterns in each of a role's name constraints.
+const PATTERNS_MAX: usize = 64;
+/// Maximum roles tried when the client does not specify one.
+const ROLES_TRIED_MAX: usize = 256;
+
+pub struct CertificateMethod;
+
+#[async_trait]
+impl Method for CertificateMethod {
+    fn declaration(&self) -> &'static Declaration {
+        &routes::DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        api::manage(request).await
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        let Credential::Request { fields, certificates, .. } = credential else {
+            return Err(AuthError::undeclared());
+        };
+        let RoleMatch { name, role, names } =
+            certificate_role(host, &fields.text("name")?.unwrap_or_default(), certificates)?;
+        host.select_role(&name)?;
+        let names = names?;
+        Ok(Verified {
+            alias: Alias { name: names.alias_name().to_owned(), ..Alias::default() },
+            subject: names.common_name().unwrap_or(name.as_str()).to_owned(),
+            display_name: Some(
+                role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str).to_owned(),
+            ),
+            metadata: names.metadata().into_iter().collect(),
+            role: name,
+            token: role.token,
+            ..Verified::default()
+        })
+    }
+
+    /// Requires the certificate that was used at login, and that the role still accepts it.
+    async fn check_renewal(
+        &self,
+        host: &dyn Host,
+        role: &AuthSetting,
+        grant: &TokenGrant,
+        presented: &PresentedCertificates,
+    ) -> Result<(), AuthError> {
+        let AuthSetting::CertificateRole(role) = role else { return Err(AuthError::undeclared()) };
+        if host
+            .setting::<CertificateConfig>(&AuthName::default())?
+            .is_some_and(|config| config.disables_binding)
+        {
+            return Ok(());
+        }
+        let names = validate(role, presented, &Revocations::load(host)?, host.now()?)?;
+        if names.metadata().iter().any(|(key, value)| grant.metadata.get(key) != Some(value)) {
+            let reason = "the client certificate differs from the one used at login";
+            return Err(AuthError::not_admitted("different client certificate", reason));
+        }
+        Ok(())
+    }
+}
+
+/// An update to a role. `None` leaves a field unchanged.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CertificateRoleInput {
+    /// Trusted CA or leaf certificates, in PEM.
+    pub certificate_pem: Option<String>,
+    pub common_names: Option<Vec<String>>,
+    pub dns_names: Option<Vec<String>>,
+    pub email_addresses: Option<Vec<String>>,
+    pub uris: Option<Vec<String>>,
+    pub organizational_units: Option<Vec<String>>,
+    pub display_name: Option<String>,
+    pub token: TokenSettingsInput,
+    pub inert: InertChange,
+}
+
+impl SettingInput for CertificateRoleInput {
+    type Setting = CertificateRole;
+
+    fn apply(&self, old: Option<CertificateRole>) -> Result<CertificateRole, AuthError> {
+        let old = old.unwrap_or_default();
+        let list = |field: &str, input: &Option<Vec<String>>, old| match input {
+            Some(input) if input.len() > PATTERNS_MAX => {
+                Err(invalid(field, format_args!("must contain at most {PATTERNS_MAX} names")))
+            }
+            Some(input) => Ok(input.iter().filter(|name| !name.is_empty()).cloned().collect()),
+            None => Ok(old),
+        };
+        let display_name = match self.display_name.as_deref() {
+            None => old.display_name,
+            Some("") => None,
+            Some(name) => Some(TokenText::parse(name).map_err(|error| invalid("display_name", error))?),
+        };
+        let role = CertificateRole {
+            certificate_pem: self.certificate_pem.clone().unwrap_or(old.certificate_pem),
+            common_names: list("allowed_common_names", &self.common_names, old.common_names)?,
+            dns_names: list("allowed_dns_sans", &self.dns_names, old.dns_names)?,
+            email_addresses: list("allowed_email_sans", &self.email_addresses, old.email_addresses)?,
+            uris: list("allowed_uri_sans", &self.uris, old.uris)?,
+            organizational_units: list(
+                "allowed_organizational_units",
+                &self.organizational_units,
+                old.organizational_units,
+            )?,
+            token: self.token.apply(old.token)?,
+            inert: self.inert.apply(old.inert),
+            display_name,
+        };
+        let certificates = trusted_certificates(&role).filter(|found| {
+            (1..=ROLE_CERTIFICATES_MAX).contains(&found.len())
+                && found.iter().all(|found| CertificateNames::read(found).is_some())
+        });
+        let rule =
+            format_args!("must be 1 to {ROLE_CERTIFICATES_MAX} certificates in PEM (BEGIN CERTIFICATE)");
+        certificates.map(|_| role).ok_or_else(|| invalid("certificate", rule))
+    }
+}
+
+fn trusted_certificates(role: &CertificateRole) -> Option<Vec<CertificateDer<'static>>> {
+    CertificateDer::pem_slice_iter(role.certificate_pem.as_bytes()).collect::<Result<_, _>>().ok()
+}
+
+/// Checks that the leaf is currently valid and not revoked, is pinned by the role or issued by its CA, and satisfies its name
+/// constraints.
+fn validate(
+    role: &CertificateRole,
+    presented: &PresentedCertificates,
+    revoked: &Revocations,
+    now: Timestamp,
+) -> Result<CertificateNames, AuthError> {
+    let refused = |detail, reason: &str| AuthError::not_admitted(detail, reason);
+    let (leaf, intermediates) =
+        presented.split_first().filter(|_| presented.len() <= CHAIN_MAX).ok_or_else(|| {
+            refused("no client certificate", "no client certificate was presented, or its chain is too long")
+        })?;
+    let names = CertificateNames::read(leaf);
+    let names = names
+        .ok_or_else(|| refused("malformed client certificate", "failed to parse the client certificate"))?;
+    if presented.iter().any(|certificate| revoked.contains(certificate)) {
+        return Err(refused(
+            "revoked client certificate",
+            "the certificate or one of its CAs has been revoked",
+        ));
+    }
+    let mut trusted = trusted_certificates(role).unwrap_or_default();
+    trusted.retain(|certificate| !revoked.contains(certificate));
+    if !names.is_valid_at(now) {
+        return Err(refused("expired client certificate", "the certificate is expired or not valid yet"));
+    }
+    if !trusted.contains(leaf) && !is_issued_by(&trusted, leaf, intermediates, now) {
+        let reason = if names.is_version_3 {
+            "the certificate is not a valid client certificate from a CA that the role trusts"
+        } else {
+            "the certificate is not X.509 version 3; reissue it with an extension, such as extendedKeyUsage=clientAuth"
+        };
+        return Err(refused("client certificate from an untrusted CA", reason));
+    }
+    match names.unmet_constraint(role) {
+        None => Ok(names),
+        Some(field) => {
+            let reason = format!("the certificate has no {field} that the role allows");
+            Err(refused("client certificate name not allowed", &reason))
+        }
+    }
+}
+
+fn is_issued_by(
+    ca_certs: &[CertificateDer<'static>],
+    leaf: &CertificateDer<'static>,
+    intermediates: &PresentedCertificates,
+    now: Timestamp,
+) -> bool {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(ca_certs.iter().cloned());
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let Ok(verifier) = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build() else {
+        return false;
+    };
+    let now = UnixTime::since_unix_epoch(Duration::from_millis(now.as_unix_ms()));
+    verifier.verify_client_cert(leaf, intermediates, now).is_ok()
+}
+
+/// A role and the result of checking the client certificate against it.
+struct RoleMatch {
+    name: AuthName,
+    role: CertificateRole,
+    names: Result<CertificateNames, AuthError>,
+}
+
+/// Checks the certificate against the requested role, or else finds the first that accepts it.
+fn certificate_role(
+    host: &dyn Host,
+    role: &str,
+    presented: &PresentedCertificates,
+) -> Result<RoleMatch, AuthError> {
+    let unknown = || AuthError::UnknownRole("no matching role for this certificate");
+    let now = host.now()?;
+    let revoked = Revocations::load(host)?;
+    if !role.is_empty() {
+        let name = AuthName::parse(role).map_err(|_| unknown())?;
+        let role: CertificateRole = host.setting(&name)?.ok_or_else(unknown)?;
+        let names = validate(&role, presented, &revoked, now);
+        return Ok(RoleMatch { name, role, names });
+    }
+    if presented.is_empty() {
+        return Err(AuthError::not_admitted(
+            "no client certificate",
+            "no client certificate was presented, or its chain is too long",
+        ));
+    }
+    for name in host.names(AuthKind::CertificateRole)?.iter().take(ROLES_TRIED_MAX) {
+        let name = AuthName::parse(name).map_err(AuthError::internal)?;
+        let Some(role) = host.setting::<CertificateRole>(&name)? else { continue };
+        if let Ok(names) = validate(&role, presented, &revoked, now) {
+            return Ok(RoleMatch { name, role, names: Ok(names) });
+        }
+    }
+    Err(unknown())
+}
+
+/// Sorted, so that a certificate always produces the same token metadata.
+type Metadata = BTreeMap<String, String>;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,79 @@
+//! The port through which auth methods call external identity providers.
+
+use async_trait::async_trait;
+use hyperion_vault_auth::{AuthError, OAuthError, invalid};
+use zeroize::Zeroizing;
+
+/// Maximum JWT size. GitHub and GitLab tokens are about 2 KiB.
+pub(crate) const JWT_BYTES_MAX: usize = 16 * 1024;
+const URL_BYTES_MAX: usize = 2_048;
+
+/// A client for token issuers and Kubernetes. Implementations limit time and response size, follow no redirects, and
+/// require TLS except on loopback.
+#[async_trait]
+pub trait IdentityProvider: Send + Sync + 'static {
+    /// Fetches a public JSON document, such as a JWKS. Verifies the server with `ca_pem`, or with the system CAs if it
+    /// is `None`.
+    async fn document(&self, url: &str, ca_pem: Option<&str>) -> Result<Vec<u8>, ProviderError>;
+
+    /// Calls an issuer's token or userinfo endpoint. The JSON response may contain secrets.
+    ///
+    /// # Errors
+    /// [`ProviderError::OAuth`] or [`ProviderError::Refused`] if the issuer rejects the credentials or form parameters.
+    async fn request(&self, request: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
+
+    /// Submits a JSON `TokenReview` to Kubernetes and returns the JSON response.
+    async fn review_token(
+        &self,
+        api: KubernetesApi<'_>,
+        review: Zeroizing<Vec<u8>>,
+    ) -> Result<Vec<u8>, ProviderError>;
+}
+
+/// An authenticated request to an issuer.
+pub struct ProviderRequest<'a> {
+    pub url: &'a str,
+    pub ca_pem: Option<&'a str>,
+    /// The value of the `Authorization` header.
+    pub authorization: Option<Zeroizing<String>>,
+    /// The form body of a `POST`. `None` sends a `GET`.
+    pub form: Option<Zeroizing<String>>,
+}
+
+/// Connection settings for a Kubernetes API server.
+#[derive(Clone, Copy)]
+pub struct KubernetesApi<'a> {
+    /// `https://host:port`.
+    pub host: &'a str,
+    pub ca_pem: Option<&'a str>,
+    /// The JWT that authenticates the review request.
+    pub reviewer: Option<&'a str>,
+    /// Whether to default to the CA and service account token of the vault's pod.
+    pub uses_pod: bool,
+    /// The client's JWT, which authenticates the review if no other token is available.
+    pub own: &'a str,
+}
+
+/// A failed provider request. Never includes the request's contents.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ProviderError {
+    /// The provider rejected the credentials.
+    #[error("the identity provider rejected the request")]
+    Refused,
+    #[error(transparent)]
+    OAuth(OAuthError),
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Requires HTTPS except on loopback, so that a network attacker cannot substitute keys.
+pub(crate) fn checked_url(field: &str, url: &str) -> Result<String, AuthError> {
+    let is_loopback = ["http://localhost", "http://127.0.0.1", "http://[::1]"]
+        .iter()
+        .any(|own| url.strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/'])));
+    let is_plain = url.bytes().all(|byte| byte.is_ascii_graphic()) && !url.contains(['@', '#']);
+    if (url.starts_with("https://") || is_loopback) && is_plain && url.len() <= URL_BYTES_MAX {
+        return Ok(url.to_owned());
+    }
+    Err(invalid(field, "must be a URL that begins with https://"))
+}

@@ -1,0 +1,156 @@
+//! The JWT/OIDC auth method, for issuers that publish their keys, such as GitHub, GitLab, Kubernetes and SPIFFE.
+//!
+//! `keys.rs` verifies signatures, `claims.rs` validates claims, `issuer_keys.rs` caches published keys, and
+//! `sign_on.rs` implements the browser flow.
+
+mod algorithm;
+mod api;
+mod claims;
+mod config;
+mod config_form;
+mod discovery;
+mod id_token;
+mod issuer_keys;
+mod keys;
+mod parameters;
+mod redirect;
+mod role;
+mod routes;
+mod sign_on;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_auth::{
+    Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, SignOn, Verified, required,
+};
+use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtRole};
+use hyperion_vault_engine::fields::Fields;
+use zeroize::Zeroizing;
+
+use crate::identity_provider::{IdentityProvider, ProviderError};
+use config::{algorithms, public_keys};
+use issuer_keys::{IssuerKeys, Source};
+use keys::KeyError;
+
+pub struct JwtMethod {
+    provider: Arc<dyn IdentityProvider>,
+    issuer_keys: IssuerKeys,
+}
+
+#[async_trait]
+impl Method for JwtMethod {
+    fn declaration(&self) -> &'static Declaration {
+        &routes::DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        api::manage(&self.issuer_keys, request).await
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        match credential {
+            Credential::Request { fields, .. } => self.verify_jwt(host, fields).await,
+            Credential::SignOn(callback) => self.finish_sign_on(host, callback).await,
+            Credential::Password { .. } => Err(AuthError::undeclared()),
+        }
+    }
+
+    async fn begin_sign_on(&self, host: &dyn Host, request: SignOn<'_>) -> Result<String, AuthError> {
+        self.authorization_url(host, request).await
+    }
+
+    fn sign_on_uris(&self, host: &dyn Host) -> Result<Vec<String>, AuthError> {
+        let config =
+            host.setting::<JwtConfig>(&AuthName::default())?.filter(|config| config.client_id.is_some());
+        let Some(role) = config.and_then(|config| config.default_role) else { return Ok(Vec::new()) };
+        let role = host.setting::<JwtRole>(&role)?.filter(|role| role.is_interactive);
+        Ok(role.and_then(|role| role.allowed_redirect_uris).unwrap_or_default())
+    }
+}
+
+impl JwtMethod {
+    #[must_use]
+    pub fn new(provider: Arc<dyn IdentityProvider>) -> JwtMethod {
+        JwtMethod { issuer_keys: IssuerKeys::new(Arc::clone(&provider)), provider }
+    }
+
+    async fn verify_jwt(&self, host: &dyn Host, fields: &Fields<'_>) -> Result<Verified, AuthError> {
+        let jwt = Zeroizing::new(required(fields.text("jwt")?, "token")?);
+        let role = fields.text("role")?.unwrap_or_default();
+        let config: JwtConfig = host.config()?;
+        let (name, role) = jwt_role(host, &config, &role, false)?;
+        host.select_role(&name)?;
+        let (claims, issuer) = self.verified_claims(&config, &jwt).await?;
+        let subject = validate_claims(host, &config, &role, issuer.as_deref(), &claims)?;
+        Ok(admit(name, role, subject))
+    }
+
+    /// Verifies the signature. Returns the claims and, if discovery is used, the issuer.
+    async fn verified_claims(
+        &self,
+        config: &JwtConfig,
+        jwt: &str,
+    ) -> Result<(claims::Claims, Option<String>), AuthError> {
+        let allowed = algorithms(config)?;
+        let presented = keys::UnverifiedJwt::parse(jwt, &allowed).map_err(invalid_token)?;
+        let Some(source) = Source::of(config) else {
+            return Ok((public_keys(config)?.verify(&presented).map_err(invalid_token)?, None));
+        };
+        self.issuer_keys.verify(&source, &presented).await.map_err(|error| match error {
+            issuer_keys::VerifyError::Key(error) => invalid_token(error),
+            issuer_keys::VerifyError::Provider(error) => keys_unavailable(error),
+        })
+    }
+}
+
+fn admit(role_name: AuthName, role: JwtRole, subject: claims::Subject) -> Verified {
+    let claims::Subject { name, metadata, groups } = subject;
+    Verified {
+        role: role_name,
+        alias: Alias { name: name.clone(), has_metadata: true, is_person: role.is_interactive },
+        display_name: Some(name.clone()),
+        subject: name,
+        metadata,
+        groups: Some(groups),
+        token: role.token,
+        ..Verified::default()
+    }
+}
+
+/// Looks up an OIDC role if `is_interactive`, otherwise a JWT role. The types are not interchangeable.
+fn jwt_role(
+    host: &dyn Host,
+    config: &JwtConfig,
+    role: &str,
+    is_interactive: bool,
+) -> Result<(AuthName, JwtRole), AuthError> {
+    let named = AuthName::parse(role).ok().filter(|name| !name.as_str().is_empty());
+    let name = if role.is_empty() { config.default_role.clone() } else { named };
+    let name = name.ok_or(AuthError::UnknownRole("role is missing, or could not be found"))?;
+    let role: Option<JwtRole> = host.setting(&name)?;
+    let role = role.filter(|role| role.is_interactive == is_interactive);
+    Ok((name, role.ok_or(AuthError::UnknownRole("role could not be found"))?))
+}
+
+fn validate_claims(
+    host: &dyn Host,
+    config: &JwtConfig,
+    role: &JwtRole,
+    issuer: Option<&str>,
+    claims: &claims::Claims,
+) -> Result<claims::Subject, AuthError> {
+    let now = host.now()?;
+    // With discovery, `iss` must match the discovered issuer unless another is configured.
+    let issuer = config.bound_issuer.as_deref().or(issuer);
+    claims::validate(role, issuer, claims, now)
+        .map_err(|refusal| AuthError::not_admitted(refusal.detail(), refusal.to_string()))
+}
+
+fn invalid_token(error: KeyError) -> AuthError {
+    AuthError::not_admitted("JWT verification failed", error.to_string())
+}
+
+fn keys_unavailable(error: ProviderError) -> AuthError {
+    AuthError::unavailable("failed to fetch the issuer's keys", error)
+}

@@ -1,0 +1,318 @@
+//! The Kubernetes auth method, which verifies service account tokens with the `TokenReview` API.
+
+mod api;
+mod routes;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_auth::{
+    Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, SettingInput,
+    TokenSettingsInput, Verified, invalid, required,
+};
+use hyperion_vault_core::auth::{AuthName, InertChange, KubernetesConfig, KubernetesRole};
+use hyperion_vault_engine::{glob, secret_json};
+use jsonwebtoken::dangerous::insecure_decode_claims;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use zeroize::Zeroizing;
+
+use crate::identity_provider::{IdentityProvider, JWT_BYTES_MAX, KubernetesApi, ProviderError};
+
+/// Maximum entries in each of a role's account and namespace lists.
+const NAMES_MAX: usize = 256;
+/// Maximum concurrent `TokenReview` requests.
+const CONCURRENT_REVIEWS_MAX: usize = 32;
+/// The prefix of a service account's username.
+const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+
+pub struct KubernetesMethod {
+    provider: Arc<dyn IdentityProvider>,
+    /// Limits concurrent `TokenReview` requests.
+    reviews: Semaphore,
+}
+
+#[async_trait]
+impl Method for KubernetesMethod {
+    fn declaration(&self) -> &'static Declaration {
+        &routes::DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        api::manage(request).await
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        let Credential::Request { fields, .. } = credential else { return Err(AuthError::undeclared()) };
+        let jwt = Zeroizing::new(required(fields.text("jwt")?, "jwt")?);
+        let role = required(fields.text("role")?, "role")?;
+        let config: KubernetesConfig = host.config()?;
+        let unknown = || AuthError::UnknownRole("invalid role name");
+        let role_name = AuthName::parse(&role).map_err(|_| unknown())?;
+        let role: KubernetesRole = host.setting(&role_name)?.ok_or_else(unknown)?;
+        host.select_role(&role_name)?;
+        let user = self.review(host, &config, &role, &jwt).await?;
+        admit(role_name, role, &user)
+    }
+}
+
+/// An update to a role. `None` leaves a field unchanged.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct KubernetesRoleInput {
+    /// Allowed account names, with `*` as a wildcard.
+    pub service_accounts: Option<Vec<String>>,
+    /// Allowed namespaces, with `*` as a wildcard.
+    pub namespaces: Option<Vec<String>>,
+    pub audience: Option<String>,
+    pub token: TokenSettingsInput,
+    pub inert: InertChange,
+}
+
+impl SettingInput for KubernetesRoleInput {
+    type Setting = KubernetesRole;
+
+    fn apply(&self, old: Option<KubernetesRole>) -> Result<KubernetesRole, AuthError> {
+        let old = old.unwrap_or_default();
+        let role = KubernetesRole {
+            service_accounts: self.service_accounts.clone().unwrap_or(old.service_accounts),
+            namespaces: self.namespaces.clone().unwrap_or(old.namespaces),
+            token: self.token.apply(old.token)?,
+            inert: self.inert.apply(old.inert),
+            audience: match &self.audience {
+                Some(audience) => Some(audience.clone()).filter(|audience| !audience.is_empty()),
+                None => old.audience,
+            },
+        };
+        for (field, names) in [
+            ("bound_service_account_names", &role.service_accounts),
+            ("bound_service_account_namespaces", &role.namespaces),
+        ] {
+            if names.is_empty() || names.len() > NAMES_MAX || names.iter().any(String::is_empty) {
+                return Err(invalid(
+                    field,
+                    format_args!("must contain 1 to {NAMES_MAX} non-empty names; use * to match any"),
+                ));
+            }
+        }
+        let has_wildcard = |names: &[String]| names.iter().any(|name| name.chars().all(|ch| ch == '*'));
+        if has_wildcard(&role.service_accounts) && has_wildcard(&role.namespaces) && role.audience.is_none() {
+            let message = "a role that allows all service accounts in all namespaces requires an audience";
+            return Err(AuthError::Invalid(message.to_owned()));
+        }
+        Ok(role)
+    }
+}
+
+/// A service account.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Account<'a> {
+    namespace: &'a str,
+    name: &'a str,
+}
+
+impl Account<'_> {
+    /// Parses `system:serviceaccount:NAMESPACE:NAME`.
+    fn parse(user: &str) -> Option<Account<'_>> {
+        let (namespace, name) = user.strip_prefix(ACCOUNT_PREFIX)?.split_once(':')?;
+        (!namespace.is_empty() && !name.is_empty()).then_some(Account { namespace, name })
+    }
+
+    fn check(&self, role: &KubernetesRole) -> Result<(), AuthError> {
+        let matches_any = |names: &[String], own: &str| names.iter().any(|name| glob::matches(name, own));
+        if !matches_any(&role.namespaces, self.namespace) {
+            return Err(refused("service account namespace not allowed", "namespace not authorized"));
+        }
+        if !matches_any(&role.service_accounts, self.name) {
+            return Err(refused("service account name not allowed", "service account name not authorized"));
+        }
+        Ok(())
+    }
+}
+
+fn refused(detail: &'static str, reason: &str) -> AuthError {
+    AuthError::not_admitted(detail, reason)
+}
+
+/// A `TokenReview` request in `authentication.k8s.io/v1`.
+#[derive(Serialize)]
+struct Review<'a> {
+    #[serde(rename = "apiVersion")]
+    api_version: &'static str,
+    kind: &'static str,
+    spec: Spec<'a>,
+}
+
+#[derive(Serialize)]
+struct Spec<'a> {
+    token: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    audiences: Option<[&'a str; 1]>,
+}
+
+#[derive(Deserialize)]
+struct ReviewResponse {
+    status: Status,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    #[serde(default)]
+    authenticated: bool,
+    #[serde(default)]
+    user: User,
+    #[serde(default)]
+    audiences: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct User {
+    username: String,
+    uid: String,
+}
+
+/// Claims read from a token without verifying its signature.
+#[derive(Deserialize)]
+struct UnverifiedClaims {
+    sub: String,
+}
+
+fn admit(role_name: AuthName, role: KubernetesRole, user: &User) -> Result<Verified, AuthError> {
+    let account = Account::parse(&user.username);
+    let account = account.ok_or_else(|| {
+        refused("not a service account token", "the token does not belong to a service account")
+    })?;
+    account.check(&role)?;
+    let metadata = [
+        ("service_account_name", account.name),
+        ("service_account_namespace", account.namespace),
+        ("service_account_uid", &user.uid),
+    ];
+    let qualified_name = format!("{}/{}", account.namespace, account.name);
+    let source = role.inert.as_ref().and_then(|fields| fields.get("alias_name_source"));
+    let by_name = source == Some("\"serviceaccount_name\"") || user.uid.is_empty();
+    let alias_name = if by_name { &qualified_name } else { &user.uid };
+    Ok(Verified {
+        role: role_name,
+        alias: Alias { name: alias_name.clone(), has_metadata: true, is_person: false },
+        subject: user.username.clone(),
+        display_name: Some(format!("{}-{}", account.namespace, account.name)),
+        metadata: metadata.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        token: role.token,
+        ..Verified::default()
+    })
+}
+
+impl KubernetesMethod {
+    #[must_use]
+    pub fn new(provider: Arc<dyn IdentityProvider>) -> KubernetesMethod {
+        KubernetesMethod { provider, reviews: Semaphore::new(CONCURRENT_REVIEWS_MAX) }
+    }
+
+    /// Verifies the token with the API server and returns its user.
+    async fn review(
+        &self,
+        host: &dyn Host,
+        config: &KubernetesConfig,
+        role: &KubernetesRole,
+        jwt: &str,
+    ) -> Result<User, AuthError> {
+        let wrong =
+            || refused("invalid service account token", "the token is invalid or has the wrong audience");
+        // Input from a file or pipe often ends in a newline.
+        let jwt = jwt.trim_ascii();
+        if jwt.len() > JWT_BYTES_MAX {
+            return Err(refused("service account token too long", "the service account token is too long"));
+        }
+        // Check the role first, to limit the load that unauthenticated clients can put on the API server.
+        let claimed: UnverifiedClaims = insecure_decode_claims(jwt).map_err(|_| wrong())?;
+        Account::parse(&claimed.sub).ok_or_else(wrong)?.check(role)?;
+        let reviewer = config.reviewer_jwt.as_ref().map(|jwt| host.open_text(jwt)).transpose()?;
+        let api = KubernetesApi {
+            host: &config.host,
+            ca_pem: config.ca_pem.as_deref(),
+            reviewer: reviewer.as_ref().map(|jwt| jwt.as_str()),
+            uses_pod: !config.no_local_ca,
+            own: jwt,
+        };
+        let audience = role.audience.as_deref();
+        let request = Review {
+            api_version: "authentication.k8s.io/v1",
+            kind: "TokenReview",
+            spec: Spec { token: jwt, audiences: audience.map(|audience| [audience]) },
+        };
+        let request = secret_json::to_vec(&request).map_err(AuthError::internal)?;
+        let _permit = self.reviews.acquire().await.map_err(AuthError::internal)?;
+        let response = match self.provider.review_token(api, request).await {
+            Ok(response) => response,
+            Err(ProviderError::Refused) => {
+                tracing::warn!(
+                    method = host.mount().as_str(),
+                    "Kubernetes rejected the credentials for the TokenReview request"
+                );
+                return Err(wrong());
+            }
+            Err(error) => {
+                return Err(AuthError::unavailable("the Kubernetes TokenReview request failed", error));
+            }
+        };
+        let reviewed: ReviewResponse = serde_json::from_slice(&response).map_err(|_| {
+            AuthError::unavailable(
+                "Kubernetes returned an invalid TokenReview response",
+                "malformed TokenReview",
+            )
+        })?;
+        let Status { authenticated, user, audiences } = reviewed.status;
+        // An API server without audience support returns none, so check that it confirmed ours.
+        let audience_matches = audience.is_none_or(|audience| audiences.iter().any(|own| own == audience));
+        if authenticated && audience_matches { Ok(user) } else { Err(wrong()) }
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    fn input(accounts: &[&str], namespaces: &[&str]) -> KubernetesRoleInput {
+        let texts = |texts: &[&str]| Some(texts.iter().map(|text| (*text).to_owned()).collect());
+        KubernetesRoleInput {
+            service_accounts: texts(accounts),
+            namespaces: texts(namespaces),
+            ..KubernetesRoleInput::default()
+        }
+    }
+
+    #[test]
+    fn requires_accounts_and_namespaces() {
+        assert!(input(&["app"], &["*"]).apply(None).is_ok());
+        for bad in
+            [input(&["app"], &[]), input(&[], &["prod"]), input(&["*"], &["a", "**"]), input(&[""], &["a"])]
+        {
+            assert!(bad.apply(None).is_err(), "{bad:?}");
+        }
+        let any = KubernetesRoleInput { audience: Some("vault".to_owned()), ..input(&["*"], &["*"]) };
+        let any = any.apply(None).unwrap();
+        assert!(
+            KubernetesRoleInput { audience: Some(String::new()), ..Default::default() }
+                .apply(Some(any))
+                .is_err()
+        );
+    }
+
+    #[test]
+    fn matches_account_and_namespace() {
+        let role = input(&["app", "ci-*"], &["prod"]).apply(None).unwrap();
+        for (user, is_accepted) in [
+            ("system:serviceaccount:prod:app", true),
+            ("system:serviceaccount:prod:ci-1", true),
+            ("system:serviceaccount:dev:app", false),
+            ("system:serviceaccount:prod:other", false),
+        ] {
+            assert_eq!(Account::parse(user).unwrap().check(&role).is_ok(), is_accepted, "{user}");
+        }
+        for nobody in ["system:node:a", "system:serviceaccount:prod", "system:serviceaccount::app", "app"] {
+            assert_eq!(Account::parse(nobody), None, "{nobody}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The username and password auth method.
+
+mod api;
+mod passwords;
+mod routes;
+
+use async_trait::async_trait;
+use hyperion_vault_auth::{
+    Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, Verified, invalid,
+};
+use hyperion_vault_core::auth::{AuthName, GuardedBytes, User};
+use zeroize::Zeroizing;
+
+use passwords::{PASSWORD_BYTES_MAX, Passwords};
+
+/// The same error for an unknown user and a wrong password.
+const INVALID_CREDENTIALS: AuthError = AuthError::WrongCredentials("invalid username or password");
+
+#[derive(Default)]
+pub struct UserPassMethod {
+    passwords: Passwords,
+}
+
+#[async_trait]
+impl Method for UserPassMethod {
+    fn declaration(&self) -> &'static Declaration {
+        &routes::DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        api::manage(self, request).await
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        let Credential::Password { name, password } = credential else { return Err(AuthError::undeclared()) };
+        if password.len() > PASSWORD_BYTES_MAX {
+            return Err(INVALID_CREDENTIALS);
+        }
+        let name = AuthName::parse(&name.to_lowercase()).ok();
+        let user = name.as_ref().map(|name| host.setting::<User>(name)).transpose()?.flatten();
+        let hash = user.as_ref().map(|user| user.password_hash.clone());
+        let is_match = self.passwords.verify(password, hash).await?;
+        let (name, user) = name.zip(user).filter(|_| is_match).ok_or(INVALID_CREDENTIALS)?;
+        Ok(Verified {
+            alias: Alias { name: name.to_string(), has_metadata: false, is_person: true },
+            subject: name.to_string(),
+            display_name: Some(name.to_string()),
+            role: name,
+            token: user.token,
+            ..Verified::default()
+        })
+    }
+
+    async fn hash_password(
+        &self,
+        host: &dyn Host,
+        password: Zeroizing<String>,
+    ) -> Result<GuardedBytes, AuthError> {
+        if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
+            return Err(invalid("password", format_args!("must have 1 to {PASSWORD_BYTES_MAX} bytes")));
+        }
+        self.passwords.hash(password, host.random()).await
+    }
+}

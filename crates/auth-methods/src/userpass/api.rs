@@ -1,0 +1,56 @@
+//! Reads and writes users.
+
+use hyperion_vault_auth::Verb::{Read, Write};
+use hyperion_vault_auth::token_fields::{self, TokenFields};
+use hyperion_vault_auth::{AuthError, Method, Request, Response, TokenSettingsInput, invalid, required};
+use hyperion_vault_core::auth::User;
+use zeroize::Zeroizing;
+
+pub(super) async fn manage(method: &dyn Method, request: &mut Request<'_>) -> Result<Response, AuthError> {
+    match (request.route.verb, request.route.pattern) {
+        (Read, "users/{}") => request.read(|user: User| TokenFields::new(&user.token)),
+        (Write, "users/{}") => write_user(method, request).await,
+        (Write, "users/{}/password") => set_password(method, request).await,
+        (Write, "users/{}/policies") => set_policies(request).await,
+        _ => Err(AuthError::undeclared()),
+    }
+}
+
+/// A new user requires a password.
+async fn write_user(method: &dyn Method, request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let password =
+        request.fields.text("password")?.filter(|password| !password.is_empty()).map(Zeroizing::new);
+    let token = token_fields::read(request.fields)?;
+    let hash = match password {
+        Some(password) => Some(method.hash_password(request.host, password).await?),
+        None => None,
+    };
+    let change = |old: Option<User>| {
+        let (old_hash, old_token) = old.map(|old| (old.password_hash, old.token)).unzip();
+        let password_hash = hash.clone().or(old_hash).ok_or_else(|| invalid("password", "is missing"))?;
+        Ok(User { password_hash, token: token.apply(old_token.unwrap_or_default())? })
+    };
+    request.change(change).await
+}
+
+async fn set_password(method: &dyn Method, request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let password = Zeroizing::new(required(request.fields.text("password")?, "password")?);
+    let hash = method.hash_password(request.host, password).await?;
+    request.change(|old| Ok(User { password_hash: hash.clone(), ..existing(old)? })).await
+}
+
+async fn set_policies(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let input = TokenSettingsInput {
+        policies: token_fields::policies(request.fields)?,
+        ..TokenSettingsInput::default()
+    };
+    let change = |old| {
+        let old = existing(old)?;
+        Ok(User { token: input.apply(old.token)?, ..old })
+    };
+    request.change(change).await
+}
+
+fn existing(user: Option<User>) -> Result<User, AuthError> {
+    user.ok_or_else(|| invalid("username", "does not exist"))
+}

@@ -1,0 +1,42 @@
+//! The routes and forms of the username and password auth method.
+
+use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
+use hyperion_vault_auth::form::{Form, Input, InputKind};
+use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+
+pub(super) static DECLARATION: Declaration = Declaration {
+    method: AuthMethod::UserPass,
+    types: &[("userpass", "Username and password")],
+    routes: ROUTES,
+    role_form: Some(Form { pattern: "users/{}", inputs: ROLE_INPUTS }),
+    ..Declaration::EMPTY
+};
+
+const ROUTES: &[Route] = &[
+    Route::PASSWORD_LOGIN,
+    Route::new(List, "users", AuthKind::User),
+    Route::new(Read, "users/{}", AuthKind::User),
+    Route::new(Write, "users/{}", AuthKind::User).upsert(),
+    Route::new(Delete, "users/{}", AuthKind::User),
+    Route::new(Write, "users/{}/password", AuthKind::User).ignoring(&USER_FIELDS),
+    Route::new(Write, "users/{}/policies", AuthKind::User).ignoring(&USER_FIELDS),
+];
+
+/// The fields of a user that would otherwise be refused as unsupported limits.
+const USER_FIELDS: [&str; 11] = [
+    "bound_cidrs",
+    "token_bound_cidrs",
+    "token_explicit_max_ttl",
+    "token_max_ttl",
+    "token_no_default_policy",
+    "token_num_uses",
+    "token_period",
+    "token_policies",
+    "token_roles",
+    "token_ttl",
+    "token_type",
+];
+
+const ROLE_INPUTS: &[Input] =
+    &[Input::new("password", "Password", InputKind::Secret).hint("The user can change it after signing in.")];

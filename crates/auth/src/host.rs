@@ -1,0 +1,83 @@
+//! What the server provides to an auth method.
+
+use async_trait::async_trait;
+use hyperion_vault_core::auth::{
+    AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, GuardedBytes, MethodSetting,
+};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_crypto::OneTimeCode;
+use zeroize::Zeroizing;
+
+use crate::{AuthError, SecretIds};
+
+/// Read access to one mount.
+pub trait Host: Send + Sync {
+    fn mount(&self) -> &AuthName;
+
+    /// The cluster's time.
+    fn now(&self) -> Result<Timestamp, AuthError>;
+
+    fn entropy(&self) -> &dyn Entropy;
+
+    /// Fails if the row was altered.
+    fn get(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthSetting>, AuthError>;
+
+    /// Returns the sorted names of all rows of one kind.
+    fn names(&self, kind: AuthKind) -> Result<Vec<String>, AuthError>;
+
+    /// Returns all rows of one kind.
+    fn all(&self, kind: AuthKind) -> Result<Vec<AuthSetting>, AuthError>;
+
+    /// Names the role of a login, for its rate limit and the audit record of a refusal. Call it before costly checks.
+    fn select_role(&self, role: &AuthName) -> Result<(), AuthError>;
+
+    /// Encrypts the credential of a JWT or Kubernetes configuration. Other methods rely on the encryption of their rows.
+    fn seal_text(&self, text: &str) -> Result<GuardedBytes, AuthError>;
+
+    fn open_text(&self, sealed: &GuardedBytes) -> Result<Zeroizing<String>, AuthError>;
+
+    /// Derives a key that all nodes share, for the state of a sign-in. Stored data must not depend on it.
+    fn sign_on_key(&self, context: &[u8]) -> Result<OneTimeCode, AuthError>;
+
+    fn role_by_id(&self, role_id: &str) -> Result<Option<(AuthName, AppRole)>, AuthError>;
+
+    /// Looks up a secret ID that is neither expired nor exhausted.
+    fn secret_id(&self, role: &AppRole, secret_id: &str) -> Result<Option<AppRoleSecretId>, AuthError>;
+}
+
+impl dyn Host + '_ {
+    pub fn setting<S: MethodSetting>(&self, name: &AuthName) -> Result<Option<S>, AuthError> {
+        Ok(self.get(S::KIND, name)?.and_then(S::from_setting))
+    }
+
+    /// Returns the configuration that is stored under the empty name, or refuses the login.
+    pub fn config<S: MethodSetting>(&self) -> Result<S, AuthError> {
+        self.setting(&AuthName::default())?.ok_or(AuthError::UnknownRole("the auth method is not configured"))
+    }
+
+    #[must_use]
+    pub fn random<const N: usize>(&self) -> [u8; N] {
+        let mut bytes = [0; N];
+        self.entropy().fill(&mut bytes);
+        bytes
+    }
+}
+
+/// The row that a request was authorized for. A method can change no other.
+#[async_trait]
+pub trait Target: SecretIds {
+    fn read(&self) -> Result<Option<AuthSetting>, AuthError>;
+
+    /// Checks the fields, and replaces the row with the result of `change`, which runs again after a concurrent write.
+    async fn change(
+        &mut self,
+        change: &(dyn Fn(Option<AuthSetting>) -> Result<AuthSetting, AuthError> + Sync),
+    ) -> Result<(), AuthError>;
+
+    /// Rejects or warns about the fields that have not been read. Call it before contacting another system.
+    fn check_fields(&mut self) -> Result<(), AuthError>;
+
+    /// Adds a warning to the response. It must precede the change, whose audit record depends on it.
+    fn warn(&mut self, warning: String);
+}

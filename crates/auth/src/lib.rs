@@ -1,0 +1,30 @@
+//! The interface between an auth method and the server that hosts it.
+//!
+//! A [`Method`] declares its routes and forms, and turns a [`Credential`] into a [`Verified`] client. The host authorizes
+//! and audits requests, stores and encrypts rows, counts guesses, resolves entities and groups, and issues tokens.
+
+mod error;
+pub mod form;
+pub mod groups;
+mod host;
+pub mod inert;
+mod login;
+mod method;
+mod request;
+mod route;
+mod secret_ids;
+mod sign_on;
+pub mod token_fields;
+pub mod token_input;
+pub mod unknown_fields;
+
+pub use error::{AuthError, invalid};
+pub use host::{Host, Target};
+pub use hyperion_vault_engine::Verb;
+pub use login::{Alias, Credential, PresentedCertificates, Verified};
+pub use method::{Declaration, Method};
+pub use request::{Request, Response, SettingInput, name, required};
+pub use route::{Purpose, Route};
+pub use secret_ids::{INVALID_SECRET_ID, IssuedSecretId, SecretIdInput, SecretIds};
+pub use sign_on::{OAuthError, SignOn, SignOnCallback};
+pub use token_input::TokenSettingsInput;

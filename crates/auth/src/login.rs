@@ -1,0 +1,55 @@
+//! The input and the result of a login.
+
+use std::net::IpAddr;
+
+use hyperion_vault_core::auth::{AppRoleId, AuthName, TokenSettings};
+use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_engine::fields::Fields;
+use rustls::pki_types::CertificateDer;
+use zeroize::Zeroizing;
+
+use crate::SignOnCallback;
+
+/// The client's certificate chain from the TLS handshake, leaf first.
+pub type PresentedCertificates = [CertificateDer<'static>];
+
+pub enum Credential<'a> {
+    /// From [`Route::LOGIN`](crate::Route::LOGIN).
+    Request { fields: &'a Fields<'a>, client: IpAddr, certificates: &'a PresentedCertificates },
+    /// From [`Route::PASSWORD_LOGIN`](crate::Route::PASSWORD_LOGIN) or the web UI. The password is not empty. Lockouts
+    /// ignore only the case of the name, so a method must not accept other spellings.
+    Password { name: &'a str, password: Zeroizing<String> },
+    /// From [`Route::FINISH_SIGN_ON`](crate::Route::FINISH_SIGN_ON) or the web UI.
+    SignOn(SignOnCallback<'a>),
+}
+
+/// Identifies the client's entity within a mount.
+#[derive(Default)]
+pub struct Alias {
+    pub name: String,
+    /// Whether the token's metadata becomes the alias metadata.
+    pub has_metadata: bool,
+    /// A person's entity doesn't expire, because secrets may be stored under its ID.
+    pub is_person: bool,
+}
+
+/// A client whose credential was accepted.
+#[derive(Default)]
+pub struct Verified {
+    /// The stored login role or user. The token is valid only while it exists.
+    pub role: AuthName,
+    pub alias: Alias,
+    /// Names the client in the audit log, after the mount.
+    pub subject: String,
+    /// Follows the mount in the token's display name.
+    pub display_name: Option<String>,
+    /// The host adds the name of the role.
+    pub metadata: Vec<(String, String)>,
+    /// The client's groups at its identity provider, or `None` if the method knows no groups.
+    pub groups: Option<Vec<String>>,
+    pub token: TokenSettings,
+    /// Whether the client may get a token that is bound to other addresses than its own.
+    pub may_delegate: bool,
+    /// A secret ID of which one use is spent in the same log entry.
+    pub secret_id: Option<(AppRoleId, Accessor)>,
+}

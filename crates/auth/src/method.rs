@@ -1,0 +1,105 @@
+//! What an auth method declares and implements.
+
+use async_trait::async_trait;
+use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, GuardedBytes};
+use hyperion_vault_core::service_token::TokenGrant;
+use zeroize::Zeroizing;
+
+use crate::form::Form;
+use crate::{
+    AuthError, Credential, Host, PresentedCertificates, Purpose, Request, Response, Route, SignOn, Verb,
+    Verified,
+};
+
+pub struct Declaration {
+    /// A new method uses [`AuthMethod::named`].
+    pub method: AuthMethod,
+    /// The types under which it can be enabled, each with its label.
+    pub types: &'static [(&'static str, &'static str)],
+    /// The routes below a mount. The first match applies.
+    pub routes: &'static [Route],
+    /// Edits a login role or user. The web UI adds the inputs for its token settings.
+    pub role_form: Option<Form>,
+    pub config_form: Option<Form>,
+    /// Whether its clients expect [`AuthError::NotAdmitted`] as a denial, rather than as an invalid request.
+    pub refuses_as_denied: bool,
+}
+
+impl Declaration {
+    /// Describes the token method, which has no logins, and supplies defaults for others.
+    pub const EMPTY: Declaration = Declaration {
+        method: AuthMethod::Token,
+        types: &[],
+        routes: &[],
+        role_form: None,
+        config_form: None,
+        refuses_as_denied: false,
+    };
+
+    /// Returns the route of a path below the mount, and its parameter or an empty string.
+    #[must_use]
+    pub fn resolve<'a>(&self, verb: Verb, path: &'a str) -> Option<(&'static Route, &'a str)> {
+        self.routes
+            .iter()
+            .filter(|route| route.verb == verb)
+            .find_map(|route| Some((route, route.parameter(path)?)))
+    }
+
+    #[must_use]
+    pub fn route(&self, verb: Verb, pattern: &str) -> Option<&'static Route> {
+        self.routes.iter().find(|route| (route.verb, route.pattern) == (verb, pattern))
+    }
+
+    /// Returns the route that writes a row of this kind.
+    #[must_use]
+    pub fn route_for(&self, kind: AuthKind) -> Option<&'static Route> {
+        self.routes.iter().find(|route| (route.verb, route.purpose) == (Verb::Write, Purpose::Setting(kind)))
+    }
+
+    #[must_use]
+    pub fn has(&self, purpose: Purpose) -> bool {
+        self.routes.iter().any(|route| route.purpose == purpose)
+    }
+}
+
+/// A type of auth method. One instance serves all of its mounts.
+#[async_trait]
+pub trait Method: Send + Sync + 'static {
+    fn declaration(&self) -> &'static Declaration;
+
+    /// Handles an authorized request. The host itself lists and deletes rows, and serves group mappings.
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError>;
+
+    /// Checks a credential of a kind that the routes declare.
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError>;
+
+    /// Refuses a renewal with [`AuthError::NotAdmitted`]. The host checks that the role still grants the same rights.
+    async fn check_renewal(
+        &self,
+        _: &dyn Host,
+        _role: &AuthSetting,
+        _: &TokenGrant,
+        _: &PresentedCertificates,
+    ) -> Result<(), AuthError> {
+        Ok(())
+    }
+
+    /// Returns the URL to open in the browser. Required for [`Route::BEGIN_SIGN_ON`].
+    async fn begin_sign_on(&self, _: &dyn Host, _: SignOn<'_>) -> Result<String, AuthError> {
+        Err(AuthError::undeclared())
+    }
+
+    /// Returns the redirect URIs that a sign-in without a role may use. The web UI offers the mount if one is its own.
+    fn sign_on_uris(&self, _: &dyn Host) -> Result<Vec<String>, AuthError> {
+        Ok(Vec::new())
+    }
+
+    /// Validates and hashes a new password. Required for a method that stores users.
+    async fn hash_password(
+        &self,
+        _: &dyn Host,
+        _password: Zeroizing<String>,
+    ) -> Result<GuardedBytes, AuthError> {
+        Err(AuthError::undeclared())
+    }
+}

@@ -1,0 +1,94 @@
+//! A management request below an auth mount, and its response.
+
+use hyperion_vault_core::auth::{AuthName, MethodSetting};
+use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_engine::fields::Fields;
+use hyperion_vault_engine::secret_json;
+use serde::Serialize;
+use zeroize::Zeroizing;
+
+use crate::{AuthError, Host, Route, Target, invalid};
+
+pub struct Request<'a> {
+    pub route: &'static Route,
+    /// The name of the addressed row.
+    pub name: &'a AuthName,
+    pub fields: &'a Fields<'a>,
+    /// Whether the request reads or saves a declared form. Saving must keep what the form doesn't show.
+    pub is_form: bool,
+    pub host: &'a dyn Host,
+    pub target: &'a mut dyn Target,
+}
+
+/// A partial update to a setting.
+pub trait SettingInput: Sync {
+    type Setting: MethodSetting;
+
+    /// Applies the update to `old` and validates the result.
+    fn apply(&self, old: Option<Self::Setting>) -> Result<Self::Setting, AuthError>;
+}
+
+impl Request<'_> {
+    pub fn stored<S: MethodSetting>(&self) -> Result<Option<S>, AuthError> {
+        Ok(self.target.read()?.and_then(S::from_setting))
+    }
+
+    /// Responds with a view of the addressed row.
+    pub fn read<S: MethodSetting, T: Serialize>(
+        &self,
+        view: impl FnOnce(S) -> T,
+    ) -> Result<Response, AuthError> {
+        self.stored()?.map_or(Ok(Response::NotFound), |found| Response::json(&view(found)))
+    }
+
+    /// Creates or updates the addressed row from the request's fields.
+    pub async fn write<I: SettingInput>(
+        &mut self,
+        parse: fn(&Fields<'_>) -> Result<I, AuthError>,
+    ) -> Result<Response, AuthError> {
+        // hvac and Terraform repeat the name in the body. As in Vault, the path takes precedence.
+        for repeated in ["name", "role_name"] {
+            let _ = self.fields.raw(repeated);
+        }
+        let input = parse(self.fields)?;
+        self.change(|old| input.apply(old)).await
+    }
+
+    /// Like [`Target::change`], with the kind given as a type.
+    pub async fn change<S: MethodSetting>(
+        &mut self,
+        change: impl Fn(Option<S>) -> Result<S, AuthError> + Sync,
+    ) -> Result<Response, AuthError> {
+        self.target.change(&|old| Ok(change(old.and_then(S::from_setting))?.into_setting())).await?;
+        Ok(Response::Empty)
+    }
+}
+
+pub enum Response {
+    Empty,
+    NotFound,
+    /// A JSON object.
+    Data(Zeroizing<Vec<u8>>),
+    /// A JSON object with a new secret ID.
+    SecretId(Zeroizing<Vec<u8>>, Accessor),
+    Keys(Vec<String>),
+}
+
+impl Response {
+    pub fn json<T: Serialize>(data: &T) -> Result<Response, AuthError> {
+        secret_json::to_vec(data).map(Response::Data).map_err(AuthError::internal)
+    }
+}
+
+/// Parses a non-empty role or user name.
+pub fn name(field: &str, text: &str) -> Result<AuthName, AuthError> {
+    if text.is_empty() {
+        return Err(invalid(field, "must not be empty"));
+    }
+    AuthName::parse(text).map_err(|error| invalid(field, error))
+}
+
+/// Rejects a missing or empty field.
+pub fn required(text: Option<String>, name: &str) -> Result<String, AuthError> {
+    text.filter(|text| !text.is_empty()).ok_or_else(|| AuthError::Invalid(format!("missing {name}")))
+}

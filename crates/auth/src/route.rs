@@ -1,0 +1,120 @@
+//! Route declarations, from which the host authorizes requests and finds the row that they address.
+
+use hyperion_vault_core::auth::{AuthKind, AuthName};
+
+use crate::{AuthError, Verb, name};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Addresses one row of this kind, or lists them.
+    Setting(AuthKind),
+    /// Manages the credentials of a role through [`SecretIds`](crate::SecretIds).
+    SecretIds,
+    /// Takes a signed or random credential, so a failure is not a guess.
+    Login,
+    /// Takes a password, and is subject to lockout.
+    PasswordLogin,
+    SignOn,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Route {
+    pub verb: Verb,
+    /// The path below the mount, with at most one parameter. `{}` matches a segment, and `{*}` the rest of the path.
+    pub pattern: &'static str,
+    pub purpose: Purpose,
+    /// Whether writing a new row needs `create` instead of `update`.
+    pub is_upsert: bool,
+    /// Fields that only cause a warning, although they look like restrictions.
+    pub ignored_fields: &'static [&'static str],
+}
+
+impl Route {
+    // Login paths are fixed, because a token's mount is derived from its path.
+    pub const LOGIN: Route = Route::of(Verb::Write, "login", Purpose::Login);
+    pub const PASSWORD_LOGIN: Route = Route::of(Verb::Write, "login/{}", Purpose::PasswordLogin);
+    pub const BEGIN_SIGN_ON: Route = Route::of(Verb::Write, "oidc/auth_url", Purpose::SignOn);
+    pub const FINISH_SIGN_ON: Route = Route::of(Verb::Read, "oidc/callback", Purpose::SignOn);
+
+    const fn of(verb: Verb, pattern: &'static str, purpose: Purpose) -> Route {
+        Route { verb, pattern, purpose, is_upsert: false, ignored_fields: &[] }
+    }
+
+    #[must_use]
+    pub const fn new(verb: Verb, pattern: &'static str, kind: AuthKind) -> Route {
+        Route::of(verb, pattern, Purpose::Setting(kind))
+    }
+
+    #[must_use]
+    pub const fn secret_ids(verb: Verb, pattern: &'static str) -> Route {
+        Route::of(verb, pattern, Purpose::SecretIds)
+    }
+
+    #[must_use]
+    pub const fn upsert(self) -> Route {
+        Route { is_upsert: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn ignoring(self, ignored_fields: &'static [&'static str]) -> Route {
+        Route { ignored_fields, ..self }
+    }
+
+    /// Returns the path below the mount.
+    #[must_use]
+    pub fn path(&self, parameter: &str) -> String {
+        self.pattern.replace("{*}", "{}").replace("{}", parameter)
+    }
+
+    /// Returns the name of the addressed row. As in policies, a name below `users/` is case-insensitive.
+    ///
+    /// A [`AuthKind::MethodData`] row is named by its path, and so is a [`AuthKind::MethodRole`] without a parameter,
+    /// which suits a method whose token settings are part of its configuration.
+    pub fn row_name(&self, parameter: &str) -> Result<AuthName, AuthError> {
+        let parameter =
+            if self.pattern.starts_with("users/") { parameter.to_lowercase() } else { parameter.to_owned() };
+        let given = self.pattern.contains('{').then(|| name("the name", &parameter)).transpose()?;
+        match (self.purpose, given) {
+            (Purpose::Setting(AuthKind::MethodData), _) | (Purpose::Setting(AuthKind::MethodRole), None) => {
+                name("the path", &self.path(&parameter))
+            }
+            (_, given) => Ok(given.unwrap_or_default()),
+        }
+    }
+
+    pub(crate) fn parameter<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let Some((before, rest)) = self.pattern.split_once('{') else {
+            return (self.pattern == path).then_some("");
+        };
+        let (wildcard, after) = rest.split_once('}')?;
+        let parameter = path.strip_prefix(before)?.strip_suffix(after)?;
+        (wildcard == "*" || !parameter.contains('/')).then_some(parameter)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_address_rows() {
+        for (pattern, kind, path, row) in [
+            ("config", AuthKind::JwtConfig, "config", Some("")),
+            ("config", AuthKind::JwtConfig, "config/a", None),
+            ("config", AuthKind::MethodRole, "config", Some("config")),
+            ("role/{}", AuthKind::MethodRole, "role/Shop", Some("Shop")),
+            ("role/{}", AuthKind::AppRole, "role/a/role-id", None),
+            ("role/{}/role-id", AuthKind::AppRole, "role/role-id", None),
+            ("role/{}/role-id", AuthKind::AppRole, "role//role-id", None),
+            ("users/{}/password", AuthKind::User, "users/Ada/password", Some("ada")),
+            ("users/{}", AuthKind::MethodData, "users/Ada", Some("users/ada")),
+            ("group/{*}", AuthKind::Group, "group//a/{}", Some("/a/{}")),
+        ] {
+            let route = Route::new(Verb::Write, pattern, kind);
+            let parameter = route.parameter(path);
+            assert!(parameter.is_none_or(|parameter| route.path(parameter) == path), "{path}");
+            let found = parameter.and_then(|parameter| route.row_name(parameter).ok());
+            assert_eq!(found.as_ref().map(AuthName::as_str), row, "{path}");
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! Stores backups in S3-compatible storage. The endpoint, region, profile and credentials come from the standard AWS
+//! configuration. Other `AWS_*` variables are passed to the client library.
+
+mod ca_bundle;
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::io::Read;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::TryStreamExt;
+use hyperion_vault_app::backup::{BackupStore, SpooledBackup, StoreError};
+use hyperion_vault_kms::AwsEnvironment;
+use hyperion_vault_telemetry::root_cause::root_cause;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
+use object_store::path::Path;
+use object_store::{
+    ClientConfigKey, CredentialProvider, ObjectStore, ObjectStoreExt, PutPayload, WriteMultipart,
+};
+use tokio::sync::OnceCell;
+
+/// Multipart upload part size. S3 allows 10,000 parts of at least 5 MiB. Files up to this size use a single request.
+const PART_BYTES: usize = 16 * 1024 * 1024;
+/// Maximum parts in flight.
+const PARTS_MAX: usize = 2;
+const READ_BYTES: usize = 1024 * 1024;
+/// Maximum number of unverified uploads to track. Each failed backup can add one.
+const UNVERIFIED_MAX: usize = 1_000;
+
+/// `s3://bucket/prefix`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct S3Location {
+    bucket: String,
+    prefix: String,
+}
+
+impl S3Location {
+    /// Returns `None` unless `text` has the form `s3://bucket[/prefix]`.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<S3Location> {
+        let (bucket, prefix) = match text.strip_prefix("s3://")?.split_once('/') {
+            Some((bucket, prefix)) => (bucket, prefix.trim_end_matches('/')),
+            None => (text.strip_prefix("s3://")?, ""),
+        };
+        let is_bucket = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        let is_prefix = |byte: u8| is_bucket(byte) || byte == b'/';
+        let valid = !bucket.is_empty() && bucket.bytes().all(is_bucket) && prefix.bytes().all(is_prefix);
+        valid.then(|| S3Location { bucket: bucket.to_owned(), prefix: prefix.to_owned() })
+    }
+}
+
+/// A backup store under a prefix in an S3 bucket.
+pub struct S3Backups {
+    location: S3Location,
+    /// Client library options read from the environment.
+    settings: AmazonS3Builder,
+    store: OnceCell<Store>,
+    /// Uploads that may exist but were not verified. They are excluded from listings.
+    unverified: Mutex<BTreeSet<String>>,
+}
+
+/// S3 clients for the bucket.
+struct Store {
+    s3: AmazonS3,
+    /// Sends a checksum with each upload. Object Lock buckets require checksums, while some other stores reject them.
+    with_checksums: Option<AmazonS3>,
+    rejects_checksums: AtomicBool,
+}
+
+impl S3Backups {
+    /// Validates the configuration in the environment. Makes no network requests.
+    pub fn from_env(location: S3Location) -> Result<S3Backups, StoreError> {
+        // Many S3-compatible stores do not support bulk deletion.
+        let settings =
+            AmazonS3Builder::from_env().with_bucket_name(&location.bucket).with_disable_bulk_delete(true);
+        // Skip system CA certificates for now: whether TLS is needed depends on the endpoint, which may be set in a
+        // profile.
+        without_system_cas(settings.clone()).build().map_err(|error| unusable(&error))?;
+        Ok(S3Backups { location, settings, store: OnceCell::new(), unverified: Mutex::default() })
+    }
+
+    async fn store(&self) -> Result<&Store, StoreError> {
+        self.store.get_or_try_init(|| Store::open(self.settings.clone())).await
+    }
+
+    fn path(&self, name: &str) -> Path {
+        match self.location.prefix.as_str() {
+            "" => Path::from(name),
+            prefix => Path::from(format!("{prefix}/{name}")),
+        }
+    }
+
+    /// Downloads the object and checks that it matches `file`.
+    async fn verify_upload(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
+        let unreadable = |error| StoreError(format!("failed to read back the uploaded backup: {error}"));
+        let mut stored = self.store().await?.s3.get(path).await.map_err(unreadable)?.into_stream();
+        let mut file = file.reader().map_err(StoreError::of)?;
+        let other = || StoreError("the stored backup differs from the uploaded data".to_owned());
+        while let Some(chunk) = stored.try_next().await.map_err(unreadable)? {
+            let mut expected = vec![0; chunk.len()];
+            if file.read_exact(&mut expected).is_err() || expected != chunk {
+                return Err(other());
+            }
+        }
+        if file.read(&mut [0]).map_err(StoreError::of)? == 0 { Ok(()) } else { Err(other()) }
+    }
+
+    /// Deletes unverified uploads. Those that cannot be deleted remain tracked.
+    async fn remove_unverified(&self) {
+        let names = self.unverified().clone();
+        for name in names {
+            if self.remove(&name).await.is_ok() {
+                self.unverified().remove(&name);
+            }
+        }
+    }
+
+    fn unverified(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.unverified.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Store {
+    async fn open(settings: AmazonS3Builder) -> Result<Store, StoreError> {
+        let environment = AwsEnvironment::load().await;
+        let mut settings = settings.with_region(environment.region());
+        if let Some(endpoint) = environment.endpoint_for("S3") {
+            settings = settings.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
+        }
+        let value = |settings: &AmazonS3Builder, key| settings.get_config_value(&key);
+        let endpoint = value(&settings, AmazonS3ConfigKey::S3Endpoint)
+            .or_else(|| value(&settings, AmazonS3ConfigKey::Endpoint));
+        if endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")) {
+            settings = without_system_cas(settings.with_allow_http(true));
+        } else {
+            settings = ca_bundle::apply(settings)?;
+        }
+        let adds_checksums =
+            environment.adds_checksums() && value(&settings, AmazonS3ConfigKey::Checksum).is_none();
+        let settings = settings.with_credentials(Arc::new(FromEnvironment(environment)));
+        let with_checksums = adds_checksums
+            .then(|| settings.clone().with_checksum_algorithm(Checksum::SHA256).build())
+            .transpose()
+            .map_err(|error| unusable(&error))?;
+        let s3 = settings.build().map_err(|error| unusable(&error))?;
+        Ok(Store { s3, with_checksums, rejects_checksums: AtomicBool::new(false) })
+    }
+
+    /// Tries with checksums, then without. Falls back on any error, because stores reject checksums in different ways.
+    async fn upload(&self, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
+        let with_checksums =
+            self.with_checksums.as_ref().filter(|_| !self.rejects_checksums.load(Ordering::Relaxed));
+        let Some(with_checksums) = with_checksums else { return send(&self.s3, path, file).await };
+        let Err(refused) = send(with_checksums, path, file).await else { return Ok(()) };
+        if send(&self.s3, path, file).await.is_err() {
+            return Err(refused);
+        }
+        self.rejects_checksums.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// Skips system CA certificates, so that a plain HTTP client can be built on a host that has none.
+fn without_system_cas(settings: AmazonS3Builder) -> AmazonS3Builder {
+    settings.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::NoSystemCertificates), "true")
+}
+
+fn unusable(error: &object_store::Error) -> StoreError {
+    StoreError::of(root_cause(error))
+}
+
+async fn send(s3: &AmazonS3, path: &Path, file: &SpooledBackup) -> Result<(), StoreError> {
+    let mut content = file.reader().map_err(StoreError::of)?;
+    if file.bytes().map_err(StoreError::of)? <= PART_BYTES as u64 {
+        let mut whole = Vec::new();
+        content.read_to_end(&mut whole).map_err(StoreError::of)?;
+        return s3.put(path, PutPayload::from(whole)).await.map(drop).map_err(StoreError::of);
+    }
+    let upload = s3.put_multipart(path).await.map_err(StoreError::of)?;
+    let mut upload = WriteMultipart::new_with_chunk_size(upload, PART_BYTES);
+    match send_parts(&mut upload, &mut content).await {
+        // `finish` aborts the upload on failure.
+        Ok(()) => upload.finish().await.map(drop).map_err(StoreError::of),
+        Err(error) => {
+            // Parts of an unfinished upload are not listed but are still billed.
+            let _aborted = upload.abort().await;
+            Err(error)
+        }
+    }
+}
+
+async fn send_parts(upload: &mut WriteMultipart, content: &mut impl Read) -> Result<(), StoreError> {
+    loop {
+        let mut chunk = vec![0; READ_BYTES];
+        let read = content.read(&mut chunk).map_err(StoreError::of)?;
+        if read == 0 {
+            return Ok(());
+        }
+        chunk.truncate(read);
+        upload.wait_for_capacity(PARTS_MAX).await.map_err(StoreError::of)?;
+        upload.put(Bytes::from(chunk));
+    }
+}
+
+/// Adapts the standard AWS credential chain to the client library.
+struct FromEnvironment(AwsEnvironment);
+
+impl fmt::Debug for FromEnvironment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("FromEnvironment")
+    }
+}
+
+#[async_trait]
+impl CredentialProvider for FromEnvironment {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        let found = self.0.credentials().await;
+        let found =
+            found.map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })?;
+        Ok(Arc::new(AwsCredential {
+            key_id: found.access_key_id().to_owned(),
+            secret_key: found.secret_access_key().to_owned(),
+            token: found.session_token().map(str::to_owned),
+        }))
+    }
+}
+
+#[async_trait]
+impl BackupStore for S3Backups {
+    fn location(&self) -> String {
+        format!("s3://{}/{}", self.location.bucket, self.location.prefix)
+    }
+
+    async fn names(&self) -> Result<Vec<String>, StoreError> {
+        let prefix = (!self.location.prefix.is_empty()).then(|| Path::from(self.location.prefix.as_str()));
+        let listed =
+            self.store().await?.s3.list_with_delimiter(prefix.as_ref()).await.map_err(StoreError::of)?;
+        let mut names: Vec<_> =
+            listed.objects.iter().filter_map(|object| Some(object.location.filename()?.to_owned())).collect();
+        let unverified = self.unverified();
+        names.retain(|name| !unverified.contains(name));
+        Ok(names)
+    }
+
+    async fn put(&self, name: &str, file: SpooledBackup) -> Result<(), StoreError> {
+        self.remove_unverified().await;
+        {
+            // The upload may succeed even if its response is lost.
+            let mut unverified = self.unverified();
+            unverified.insert(name.to_owned());
+            if unverified.len() > UNVERIFIED_MAX {
+                unverified.pop_first();
+            }
+        }
+        let path = self.path(name);
+        let kept = match self.store().await?.upload(&path, &file).await {
+            Ok(()) => self.verify_upload(&path, &file).await,
+            Err(error) => Err(error),
+        };
+        match kept {
+            Ok(()) => drop(self.unverified().remove(name)),
+            Err(_) => self.remove_unverified().await,
+        }
+        kept
+    }
+
+    async fn get(&self, name: &str, spool_dir: &std::path::Path) -> Result<SpooledBackup, StoreError> {
+        let object = self.store().await?.s3.get(&self.path(name)).await.map_err(StoreError::of)?;
+        let received = SpooledBackup::receive(spool_dir, object.into_stream()).await;
+        received.map_err(|error| {
+            StoreError(format!("download failed: {}", error.detail().unwrap_or("it was interrupted")))
+        })
+    }
+
+    async fn remove(&self, name: &str) -> Result<(), StoreError> {
+        self.store().await?.s3.delete(&self.path(name)).await.map_err(StoreError::of)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_s3_location() {
+        let parsed = S3Location::parse("s3://bucket/vault/prod/");
+        assert_eq!(parsed, Some(S3Location { bucket: "bucket".to_owned(), prefix: "vault/prod".to_owned() }));
+        assert!(S3Location::parse("s3://bucket").is_some_and(|location| location.prefix.is_empty()));
+        for text in ["", "bucket", "s3://", "https://bucket/a", "s3://b/with space", "s3:///a"] {
+            assert_eq!(S3Location::parse(text), None, "{text}");
+        }
+    }
+}
