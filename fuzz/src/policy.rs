@@ -1,14 +1,21 @@
-//! Policies in HCL or JSON, plain or in base64.
+//! Policies in HCL or JSON, plain or in base64, and the paths of role rules.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyperion_vault_core::policy::{Acl, Capability, Policy, PolicyError};
+use hyperion_vault_core::policy::{Acl, Capability, PathPattern, Policy, PolicyError};
 
 const GRANT: &str = r#"path "probe" { capabilities = ["read"] }"#;
 const DENY: &str = r#"path "probe" { capabilities = ["deny"] }"#;
 
 pub fn check(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
+    if let Ok(path) = PathPattern::parse_full(&text) {
+        assert!(
+            ["sys", "auth", "identity"].iter().all(|root| path.within(root).is_none()),
+            "a role reaches {text}"
+        );
+        return true;
+    }
     // The space keeps the text from being decoded as base64, which would change its line count.
     if let Err(PolicyError::At { line, .. }) = Policy::parse(&format!("{text} ")) {
         assert!((1..=text.split('\n').count()).contains(&line), "the error names line {line}");
@@ -32,5 +39,6 @@ pub fn check(input: &[u8]) -> bool {
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = crate::corpus::seed_files("policy");
     seeds.extend([Policy::built_in_default().text().into(), STANDARD.encode(GRANT).into()]);
+    seeds.push("/payroll/team/*".into());
     seeds
 }

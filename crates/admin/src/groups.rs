@@ -1,4 +1,6 @@
-//! Identity groups.
+//! Identity groups, and the group mappings of auth methods.
+
+mod mappings;
 
 use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
 use serde::Serialize;
@@ -16,10 +18,12 @@ const MEMBERS: &str = "member_entity_ids";
 #[derive(Debug, Serialize)]
 pub struct GroupSummary {
     pub name: String,
-    /// `internal` or `external`. Like the other details, `None` if the token cannot read the group.
+    /// `internal`, `external` or `mapping`. Like the other details, `None` if the token cannot read the group.
     #[serde(rename = "type")]
     pub kind: Option<String>,
     pub policies: Option<Vec<String>>,
+    pub roles: Option<Vec<String>>,
+    /// `None` for a mapping, whose members only the provider knows.
     pub member_count: Option<usize>,
     /// The provider's group whose members join an external group.
     pub sso: Option<Login>,
@@ -47,6 +51,7 @@ pub struct ExternalGroup {
 #[derive(Debug, Clone, Default)]
 pub struct GroupChange {
     pub policies: ListChange,
+    pub roles: ListChange,
     /// The path of the auth method at which the members have these names.
     pub member_method: String,
     pub add_members: Vec<String>,
@@ -63,7 +68,10 @@ impl ExternalGroup {
 impl GroupChange {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.policies.is_empty() && !self.changes_members() && self.external.is_empty()
+        self.policies.is_empty()
+            && self.roles.is_empty()
+            && !self.changes_members()
+            && self.external.is_empty()
     }
 
     fn changes_members(&self) -> bool {
@@ -77,6 +85,7 @@ impl GroupSummary {
             name,
             kind: fields.map(|fields| text(fields, "type").to_owned()),
             policies: fields.map(|fields| strings(fields, "policies")),
+            roles: fields.map(|fields| strings(fields, "roles")),
             member_count: fields.map(|fields| strings(fields, MEMBERS).len()),
             sso: fields.and_then(sso),
         }
@@ -95,12 +104,25 @@ impl Resource {
 
 impl Admin {
     pub async fn groups(&self) -> Result<Vec<GroupSummary>> {
-        let records = self.records(FOLDER).await?.into_iter();
-        Ok(records.map(|record| GroupSummary::new(record.name, record.fields.as_ref())).collect())
+        let (records, mappings) = (self.records(FOLDER).await, self.group_mappings().await?);
+        let records = match records {
+            Err(error) if error.is_denied() && !mappings.is_empty() => {
+                self.warn(&format!(
+                    "identity groups are not shown, because the token lacks list on {FOLDER}"
+                ));
+                Vec::new()
+            }
+            records => records?,
+        };
+        let groups = records.into_iter().map(|record| GroupSummary::new(record.name, record.fields.as_ref()));
+        Ok(groups.chain(mappings).collect())
     }
 
     pub async fn group(&self, group: &Resource) -> Result<Group> {
         let fields = self.fields(group).await?;
+        if group.kind == Kind::GroupMapping {
+            return Ok(mappings::details(group, &fields));
+        }
         let members = strings(&fields, MEMBERS);
         if members.len() >= IDENTITY_LIST_MAX {
             self.warn(&format!("the server returns only the first {IDENTITY_LIST_MAX} members"));
@@ -120,6 +142,7 @@ impl Admin {
         let body = Body::default()
             .with("type", if alias.is_some() { "external" } else { "internal" })
             .with_optional("policies", change.policies.apply(Vec::new(), group, "policy")?)
+            .with_optional("roles", change.roles.apply(Vec::new(), group, "role")?)
             .with_optional(MEMBERS, (!members.is_empty()).then_some(members));
         self.expect_absent(group).await?;
         let created: Option<Fields> =
@@ -135,6 +158,9 @@ impl Admin {
     }
 
     pub async fn edit_group(&self, group: &Resource, change: &GroupChange) -> Result<()> {
+        if group.kind == Kind::GroupMapping {
+            return self.edit_group_mapping(group, change).await;
+        }
         let before = self.fields(group).await?;
         check_change(group, &before, change)?;
         let alias = self.group_alias(group, &change.external, sso(&before)).await?;
@@ -144,6 +170,7 @@ impl Admin {
         let policies = change.policies.lowercase().apply(strings(&current, "policies"), group, "policy")?;
         let body = Body::default()
             .with_optional("policies", policies)
+            .with_optional("roles", change.roles.apply(strings(&current, "roles"), group, "role")?)
             .with_optional(MEMBERS, members.apply(strings(&current, MEMBERS), group, "member")?);
         if !body.is_empty() {
             // Another spelling of the name would rename the group.
@@ -153,7 +180,7 @@ impl Admin {
         if let Some(alias) = alias {
             let written = self.put(ALIASES, &alias.with("canonical_id", text(&current, "id"))).await;
             if written.is_err() && !body.is_empty() {
-                self.warn("only the policies were changed");
+                self.warn("only the roles and policies were changed");
             }
             written?;
         }

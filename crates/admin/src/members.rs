@@ -32,6 +32,8 @@ pub struct UserIdentity {
     /// Includes inherited groups. A group that the token cannot read appears as its ID.
     pub groups: Vec<String>,
     pub entity_policies: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub entity_roles: Vec<String>,
     pub disabled: bool,
 }
 
@@ -52,6 +54,7 @@ impl Admin {
         Ok(Some(UserIdentity {
             groups: self.group_names(strings(&entity, "group_ids")).await?,
             entity_policies: strings(&entity, "policies"),
+            entity_roles: strings(&entity, "roles"),
             disabled: entity.get("disabled") == Some(&Value::Bool(true)),
         }))
     }

@@ -18,6 +18,7 @@ pub struct Resource {
 pub(crate) enum Kind {
     User,
     Group,
+    GroupMapping,
     Policy,
     LoginRole,
     CertificateRole,
@@ -37,7 +38,7 @@ impl Kind {
 impl Resource {
     pub(crate) fn new(kind: Kind, folder: String, name: &str) -> Result<Resource> {
         // A slash would select another route, such as `users/NAME/password`.
-        if name.contains('/') && !matches!(kind, Kind::Group | Kind::Policy) {
+        if name.contains('/') && !matches!(kind, Kind::Group | Kind::GroupMapping | Kind::Policy) {
             return Err(invalid("the name must not contain '/'"));
         }
         if name.split('/').any(|segment| matches!(segment, "" | "." | "..")) {
@@ -61,6 +62,7 @@ impl fmt::Display for Resource {
         let kind = match self.kind {
             Kind::User => "user",
             Kind::Group => "group",
+            Kind::GroupMapping => "group mapping",
             Kind::Policy => "policy",
             Kind::LoginRole | Kind::CertificateRole => "login role",
         };
@@ -112,7 +114,7 @@ impl Admin {
     }
 
     /// Returns `None` if the token can neither read nor list the record.
-    async fn exists(&self, resource: &Resource) -> Result<Option<bool>> {
+    pub(crate) async fn exists(&self, resource: &Resource) -> Result<Option<bool>> {
         if let Some(found) = unless_denied(self.get::<Fields>(&resource.path()).await)? {
             return Ok(Some(found.is_some()));
         }

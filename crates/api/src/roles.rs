@@ -39,7 +39,7 @@ pub struct SetPermissionsRequest {
     pub permissions: Vec<Object<Permission>>,
 }
 
-/// A role.
+/// A role without its rules on full paths. See [`RoleDetails`].
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleInfo {
@@ -62,8 +62,79 @@ impl From<&Role> for RoleInfo {
             name: role.name.to_string(),
             description: role.description.as_ref().map(|text| text.as_str().to_owned()),
             is_admin: role.is_admin,
-            permissions: role.rules.iter().map(Permission::from).collect(),
+            permissions: role
+                .rules
+                .iter()
+                .filter(|rule| !rule.path.is_full())
+                .map(Permission::from)
+                .collect(),
             created_at: rfc3339(role.created_at),
         }
+    }
+}
+
+/// The body of `POST /v1/roles`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = CreateRoleRequest))]
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CreateRoleBody {
+    pub name: String,
+    pub description: Option<String>,
+    pub is_admin: Option<bool>,
+    /// Rules on secret names in the built-in mount.
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Permission>>))]
+    pub permissions: Option<Vec<Object<Permission>>>,
+    /// Rules on full paths, such as `/payroll/*`.
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Permission>>))]
+    pub path_permissions: Option<Vec<Object<Permission>>>,
+}
+
+/// The body of `PUT /v1/roles/{name}/permissions`, which replaces the rules of both kinds.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = SetPermissionsRequest))]
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SetPermissionsBody {
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<Permission>))]
+    pub permissions: Vec<Object<Permission>>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Permission>>))]
+    pub path_permissions: Option<Vec<Object<Permission>>>,
+}
+
+/// A role with all of its rules.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = RoleInfo))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RoleDetails {
+    pub name: String,
+    pub description: Option<String>,
+    pub is_admin: bool,
+    /// Rules on secret names in the built-in mount.
+    pub permissions: Vec<Permission>,
+    /// Rules on full paths.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub path_permissions: Vec<Permission>,
+    pub created_at: String,
+    /// Describes the rules that currently grant nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl RoleDetails {
+    #[must_use]
+    pub fn new(role: &Role, warnings: Vec<String>) -> RoleDetails {
+        let RoleInfo { name, description, is_admin, permissions, created_at } = role.into();
+        let path_permissions =
+            role.rules.iter().filter(|rule| rule.path.is_full()).map(Permission::from).collect();
+        RoleDetails { name, description, is_admin, permissions, path_permissions, created_at, warnings }
+    }
+
+    /// Whether `rule`, entered in an edit of this role, is on a full path. A stored rule on names that begins with a
+    /// slash matches nothing, and saving it again does not change that.
+    #[must_use]
+    pub fn is_full_path(&self, rule: &Permission) -> bool {
+        let is_stored_name = self.permissions.iter().any(|stored| stored.path == rule.path);
+        rule.path.starts_with('/') && (!is_stored_name || self.path_permissions.contains(rule))
     }
 }

@@ -1,6 +1,7 @@
 //! Wire types for tokens.
 
 use hyperion_vault_core::service_token::ServiceToken;
+use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::token::Token;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -50,6 +51,7 @@ impl IssuedToken {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TokenInfo {
     pub name: String,
+    /// The first role, or empty if the token has only policies.
     pub role: String,
     pub created_at: String,
     pub last_used_at: Option<String>,
@@ -62,7 +64,7 @@ impl From<&Token> for TokenInfo {
     fn from(token: &Token) -> TokenInfo {
         TokenInfo {
             name: token.name.to_string(),
-            role: token.role.to_string(),
+            role: token.permissions.roles.first().map(ToString::to_string).unwrap_or_default(),
             created_at: rfc3339(token.created_at),
             last_used_at: token.last_used_at.map(rfc3339),
             revoked_at: token.revoked_at.map(rfc3339),
@@ -100,6 +102,103 @@ impl From<&ServiceToken> for GivenTokenInfo {
             roles: grant.roles.iter().map(ToString::to_string).collect(),
             created_at: rfc3339(grant.created_at),
             expires_at: grant.expires_at.map(rfc3339),
+        }
+    }
+}
+
+/// The body of `POST /v1/tokens`. It needs at least one role or policy.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = IssueTokenRequest))]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct IssueTokenBody {
+    pub name: String,
+    /// Added to `roles`.
+    pub role: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
+    pub expires_in_secs: Option<u64>,
+    pub allowed_ips: Option<Vec<String>>,
+}
+
+impl IssueTokenBody {
+    /// The first role is sent as `role`, which older servers require.
+    #[must_use]
+    pub fn new(name: &str, roles: &[String], policies: &[String]) -> IssueTokenBody {
+        let (role, roles) = (roles.first().cloned(), roles.iter().skip(1).cloned().collect());
+        IssueTokenBody {
+            name: name.to_owned(),
+            role,
+            roles,
+            policies: policies.to_vec(),
+            ..IssueTokenBody::default()
+        }
+    }
+}
+
+/// A named or service token, as returned by `GET /v1/tokens?kind=` and `GET /v1/tokens/{name}`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TokenDetails {
+    /// The name of a named token, or the accessor of a service token.
+    pub name: String,
+    /// `named` or `service`.
+    pub kind: String,
+    /// The owner of a service token, as recorded in the audit log.
+    pub identity: Option<String>,
+    /// The endpoint that issued a service token.
+    pub path: Option<String>,
+    /// Like `policies`, without those of the token's entity and groups.
+    pub roles: Vec<String>,
+    pub policies: Vec<String>,
+    pub created_at: String,
+    /// Recorded only for named tokens.
+    pub last_used_at: Option<String>,
+    pub revoked_at: Option<String>,
+    pub expires_at: Option<String>,
+    pub allowed_ips: Option<Vec<String>>,
+}
+
+impl From<TokenInfo> for TokenDetails {
+    fn from(token: TokenInfo) -> TokenDetails {
+        let TokenInfo { name, role, created_at, last_used_at, revoked_at, expires_at, allowed_ips } = token;
+        let (kind, roles) = ("named".to_owned(), vec![role]);
+        TokenDetails {
+            name,
+            kind,
+            roles,
+            created_at,
+            last_used_at,
+            revoked_at,
+            expires_at,
+            allowed_ips,
+            ..TokenDetails::default()
+        }
+    }
+}
+
+impl From<&Bearer> for TokenDetails {
+    fn from(bearer: &Bearer) -> TokenDetails {
+        let details = match bearer {
+            Bearer::Named(token) => TokenInfo::from(&**token).into(),
+            Bearer::Service(token) => TokenDetails {
+                name: token.grant.accessor.to_string(),
+                kind: "service".to_owned(),
+                identity: Some(token.grant.identity.to_string()),
+                path: Some(token.grant.path.to_string()),
+                created_at: rfc3339(token.grant.created_at),
+                expires_at: token.grant.expires_at.map(rfc3339),
+                allowed_ips: token.grant.allowed_ips.clone(),
+                ..TokenDetails::default()
+            },
+        };
+        TokenDetails {
+            roles: bearer.roles().iter().map(ToString::to_string).collect(),
+            policies: bearer.policies().iter().map(ToString::to_string).collect(),
+            ..details
         }
     }
 }

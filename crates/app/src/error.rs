@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use hyperion_vault_audit::AuditError;
+use hyperion_vault_core::permissions::PermissionsError;
 use hyperion_vault_core::policy::Denied;
 use hyperion_vault_core::state::{EncodeError, Refusal, StateFault};
 use hyperion_vault_core::time::Seconds;
@@ -170,6 +171,12 @@ impl From<Denied> for AppError {
 impl From<EncodeError> for AppError {
     fn from(error: EncodeError) -> AppError {
         AppError::internal(error)
+    }
+}
+
+impl From<PermissionsError> for AppError {
+    fn from(error: PermissionsError) -> AppError {
+        AppError::Invalid(error.to_string())
     }
 }
 

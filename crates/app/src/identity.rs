@@ -3,6 +3,7 @@
 //! A use case reads verified records through an `IdentityReader` and describes its changes in a `Draft`. The state
 //! machine refuses the draft if one of those records has changed, and the use case then runs again.
 
+mod admins;
 mod aliases;
 mod draft;
 mod listing;
@@ -18,8 +19,9 @@ use std::sync::Arc;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{IdentityConflict, IdentityId, IdentityKind, ResolvedEntity};
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
+use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::call::Selector;
-use hyperion_vault_core::policy::{Permit, call};
+use hyperion_vault_core::policy::{AdminPermit, Permit, Principal, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::TokenGrant;
@@ -53,12 +55,17 @@ impl Identities {
         Identities { replica, grants, entropy }
     }
 
-    /// Returns the policies that a token receives from its entity and groups.
-    pub fn policies_of(&self, grant: &TokenGrant) -> Result<Vec<PolicyName>, AppError> {
-        let Some(id) = grant.entity else { return Ok(Vec::new()) };
-        match IdentityReader::new(&self.replica.view(), &self.grants).resolve(id) {
-            Ok(resolved) => Ok(identity_policies(&resolved)),
-            Err(ResolveError::Missing | ResolveError::Unusable(_)) => Ok(Vec::new()),
+    /// Returns the policies and roles that a token receives from its entity and groups.
+    pub fn inherited_by(&self, grant: &TokenGrant) -> Result<(Vec<PolicyName>, Vec<RoleName>), AppError> {
+        let Some(id) = grant.entity else { return Ok(Default::default()) };
+        let view = self.replica.view();
+        let reader = IdentityReader::new(&view, &self.grants);
+        match reader.resolve(id) {
+            Ok(resolved) => {
+                let resolved = reader.for_token(resolved, grant)?;
+                Ok((identity_policies(&resolved), resolved.roles().into_iter().cloned().collect()))
+            }
+            Err(ResolveError::Missing | ResolveError::Unusable(_)) => Ok(Default::default()),
             Err(ResolveError::Failed(error)) => Err(error),
         }
     }
@@ -71,7 +78,7 @@ impl Identities {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let target = permit.target();
-        self.commit(audit, |draft| {
+        self.commit(permit.caller(), audit, |draft| {
             let rows = draft.reader.rows;
             let found = match &target.selector {
                 Selector::Name(name) => identities::find(rows, target.kind, UniqueKey::Name(name))?,
@@ -80,8 +87,7 @@ impl Identities {
                 }
                 Selector::Body => None,
             };
-            found.iter().for_each(|stored| draft.remove(stored));
-            Ok(())
+            found.iter().try_for_each(|stored| draft.remove(stored))
         })
         .await
     }
@@ -89,7 +95,7 @@ impl Identities {
     /// Deletes the entities that exist, in batches.
     pub async fn delete_entities(
         &self,
-        _: &Permit<call::DeleteEntities>,
+        permit: &Permit<call::DeleteEntities>,
         ids: &[String],
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
@@ -98,11 +104,11 @@ impl Identities {
             let remove_batch = |draft: &mut Draft<'_>| {
                 for id in batch {
                     let found = identities::get(draft.reader.rows, IdentityKind::Entity, *id)?;
-                    found.iter().for_each(|stored| draft.remove(stored));
+                    found.iter().try_for_each(|stored| draft.remove(stored))?;
                 }
                 Ok(())
             };
-            self.commit(audit, remove_batch).await?;
+            self.commit(permit.caller(), audit, remove_batch).await?;
         }
         Ok(())
     }
@@ -110,6 +116,16 @@ impl Identities {
     /// Commits the changes that `plan` drafts, and returns its result. An empty draft needs no log entry.
     async fn commit<T>(
         &self,
+        caller: &Principal,
+        audit: &mut AuditContext,
+        plan: impl Fn(&mut Draft<'_>) -> Result<T, AppError>,
+    ) -> Result<T, AppError> {
+        self.commit_as(caller.authorize_admin().ok(), audit, plan).await
+    }
+
+    async fn commit_as<T>(
+        &self,
+        admin: Option<AdminPermit>,
         audit: &mut AuditContext,
         plan: impl Fn(&mut Draft<'_>) -> Result<T, AppError>,
     ) -> Result<T, AppError> {
@@ -120,6 +136,7 @@ impl Identities {
                 let view = self.replica.view();
                 let reader = IdentityReader::new(&view, &self.grants);
                 let mut draft = Draft::new(reader, &*self.entropy, self.replica.now(&view)?);
+                draft.is_delegated = admin.is_none();
                 (plan(&mut draft)?, draft.finish())
             };
             let Some(change) = change else { return Ok(result) };

@@ -1,14 +1,17 @@
 //! Creates, updates and deletes roles.
 
+pub(crate) mod assignment;
+
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::limits::ROLE_RULES_MAX;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{AdminPermit, Role, Rule};
 use hyperion_vault_core::secret::Description;
 use hyperion_vault_core::state::command::{CreateRole, DeleteRole, SetRules};
-use hyperion_vault_core::state::table::roles;
+use hyperion_vault_core::state::table::{kv_mounts, roles};
 use hyperion_vault_core::state::{Command, Effect, Refusal};
 
 use crate::error::AppError;
@@ -70,6 +73,20 @@ impl Roles {
     pub fn read(&self, _: AdminPermit, name: &RoleName, audit: &mut AuditContext) -> Result<Role, AppError> {
         let role = roles::get(&*self.replica.view(), name)?.ok_or(Refusal::RoleNotFound)?;
         self.authentic(role, audit)
+    }
+
+    /// Describes each rule that currently grants nothing.
+    pub fn warnings(&self, role: &Role) -> Result<Vec<String>, AppError> {
+        let mounts = mounts_of(&role.rules, &self.replica.view(), &self.grants)?;
+        let warning = |rule: &Rule| {
+            let reason = rule.why_ineffective(&mounts)?;
+            Some(format!(
+                "the rule {}:{} grants nothing, because {reason}",
+                rule.action.as_str(),
+                rule.path.as_str()
+            ))
+        };
+        Ok(role.rules.iter().filter_map(warning).collect())
     }
 
     /// Replaces a role's rules. The change applies to its tokens immediately.
@@ -158,6 +175,24 @@ impl Roles {
             AppError::internal("the row was altered")
         })
     }
+}
+
+/// Returns the enabled mounts that the full paths of `rules` are in. A mount whose row was altered is omitted.
+pub(crate) fn mounts_of<'a>(
+    rules: impl IntoIterator<Item = &'a Rule>,
+    view: &View,
+    grants: &GrantVerifier,
+) -> Result<Vec<KvMount>, AppError> {
+    let mut mounts = Vec::<KvMount>::new();
+    for Rule { path, .. } in rules.into_iter().filter(|rule| rule.path.is_full()) {
+        if !mounts.iter().any(|mount| path.within(mount.path.as_str()).is_some())
+            && let Some(stored) = kv_mounts::containing(&**view, path.as_str().trim_start_matches('/'))?
+            && grants.is_authentic(&stored)?
+        {
+            mounts.extend(stored.kv_mount().cloned());
+        }
+    }
+    Ok(mounts)
 }
 
 /// Identifies the content of a role.

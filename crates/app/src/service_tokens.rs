@@ -1,7 +1,6 @@
 //! Creates, renews, revokes and looks up service tokens.
 
 mod create;
-mod listing;
 mod orphan;
 mod permissions;
 mod renew;
@@ -26,7 +25,6 @@ use zeroize::Zeroizing;
 
 pub(crate) use create::signed_issue;
 pub use create::{SESSION_PATH, TokenRequest};
-pub use listing::ListedTokens;
 pub(crate) use permissions::role_offers;
 pub(crate) use renew::{latest_expiry, renewal_refused};
 
@@ -76,6 +74,35 @@ impl<'a> TokenRef<'a> {
         }
     }
 
+    /// Returns the token if it would be accepted from an allowed address.
+    pub(crate) fn find_valid(
+        &self,
+        replica: &Replica,
+        grants: &GrantVerifier,
+    ) -> Result<Option<Bearer>, AppError> {
+        let view = replica.view();
+        let now = replica.now(&view)?;
+        let found = match self {
+            TokenRef::Token(token) => find_live_bearer(&*view, &TokenFingerprint::of(token), now)?,
+            TokenRef::Fingerprint(fingerprint) => find_live_bearer(&*view, fingerprint, now)?,
+            TokenRef::Accessor(accessor) => {
+                service_token_live(&*view, accessor, now)?.map(Box::new).map(Bearer::Service)
+            }
+            TokenRef::Name(name) => {
+                tokens::get(&*view, name)?.filter(|token| token.is_live(now)).map(Box::new).map(Bearer::Named)
+            }
+        };
+        // Ignore altered rows, which a renewal would re-sign, and tokens whose user or role no longer exists.
+        match found {
+            Some(bearer)
+                if grants.is_authentic_bearer(&bearer)? && has_valid_login_chain(&*view, &bearer, now)? =>
+            {
+                Ok(Some(bearer))
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Parses a service token accessor or a token name.
     pub fn by_accessor(text: &str) -> Result<TokenRef<'static>, AppError> {
         if let Some(accessor) = Accessor::parse(text) {
@@ -101,28 +128,7 @@ impl ServiceTokens {
 
     /// Looks up a valid named or service token.
     pub fn find(&self, which: &TokenRef<'_>) -> Result<Option<Bearer>, AppError> {
-        let view = self.replica.view();
-        let now = self.replica.now(&view)?;
-        let found = match which {
-            TokenRef::Token(token) => find_live_bearer(&*view, &TokenFingerprint::of(token), now)?,
-            TokenRef::Fingerprint(fingerprint) => find_live_bearer(&*view, fingerprint, now)?,
-            TokenRef::Accessor(accessor) => {
-                service_token_live(&*view, accessor, now)?.map(Box::new).map(Bearer::Service)
-            }
-            TokenRef::Name(name) => {
-                tokens::get(&*view, name)?.filter(|token| token.is_live(now)).map(Box::new).map(Bearer::Named)
-            }
-        };
-        // Ignore altered rows, which a renewal would re-sign, and tokens whose user or role no longer exists.
-        match found {
-            Some(bearer)
-                if self.grants.is_authentic_bearer(&bearer)?
-                    && has_valid_login_chain(&*view, &bearer, now)? =>
-            {
-                Ok(Some(bearer))
-            }
-            _ => Ok(None),
-        }
+        which.find_valid(&self.replica, &self.grants)
     }
 
     /// Returns the cluster time used for token expiry.

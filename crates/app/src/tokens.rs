@@ -1,4 +1,6 @@
-//! Issues, lists and revokes named tokens.
+//! Issues named tokens, and lists, looks up and revokes tokens of both kinds for admins.
+
+mod listing;
 
 use std::sync::Arc;
 
@@ -7,22 +9,29 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, PERIOD_MAX, TOKEN_ALLOWED_IPS_MAX};
-use hyperion_vault_core::name::{RoleName, TokenName};
+use hyperion_vault_core::name::TokenName;
+use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::state::command::{IssueMarkedToken, IssueToken, RemoveStaleTokens, RevokeToken};
-use hyperion_vault_core::state::table::{meta, service_tokens, tokens};
-use hyperion_vault_core::state::{Command, Effect, KNOWN_TOKENS_SINCE, Refusal, StateFault};
+use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::state::command::{
+    IssueMarkedToken, IssueToken, RemoveStaleTokens, RevokeServiceToken, RevokeToken,
+};
+use hyperion_vault_core::state::table::{meta, policies, service_tokens, tokens};
+use hyperion_vault_core::state::{Command, KNOWN_TOKENS_SINCE, Refusal, StateFault};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::{Token, TokenFingerprint};
 use hyperion_vault_core::token_limits::LimitError;
 use hyperion_vault_crypto::{GENERATED_RANDOM_BYTES, Plaintext, generated_value};
 use zeroize::Zeroizing;
 
+pub use listing::{TokenCursor, TokenKinds, TokenPage};
+
 use crate::error::AppError;
 use crate::grants::{GrantVerifier, TOKEN_BYTES};
 use crate::ports::View;
 use crate::replica::{ChangeError, Replica};
+use crate::roles::assignment::RoleReader;
 use crate::sealing::Sealing;
 
 /// Lets secret scanners recognize leaked tokens.
@@ -37,7 +46,7 @@ pub struct Tokens {
 /// A token to be issued.
 pub struct NewToken {
     pub name: TokenName,
-    pub role: RoleName,
+    permissions: Permissions,
     lifetime: Option<Seconds>,
     allowed_ips: Option<Vec<String>>,
 }
@@ -45,10 +54,14 @@ pub struct NewToken {
 impl NewToken {
     pub fn parse(
         name: TokenName,
-        role: RoleName,
+        permissions: impl Into<Permissions>,
         lifetime: Option<Seconds>,
         allowed_ips: Option<Vec<String>>,
     ) -> Result<NewToken, AppError> {
+        let permissions = permissions.into();
+        if permissions.is_empty() {
+            return Err(AppError::Invalid("a token needs at least one role or policy".to_owned()));
+        }
         if lifetime.is_some_and(|lifetime| lifetime == Seconds::ZERO || lifetime > PERIOD_MAX) {
             let max = PERIOD_MAX.get();
             return Err(AppError::Invalid(format!("expires_in_secs must be from 1 to {max}")));
@@ -56,7 +69,7 @@ impl NewToken {
         if let Some(entries) = &allowed_ips {
             check_allowed_ips(entries)?;
         }
-        Ok(NewToken { name, role, lifetime, allowed_ips })
+        Ok(NewToken { name, permissions, lifetime, allowed_ips })
     }
 }
 
@@ -85,7 +98,7 @@ impl Tokens {
     /// Issues a token and returns it. It cannot be retrieved again.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] if the role does not exist or the caller has a use limit, or [`AppError::Conflict`] if an
+    /// [`AppError::Invalid`] if a role or policy does not exist or the caller has a use limit, or [`AppError::Conflict`] if an
     /// unrevoked token has the same name.
     pub async fn issue(
         &self,
@@ -93,6 +106,10 @@ impl Tokens {
         new: NewToken,
         audit: &mut AuditContext,
     ) -> Result<Zeroizing<String>, AppError> {
+        // The state machine checks roles too, but its refusal doesn't say which one is missing.
+        if new.permissions.single_role().is_none() {
+            self.replica.check_state(|view| self.check_exist(view, &new.permissions)).await?;
+        }
         let view = self.replica.view();
         check_no_use_limit(&view, &permit)?;
         let (now, marks) = (self.replica.now(&view)?, meta::feature_level(&*view)? >= KNOWN_TOKENS_SINCE);
@@ -101,7 +118,7 @@ impl Tokens {
         let token = if marks { marked_token(&self.grants, &random)? } else { prefixed(&random) };
         let mut issue = IssueToken {
             name: new.name,
-            role: new.role,
+            permissions: new.permissions,
             fingerprint: TokenFingerprint::of(token.as_bytes()),
             allowed_ips: new.allowed_ips,
             expires_at: new.lifetime.map(|lifetime| now.plus(lifetime)),
@@ -127,6 +144,17 @@ impl Tokens {
         }
     }
 
+    /// A misspelled policy would silently lose its `deny` rules.
+    fn check_exist(&self, view: &View, permissions: &Permissions) -> Result<(), ChangeError> {
+        RoleReader { rows: &**view, grants: &self.grants }.check_exist(&[], &permissions.roles)?;
+        for name in permissions.policies.iter().filter(|name| !name.is_built_in()) {
+            if policies::get(&**view, name)?.is_none() {
+                return Err(AppError::Invalid(format!("the policy {name} does not exist")).into());
+            }
+        }
+        Ok(())
+    }
+
     /// Removes a batch of expired or revoked tokens, oldest first.
     async fn make_room(&self) -> Result<(), AppError> {
         let view = self.replica.view();
@@ -138,13 +166,13 @@ impl Tokens {
         Ok(())
     }
 
-    /// Returns all tokens sorted by name, including revoked ones but omitting those that fail MAC verification.
+    /// Returns all named tokens sorted by name, including revoked ones but omitting those that fail MAC verification.
     pub fn list(&self, _: AdminPermit) -> Result<Vec<Token>, AppError> {
         let tokens = tokens::all(&*self.replica.view())?.into_iter();
         tokens.filter_map(|token| self.grants.authentic(token).transpose()).collect()
     }
 
-    /// Revokes a token, even if its row was altered. Takes effect on this node immediately.
+    /// Revokes the token with this name or accessor and its descendants, even if its row was altered.
     ///
     /// # Errors
     /// [`AppError::NotFound`] if the token does not exist or is already revoked.
@@ -155,10 +183,15 @@ impl Tokens {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let _lock = self.replica.lock_grants().await;
-        match self.replica.change(Command::RevokeToken(RevokeToken { name }), audit).await? {
-            Effect::Token(_) => Ok(()),
-            _ => Err(AppError::internal("unexpected result from token command")),
+        let accessor = Accessor::parse(name.as_str());
+        let mut revoked = self.replica.change(Command::RevokeToken(RevokeToken { name }), audit).await;
+        if let (Err(ChangeError::Refused(Refusal::TokenNotFound)), Some(accessor)) = (&revoked, accessor) {
+            revoked = self
+                .replica
+                .change(Command::RevokeServiceToken(RevokeServiceToken { accessor }), audit)
+                .await;
         }
+        Ok(revoked.map(drop)?)
     }
 }
 

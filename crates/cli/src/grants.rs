@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_api::roles::{Permission, RoleInfo};
+use hyperion_vault_api::roles::{Permission, RoleDetails};
 use hyperion_vault_api::time::parse_rfc3339;
-use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_server::adapters::clock::SystemClock;
@@ -19,6 +19,7 @@ use crate::admin::access::show_holders;
 use crate::confirm::confirm;
 use crate::duration::parse_secs;
 use crate::failure::with_hint;
+use crate::http_status::INVALID;
 use crate::output::{self, Format, line, or_dash, secret_line, table, whole_secs};
 use crate::remote::{Remote, block_on};
 use crate::server::report_error;
@@ -50,12 +51,13 @@ enum RoleCommand {
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault role create shop --allow 'read:shop/*' --allow rotate:shop/db
+  hyperion-vault role create pay --allow 'read:/payroll/*' --allow read:/database/creds/app
   hyperion-vault role create operators --admin")]
 struct CreateRole {
     /// Role name
     name: String,
     /// Permission to grant (repeatable). ACTION is create, update, delete, rotate, read or `*`; PATH is a secret name,
-    /// a prefix followed by `*`, or `*`
+    /// a prefix followed by `*`, or `*`. With a leading slash, it is a full path in any mount or engine
     #[arg(long, value_name = "ACTION:PATH", value_parser = parse_permission)]
     allow: Vec<Permission>,
     /// Grant full administrative access
@@ -128,27 +130,27 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
     block_on(async {
         match &args.command {
             RoleCommand::Create(CreateRole { name, allow, admin, description, format }) => {
-                let created = client.create_role(name, description.as_deref(), *admin, allow).await;
-                output::print(format, &created.map_err(with_hint)?, |role| {
-                    format!("created role {}", role.name)
-                })
+                let created =
+                    client.create_role_with_paths(name, description.as_deref(), *admin, allow).await;
+                print_role(format, &created.map_err(with_hint)?, |role| format!("created role {}", role.name))
             }
             RoleCommand::List(ListRoles { format }) => {
-                let roles = client.list_roles().await.map_err(with_hint)?;
+                let roles = client.list_role_details().await.map_err(with_hint)?;
                 output::print(format, &roles, |roles| roles_table(roles))
             }
             RoleCommand::Show(ShowRole { name, format }) => {
-                let role = client.read_role(name).await.map_err(with_hint)?;
-                output::print(format, &role, |role| roles_table(std::slice::from_ref(role)))
+                let role = client.read_role_details(name).await.map_err(with_hint)?;
+                print_role(format, &role, |role| roles_table(std::slice::from_ref(role)))
             }
             RoleCommand::Set(SetRole { name, allow, nothing: _, format }) => {
-                if client.read_role(name).await.map_err(with_hint)?.is_admin {
+                let role = client.read_role_details(name).await.map_err(with_hint)?;
+                if role.is_admin {
                     bail!(
                         "{name} is an admin role and always has full access; create another role for its holders"
                     );
                 }
-                let changed = client.set_permissions(name, allow).await.map_err(with_hint)?;
-                output::print(format, &changed, |role| format!("updated role {}", role.name))
+                let changed = client.set_rules(&role, allow).await.map_err(with_hint)?;
+                print_role(format, &changed, |role| format!("updated role {}", role.name))
             }
             RoleCommand::Delete(DeleteRole { name, yes }) => {
                 show_holders(client.role_holders(name).await);
@@ -160,9 +162,20 @@ pub(crate) fn run_role(args: &RoleArgs) -> anyhow::Result<()> {
     })
 }
 
-fn roles_table(roles: &[RoleInfo]) -> String {
+fn print_role(format: &Format, role: &RoleDetails, text: fn(&RoleDetails) -> String) -> anyhow::Result<()> {
+    for warning in &role.warnings {
+        report_error(&format!("warning: {}", output::printable(warning)));
+    }
+    output::print(format, role, text)
+}
+
+fn roles_table(roles: &[RoleDetails]) -> String {
     let rows = roles.iter().map(|role| {
-        let rules = role.permissions.iter().map(|rule| format!("{}:{}", rule.action, rule.path));
+        let rules = role
+            .permissions
+            .iter()
+            .chain(&role.path_permissions)
+            .map(|rule| format!("{}:{}", rule.action, rule.path));
         let allows =
             if role.is_admin { "everything".to_owned() } else { rules.collect::<Vec<_>>().join(" ") };
         [
@@ -189,6 +202,7 @@ pub(crate) struct TokenArgs {
 enum TokenCommand {
     Create(CreateToken),
     List(ListTokens),
+    Show(ShowToken),
     Revoke(RevokeToken),
 }
 
@@ -198,13 +212,16 @@ enum TokenCommand {
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault token create shop-1 --role shop --expires-in 30d --out shop-1.token
-  hyperion-vault token create deploy --role deploy --allow-ip 10.0.0.0/8")]
+  hyperion-vault token create deploy --role deploy --policy no-production --allow-ip 10.0.0.0/8")]
 struct CreateToken {
     /// Token name
     name: String,
-    /// Role to assign
-    #[arg(long)]
-    role: String,
+    /// Role to assign (repeatable)
+    #[arg(long, value_delimiter = ',', required_unless_present = "policy")]
+    role: Vec<String>,
+    /// Policy to assign (repeatable)
+    #[arg(long, value_delimiter = ',')]
+    policy: Vec<String>,
     /// Token lifetime, such as 12h or 30d
     #[arg(long, value_name = "TIME", value_parser = parse_secs)]
     expires_in: Option<u64>,
@@ -218,15 +235,29 @@ struct CreateToken {
     format: Format,
 }
 
-/// List token metadata.
+/// List named tokens and service tokens.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault token list
-  hyperion-vault token list --given")]
+  hyperion-vault token list --all --json")]
 struct ListTokens {
-    /// List service tokens (from logins and the Vault-compatible API) by accessor
+    /// List only service tokens (from logins and the Vault-compatible API) by accessor
     #[arg(long)]
     given: bool,
+    /// Include service tokens in --json, which otherwise lists named tokens with their first role
+    #[arg(long, conflicts_with = "given")]
+    all: bool,
+    #[command(flatten)]
+    format: Format,
+}
+
+/// Show a token's roles, policies and limits.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault token show shop-1")]
+struct ShowToken {
+    /// Token name, or an accessor from `token list` or the audit log
+    name: String,
     #[command(flatten)]
     format: Format,
 }
@@ -236,7 +267,7 @@ struct ListTokens {
 #[command(after_help = "Example:
   hyperion-vault token revoke shop-1 --yes")]
 struct RevokeToken {
-    /// Token name, or an accessor from `token list --given` or the audit log
+    /// Token name, or an accessor from `token list` or the audit log
     name: String,
     /// Skip the confirmation prompt
     #[arg(long)]
@@ -249,6 +280,12 @@ pub(crate) fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
         match &args.command {
             TokenCommand::Create(args) => issue(&client, args).await,
             TokenCommand::List(args) => list(&client, args).await,
+            TokenCommand::Show(ShowToken { name, format }) => {
+                let token = client.read_token(name).await.map_err(with_hint)?;
+                output::print(format, &token, |token| {
+                    tokens_table(std::slice::from_ref(token), SystemClock.now())
+                })
+            }
             TokenCommand::Revoke(RevokeToken { name, yes }) => {
                 if is_last_admin(&client.linearizable(), name).await {
                     report_error(&format!("warning: {name} is the last admin token; {ADMIN_RECOVERY_HINT}"));
@@ -264,21 +301,23 @@ pub(crate) fn run_token(args: &TokenArgs) -> anyhow::Result<()> {
 /// Whether `name` is the only active admin token. Returns `false` on errors, which must not block revoking a stolen
 /// token.
 async fn is_last_admin(client: &Client, name: &str) -> bool {
-    let (Ok(tokens), Ok(roles)) = (client.list_tokens().await, client.list_roles().await) else {
+    let (Ok(tokens), Ok(roles)) = (tokens_of_kind(client, "named").await, client.list_role_details().await)
+    else {
         return false;
     };
     only_admin(&tokens, &roles, SystemClock.now()) == Some(name)
 }
 
 /// Returns the active admin token if there is exactly one.
-fn only_admin<'a>(tokens: &'a [TokenInfo], roles: &[RoleInfo], now: Timestamp) -> Option<&'a str> {
-    let is_admin = |token: &&TokenInfo| roles.iter().any(|role| role.is_admin && role.name == token.role);
-    let is_live = |token: &&TokenInfo| token.revoked_at.is_none() && !has_expired(token, now);
+fn only_admin<'a>(tokens: &'a [TokenDetails], roles: &[RoleDetails], now: Timestamp) -> Option<&'a str> {
+    let is_admin =
+        |token: &&TokenDetails| roles.iter().any(|role| role.is_admin && token.roles.contains(&role.name));
+    let is_live = |token: &&TokenDetails| token.revoked_at.is_none() && !has_expired(token, now);
     let mut admins = tokens.iter().filter(is_live).filter(is_admin);
     admins.next().filter(|_| admins.next().is_none()).map(|only| only.name.as_str())
 }
 
-fn has_expired(token: &TokenInfo, now: Timestamp) -> bool {
+fn has_expired(token: &TokenDetails, now: Timestamp) -> bool {
     token.expires_at.as_deref().is_some_and(|at| parse_rfc3339(at).is_ok_and(|at| at <= now))
 }
 
@@ -287,38 +326,53 @@ async fn list(client: &Client, args: &ListTokens) -> anyhow::Result<()> {
         let tokens = client.list_given_tokens().await.map_err(with_hint)?;
         return output::print(&args.format, &tokens, |tokens| service_tokens_table(tokens));
     }
-    let tokens = client.list_tokens().await.map_err(with_hint)?;
-    output::print(&args.format, &tokens, |tokens| tokens_table(tokens, SystemClock.now()))?;
-    // Older servers reject this query, so errors are ignored.
-    let has_service_tokens =
-        !args.format.json && client.some_given_tokens().await.is_ok_and(|some| !some.is_empty());
-    if has_service_tokens {
-        report_error("service tokens are not shown; list them with `token list --given`");
+    if args.format.json && !args.all {
+        return output::print(&args.format, &client.list_tokens().await.map_err(with_hint)?, |_| {
+            String::new()
+        });
     }
-    Ok(())
+    let tokens = tokens_of_kind(client, "all").await.map_err(with_hint)?;
+    output::print(&args.format, &tokens, |tokens| tokens_table(tokens, SystemClock.now()))
+}
+
+/// An older server refuses the query, and lists only named tokens without it.
+async fn tokens_of_kind(client: &Client, kind: &str) -> Result<Vec<TokenDetails>, ClientError> {
+    match client.list_token_details(kind).await {
+        Err(error) if error.status() == Some(INVALID) => {
+            if kind == "all" {
+                report_error("this server lists service tokens only with `token list --given`");
+            }
+            Ok(client.list_tokens().await?.into_iter().map(TokenDetails::from).collect())
+        }
+        listed => listed,
+    }
 }
 
 pub(crate) fn service_tokens_table(tokens: &[GivenTokenInfo]) -> String {
     let rows = tokens.iter().map(|token| {
-        let grants: Vec<_> = token.policies.iter().chain(&token.roles).map(String::as_str).collect();
         [
             token.accessor.clone(),
             token.identity.clone(),
-            grants.join(" "),
+            joined(&token.policies),
+            joined(&token.roles),
             token.path.clone(),
             or_dash(token.expires_at.as_deref().map(whole_secs)),
         ]
     });
-    table(["ACCESSOR", "IDENTITY", "POLICIES", "PATH", "EXPIRES"], rows)
+    table(["ACCESSOR", "IDENTITY", "POLICIES", "ROLES", "PATH", "EXPIRES"], rows)
+}
+
+fn joined(names: &[String]) -> String {
+    or_dash((!names.is_empty()).then(|| names.join(",")))
 }
 
 async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
-    let allowed_ips = (!args.allow_ip.is_empty()).then(|| args.allow_ip.clone());
-    let (name, role, expires_in_secs) = (args.name.clone(), args.role.clone(), args.expires_in);
-    let request = IssueTokenRequest { name, role, expires_in_secs, allowed_ips };
+    let mut request = IssueTokenBody::new(&args.name, &args.role, &args.policy);
+    request.expires_in_secs = args.expires_in;
+    request.allowed_ips = (!args.allow_ip.is_empty()).then(|| args.allow_ip.clone());
     // Create the file first, to avoid issuing a token that cannot be saved.
     let file = args.out.as_deref().map(create_token_file).transpose()?;
-    let issued = client.issue_token(&request).await;
+    let issued = client.create_token(&request).await;
     if let (Some(path), Err(ClientError::Refused { .. } | ClientError::Unreachable(_))) = (&args.out, &issued)
     {
         // No token was issued. Remove the empty file so that a retry can create it.
@@ -351,7 +405,7 @@ fn output_token(issued: &IssuedToken, file: Option<File>, format: &Format) -> an
     secret_line(text)
 }
 
-fn tokens_table(tokens: &[TokenInfo], now: Timestamp) -> String {
+fn tokens_table(tokens: &[TokenDetails], now: Timestamp) -> String {
     let rows = tokens.iter().map(|token| {
         let state = match (&token.revoked_at, &token.expires_at) {
             (Some(at), _) => format!("revoked {}", whole_secs(at)),
@@ -361,17 +415,21 @@ fn tokens_table(tokens: &[TokenInfo], now: Timestamp) -> String {
         };
         [
             token.name.clone(),
-            token.role.clone(),
+            joined(&token.roles),
+            joined(&token.policies),
             state,
             or_dash(token.last_used_at.as_deref().map(whole_secs)),
             or_dash(token.allowed_ips.as_ref().map(|ips| ips.join(" "))),
+            or_dash(token.identity.as_ref()),
         ]
     });
-    table(["NAME", "ROLE", "STATE", "LAST USED", "ALLOWED IPS"], rows)
+    table(["NAME", "ROLES", "POLICIES", "STATE", "LAST USED", "ALLOWED IPS", "IDENTITY"], rows)
 }
 
 #[cfg(test)]
 mod tests {
+    use hyperion_vault_api::tokens::TokenInfo;
+
     use super::*;
 
     const AT: &str = "2026-01-02T03:04:05.678Z";
@@ -392,31 +450,31 @@ mod tests {
     #[test]
     fn shows_expired_tokens() {
         let token = TokenInfo { expires_at: Some(AT.to_owned()), ..token("shop-1", "shop") };
-        let render = |ms| tokens_table(std::slice::from_ref(&token), Timestamp::from_unix_ms(ms));
+        let render = |ms| tokens_table(&[token.clone().into()], Timestamp::from_unix_ms(ms));
         assert!(render(AT_MS - 1).contains("expires 2026-01-02T03:04:05Z"));
         assert!(render(AT_MS).contains("expired 2026-01-02T03:04:05Z"));
     }
 
     #[test]
     fn last_admin_ignores_inactive_tokens() {
-        let role = |name: &str, is_admin| RoleInfo {
-            name: name.to_owned(),
-            description: None,
-            is_admin,
-            permissions: Vec::new(),
-            created_at: AT.to_owned(),
+        let role = |name: &str, is_admin| {
+            let mut role = RoleDetails::default();
+            (role.name, role.is_admin) = (name.to_owned(), is_admin);
+            role
         };
         let roles = [role("admin", true), role("operators", true), role("shop", false)];
-        let mut tokens = vec![
+        let mut tokens = [
             token("first", "admin"),
             token("shop-1", "shop"),
             TokenInfo { revoked_at: Some(AT.to_owned()), ..token("revoked", "admin") },
             TokenInfo { expires_at: Some(AT.to_owned()), ..token("expired", "operators") },
-        ];
+        ]
+        .map(TokenDetails::from)
+        .to_vec();
         let now = Timestamp::from_unix_ms(AT_MS);
         assert_eq!(only_admin(&tokens, &roles, now), Some("first"));
         assert_eq!(only_admin(&tokens, &roles, Timestamp::from_unix_ms(AT_MS - 1)), None);
-        tokens.push(token("second", "operators"));
+        tokens.push(token("second", "operators").into());
         assert_eq!(only_admin(&tokens, &roles, now), None);
     }
 }

@@ -80,6 +80,7 @@ fn input(kind: IdentityKind, fields: &Fields<'_>) -> Result<IdentityInput, Reque
         name: text(fields, "name")?,
         metadata: pairs(fields, "metadata")?,
         policies: list(fields, "policies")?,
+        roles: list(fields, "roles")?,
         ..IdentityInput::default()
     };
     if kind == IdentityKind::Entity {

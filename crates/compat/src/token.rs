@@ -119,6 +119,7 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     let (ttl, legacy_ttl) = (fields.seconds("ttl")?, fields.seconds("lease")?);
     Ok(TokenRequest {
         policies: fields.strings("policies")?.unwrap_or_default(),
+        roles: fields.strings("roles")?.unwrap_or_default(),
         no_default_policy: fields.flag("no_default_policy")?.unwrap_or_default(),
         no_parent: fields.flag("no_parent")?.unwrap_or_default(),
         limits: RequestedLimits {
@@ -165,7 +166,8 @@ async fn renew_selected(
     let increment = fields.seconds("increment")?;
     let permit = caller.permit(RenewToken(selector))?;
     let certificates = call.certificates.as_ref().map_or(&[][..], |presented| &presented.0);
-    let (row, warnings) = api.service_tokens.renew(&permit, increment, certificates, &mut call.audit).await?;
+    let (row, warnings) =
+        api.service_tokens.renew(&permit, increment, (&api.logins, certificates), &mut call.audit).await?;
     let json = api.service_token_view(&row)?.auth_json(token, api.service_tokens.now()?);
     Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
 }

@@ -4,6 +4,7 @@ use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::TOKEN_MOUNT;
 use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings};
+use hyperion_vault_core::permissions::parse_roles;
 use hyperion_vault_core::policy::call::{DeleteSetting, ListSettings, ReadSetting};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenText;
@@ -28,6 +29,8 @@ const INERT: &inert::Table = &[("allowed_entity_aliases", inert::Kind::List)];
 struct RoleResponse {
     allowed_policies: Vec<String>,
     allowed_policies_glob: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    allowed_roles: Vec<String>,
     disallowed_policies: Vec<String>,
     disallowed_policies_glob: Vec<String>,
     explicit_max_ttl: u64,
@@ -55,6 +58,7 @@ impl RoleResponse {
             inert: inert::stored_values(INERT, role.token.inert.as_ref()),
             allowed_policies: names(&role.allowed_policies),
             allowed_policies_glob: names(&role.allowed_policies_glob),
+            allowed_roles: role.token.roles.iter().map(ToString::to_string).collect(),
             disallowed_policies: names(&role.disallowed_policies),
             disallowed_policies_glob: names(&role.disallowed_policies_glob),
             explicit_max_ttl: 0,
@@ -137,6 +141,9 @@ fn apply_fields(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, A
         if let Some(names) = fields.strings(name).map_err(invalid_field)? {
             *policies = policy_names(&names)?;
         }
+    }
+    if let Some(names) = fields.strings("allowed_roles").map_err(invalid_field)? {
+        role.token.roles = parse_roles(&names)?;
     }
     role.is_orphan = fields.flag("orphan").map_err(invalid_field)?.unwrap_or(role.is_orphan);
     role.is_renewable = fields.flag("renewable").map_err(invalid_field)?.unwrap_or(role.is_renewable);

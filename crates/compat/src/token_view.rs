@@ -1,13 +1,14 @@
-//! The Vault API representation of every kind of token. A native API token uses its name as the accessor, and its role is
-//! listed as a policy.
+//! The Vault API representation of every kind of token. A native API token uses its name as the accessor, and roles are
+//! listed among the policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::wrapping::OneTimeInfo;
+use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY, ROOT_POLICY};
-use hyperion_vault_core::policy_name::RESPONSE_WRAPPING;
+use hyperion_vault_core::policy_name::{PolicyName, RESPONSE_WRAPPING};
 use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -52,18 +53,19 @@ impl VaultApi {
     }
 
     pub(crate) fn service_token_view(&self, token: &ServiceToken) -> Result<TokenView, AppError> {
-        let identity_policies =
-            self.identities.policies_of(&token.grant)?.iter().map(ToString::to_string).collect();
+        let (policies, roles) = self.identities.inherited_by(&token.grant)?;
+        let identity_policies = as_policies(&policies, &roles);
         Ok(TokenView { identity_policies, ..TokenView::from_service(token) })
     }
 }
 
 impl TokenView {
     fn from_named(token: &Token) -> TokenView {
-        let policies = match token.role.as_str() {
-            ADMIN_ROLE => vec![ROOT_POLICY.to_owned()],
-            role => vec![DEFAULT_POLICY.to_owned(), format!("{ROLE_PREFIX}{role}")],
-        };
+        let held = &token.permissions;
+        let mut policies = as_policies(held.policies.as_slice(), &held.roles);
+        if !held.has_built_in_admin() && !held.policies.iter().any(PolicyName::is_default) {
+            policies.insert(0, DEFAULT_POLICY.to_owned());
+        }
         TokenView {
             accessor: token.name.to_string(),
             policies,
@@ -88,15 +90,10 @@ impl TokenView {
 
     fn from_service(token: &ServiceToken) -> TokenView {
         let TokenGrant { metadata, .. } = &token.grant;
-        let policies = token.grant.policies.iter().map(ToString::to_string);
-        let roles = token.grant.roles.iter().map(|role| match role.as_str() {
-            ADMIN_ROLE => ROOT_POLICY.to_owned(),
-            role => format!("{ROLE_PREFIX}{role}"),
-        });
         let entries = metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
         TokenView {
             accessor: token.grant.accessor.to_string(),
-            policies: policies.chain(roles).collect(),
+            policies: as_policies(token.grant.policies.as_slice(), &token.grant.roles),
             entity_id: token.grant.entity.map(|id| id.to_string()).unwrap_or_default(),
             identity_policies: Vec::new(),
             created_at: token.grant.created_at,
@@ -250,6 +247,14 @@ struct AuthResponse<'a> {
     renewable: bool,
     token_policies: &'a [String],
     token_type: &'a str,
+}
+
+fn as_policies(policies: &[PolicyName], roles: &[RoleName]) -> Vec<String> {
+    let roles = roles.iter().map(|role| match role.as_str() {
+        ADMIN_ROLE => ROOT_POLICY.to_owned(),
+        role => format!("{ROLE_PREFIX}{role}"),
+    });
+    policies.iter().map(ToString::to_string).chain(roles).collect()
 }
 
 fn unix_secs(at: Timestamp) -> u64 {

@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use subtle::ConstantTimeEq;
 
 use crate::name::{RoleName, TokenName};
+use crate::permissions::Permissions;
 use crate::policy::Rule;
 use crate::policy_name::PolicyName;
 use crate::secret::Description;
@@ -60,6 +61,10 @@ pub(crate) fn role_mac_input(
     input.add(&[u8::from(is_admin)]);
     input.add_count(rules.len());
     for rule in rules {
+        if rule.path.is_full() {
+            // No action has this name.
+            input.add(b"full path");
+        }
         input.add(rule.action.as_str().as_bytes());
         input.add(rule.path.as_str().as_bytes());
     }
@@ -70,14 +75,14 @@ pub(crate) fn role_mac_input(
 pub(crate) fn token_mac_input(
     name: &TokenName,
     fingerprint: &TokenFingerprint,
-    role: &RoleName,
+    permissions: &Permissions,
     expires_at: Option<Timestamp>,
     allowed_ips: Option<&[String]>,
 ) -> Vec<u8> {
     let mut input = MacInput::with_label(TOKEN_LABEL);
     input.add(name.as_str().as_bytes());
     input.add(fingerprint.as_bytes());
-    input.add(role.as_str().as_bytes());
+    input.add_permissions(permissions);
     input.add_option(expires_at.map(|at| at.as_unix_ms().to_be_bytes()).as_ref().map(<[u8; 8]>::as_slice));
     input.add_count(allowed_ips.map_or(0, |entries| entries.len() + 1));
     for entry in allowed_ips.unwrap_or_default() {
@@ -107,6 +112,18 @@ impl MacInput {
     fn add(&mut self, field: &[u8]) {
         self.add_count(field.len());
         self.0.extend_from_slice(field);
+    }
+
+    fn add_permissions(&mut self, permissions: &Permissions) {
+        if let Some(role) = permissions.single_role() {
+            return self.add(role.as_str().as_bytes());
+        }
+        // No role has an empty name.
+        self.add(b"");
+        self.add_count(permissions.roles.len());
+        permissions.roles.iter().for_each(|name| self.add(name.as_str().as_bytes()));
+        self.add_count(permissions.policies.as_slice().len());
+        permissions.policies.iter().for_each(|name| self.add(name.as_str().as_bytes()));
     }
 
     /// Encodes `None` differently from an empty value.

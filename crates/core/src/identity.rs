@@ -13,8 +13,10 @@ use minicbor::{Decode, Encode};
 pub use id::IdentityId;
 
 use crate::auth::AuthName;
+use crate::auth::GuardedBytes;
 use crate::grant::{self, GrantMac};
 use crate::limits::{ALIAS_NAME_BYTES_MAX, IDENTITY_NAME_BYTES_MAX};
+use crate::name::RoleName;
 use crate::policy_name::PolicyNames;
 use crate::service_token::{TokenMetadata, TokenText};
 use crate::short_text::ShortText;
@@ -86,6 +88,12 @@ pub struct Identity {
     /// Whether logins determine the group's members.
     #[n(13)]
     pub is_external: bool,
+    /// `None` instead of an empty list, which keeps the encoding and the MAC of records without roles.
+    #[n(14)]
+    pub roles: Option<Vec<RoleName>>,
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata and aliases.
+    #[n(16)]
+    pub sealed: Option<GuardedBytes>,
 }
 
 impl Identity {
@@ -107,12 +115,19 @@ impl Identity {
             expires: false,
             merged: BTreeSet::new(),
             is_external: false,
+            sealed: None,
+            roles: None,
         }
     }
 
     /// Returns the MAC input for the record.
     pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::IDENTITY_LABEL, self)
+    }
+
+    #[must_use]
+    pub fn roles(&self) -> &[RoleName] {
+        self.roles.as_deref().unwrap_or_default()
     }
 
     /// Returns the alias at the mount with this accessor.
@@ -187,6 +202,14 @@ pub struct StoredIdentity {
 pub struct ResolvedEntity {
     pub entity: Identity,
     pub groups: Vec<Identity>,
+}
+
+impl ResolvedEntity {
+    /// Returns the roles of the entity and its groups.
+    #[must_use]
+    pub fn roles(&self) -> BTreeSet<&RoleName> {
+        [&self.entity].into_iter().chain(&self.groups).flat_map(Identity::roles).collect()
+    }
 }
 
 /// Names the person or machine behind a token in audit records.

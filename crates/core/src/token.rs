@@ -9,7 +9,8 @@ use subtle::ConstantTimeEq;
 
 use crate::allowlist::Allowlist;
 use crate::grant::{self, GrantMac};
-use crate::name::{RoleName, TokenName};
+use crate::name::TokenName;
+use crate::permissions::Permissions;
 use crate::rotation::expired;
 use crate::time::Timestamp;
 
@@ -58,7 +59,7 @@ pub struct Token {
     #[n(1)]
     pub fingerprint: TokenFingerprint,
     #[n(2)]
-    pub role: RoleName,
+    pub permissions: Permissions,
     #[n(3)]
     pub created_at: Timestamp,
     #[n(4)]
@@ -94,7 +95,7 @@ impl Token {
     #[must_use]
     pub fn mac_input(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
-        grant::token_mac_input(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
+        grant::token_mac_input(&self.name, &self.fingerprint, &self.permissions, self.expires_at, allowed_ips)
     }
 
     /// Returns when the token expired or was revoked, whichever came first, or `None` if it is still valid.

@@ -3,8 +3,7 @@
 mod errors;
 
 use hyperion_vault_api::access::{
-    AccessReport, ChangePasswordRequest, OffboardingReport, PersonRequest, SetupReport, SetupRequest,
-    ShareInfo, SubjectList,
+    AccessAnswer, ChangePasswordRequest, PersonRequest, SetupReport, SetupRequest, ShareInfo, SubjectList,
 };
 use hyperion_vault_api::audit::{AuditHeads, AuditPage};
 use hyperion_vault_api::backup::{BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview};
@@ -15,14 +14,16 @@ use hyperion_vault_api::history::{
     ShareRequest, UndeleteRequest, VersionEntry,
 };
 use hyperion_vault_api::import::ImportRequest;
-use hyperion_vault_api::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
+use hyperion_vault_api::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapStatus};
 use hyperion_vault_api::lockouts::LockoutDetails;
 use hyperion_vault_api::material::{
     CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, MetadataAnswer, UpdateSecretBody,
 };
-use hyperion_vault_api::roles::{CreateRoleRequest, RoleInfo, SetPermissionsRequest};
+use hyperion_vault_api::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
+use hyperion_vault_api::roles::{CreateRoleBody, RoleDetails, SetPermissionsBody};
+use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
 use hyperion_vault_api::secrets::{BatchReadRequest, SecretValue, VerifyAnswer, VerifyRequest, VersionInfo};
-use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo};
 use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
 use hyperion_vault_api::watch::{EVENT_STREAM_MEDIA_TYPE, JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
 use utoipa::ToSchema;
@@ -194,20 +195,23 @@ impl EndpointDoc {
             Endpoint::ListShares => new("List the caller's unopened shares, or all for an admin", Token).list_response::<ShareInfo>(schemas),
             Endpoint::RevokeShare => new("Delete an unopened share", Token),
             Endpoint::ChangePassword => new("Change the caller's own password", Token).request::<ChangePasswordRequest>(schemas),
-            Endpoint::ReviewAccess => new("Explain a subject's access to a secret, or list everyone with access", Token).response::<AccessReport>(schemas),
+            Endpoint::ReviewAccess => new("Explain a subject's access to a path, or list everyone with access", Token).response::<AccessAnswer>(schemas),
             Endpoint::ListHolders => new("List the holders of a role or policy", Token).response::<SubjectList>(schemas),
             Endpoint::ListPeople => new("List users and people who have used single sign-on", Token).response::<SubjectList>(schemas),
             Endpoint::DisablePerson => new("Refuse a person's logins and tokens", Token).request::<PersonRequest>(schemas),
             Endpoint::EnablePerson => new("Accept a person's logins and tokens again", Token).request::<PersonRequest>(schemas),
-            Endpoint::OffboardPerson => new("Disable a person, revoke their tokens and list the secrets that they know", Token).request::<PersonRequest>(schemas).response::<OffboardingReport>(schemas),
+            Endpoint::OffboardPerson => new("Disable a person, revoke their tokens and list the secrets that they know", Token).request::<PersonRequest>(schemas).response::<Offboarding>(schemas),
+            Endpoint::CleanUpAfter => new("Preview or revoke the credentials that a person created, and rotate what they know", Token).request::<CleanUpRequest>(schemas).response::<CleanUpReport>(schemas),
             Endpoint::SetUpLogin => new("Set up a login for github, gitlab, kubernetes or sso", Token).request::<SetupRequest>(schemas).response::<SetupReport>(schemas),
-            Endpoint::CreateRole => new("Create a role", Token).request::<CreateRoleRequest>(schemas).response::<RoleInfo>(schemas),
-            Endpoint::ListRoles => new("List roles", Token).list_response::<RoleInfo>(schemas),
-            Endpoint::ReadRole => new("Read a role", Token).response::<RoleInfo>(schemas),
+            Endpoint::CreateRole => new("Create a role", Token).request::<CreateRoleBody>(schemas).response::<RoleDetails>(schemas),
+            Endpoint::ListRoles => new("List roles", Token).list_response::<RoleDetails>(schemas),
+            Endpoint::ReadRole => new("Read a role", Token).response::<RoleDetails>(schemas),
             Endpoint::DeleteRole => new("Delete a role", Token),
-            Endpoint::SetPermissions => new("Replace a role's permissions", Token).request::<SetPermissionsRequest>(schemas).response::<RoleInfo>(schemas),
-            Endpoint::IssueToken => new("Issue a token", Token).request::<IssueTokenRequest>(schemas).response::<IssuedToken>(schemas),
+            Endpoint::SetPermissions => new("Replace a role's permissions", Token).request::<SetPermissionsBody>(schemas).response::<RoleDetails>(schemas),
+            Endpoint::IssueToken => new("Issue a token", Token).request::<IssueTokenBody>(schemas).response::<IssuedToken>(schemas),
             Endpoint::ListTokens => new("List tokens", Token).list_response::<TokenInfo>(schemas).with_schema::<GivenTokenInfo>(schemas),
+            Endpoint::ReadToken => new("Look up a token by its name or accessor", Token).response::<TokenDetails>(schemas),
+            Endpoint::ListGroups => new("List identity groups and the group mappings of auth methods", Token).response::<SubjectList>(schemas),
             Endpoint::RevokeToken => new("Revoke a token", Token),
             Endpoint::TakeBackup => EndpointDoc { response: Some((BACKUP_MEDIA_TYPE, text_schema())), ..new("Stream a backup", Token) },
             Endpoint::Restore => EndpointDoc { request: Some((BACKUP_MEDIA_TYPE, text_schema())), ..new("Restore a backup, or preview the changes with dry_run=true", Token) }.with_schema::<RestorePlan>(schemas).with_schema::<RestorePreview>(schemas).with_schema::<RestoreEffects>(schemas),
@@ -223,7 +227,11 @@ impl EndpointDoc {
             Endpoint::RemoveNode => new("Remove a node", Token),
             Endpoint::StepDown => new("Transfer leadership to another node", Token).response::<StepDownAnswer>(schemas),
             Endpoint::Rewrap => new("Rewrap all data keys and wait for completion", Token).response::<RewrapAnswer>(schemas),
+            Endpoint::ReadRowKeys => new("Get the state of the integrity key and mount keys", Token).response::<RowKeys>(schemas),
+            Endpoint::ReplaceRowKey => new("Start replacing the integrity key or a mount key", Token).request::<ReplaceKeyRequest>(schemas).response::<RowKeys>(schemas),
             Endpoint::ReadKmsStatus => new("Get master key usage and recovery coverage", Token).response::<KmsStatus>(schemas),
+            Endpoint::VerifyKeys => new("Start unwrapping all stored keys on every node", Token).response::<KeyVerification>(schemas),
+            Endpoint::ReadVerification => new("Get the verification's progress, and what is safe to retire", Token).response::<KeyVerification>(schemas),
             Endpoint::ReadRewrapStatus => new("Get rewrap progress", Token).response::<RewrapStatus>(schemas),
             Endpoint::Describe => EndpointDoc { response: Some((JSON, Schema::Object(ObjectBuilder::new().build()).into())), ..new("Get the OpenAPI document", Public) },
             Endpoint::View => new("Browse the API in Swagger UI", Public).text_response(HTML),
@@ -256,7 +264,7 @@ impl EndpointDoc {
                 )
                 .query("field", text_schema(), "Return only the value of this map key"),
             Endpoint::ReviewAccess => self
-                .query("name", text_schema(), "The secret's name")
+                .query("name", text_schema(), "A secret's name, or a full path")
                 .query("action", text_schema(), "The operation, such as update. Defaults to read")
                 .query("who", text_schema(), "The subject. Without it, all allowed subjects are listed"),
             Endpoint::ListHolders => self.query("role", text_schema(), "The role's name").query(
@@ -279,19 +287,25 @@ impl EndpointDoc {
                 self.query("version", number_schema(1, i64::MAX), "Undelete only this version")
             }
             Endpoint::ListTokens => self
+                .query("kind", text_schema(), "List all, named or service tokens, as TokenDetails")
                 .query(
                     "given",
                     flag_schema(),
                     "List tokens created by logins or other tokens, as GivenTokenInfo",
                 )
-                .query("limit", number_schema(1, 1_000), "Maximum number of results. Requires given=true")
-                .query("after", text_schema(), "Cursor from X-Next-After. Requires given=true"),
+                .query(
+                    "limit",
+                    number_schema(1, 1_000),
+                    "Maximum number of results. Requires kind or given=true",
+                )
+                .query("after", text_schema(), "Cursor from X-Next-After. Requires kind or given=true"),
             Endpoint::ListDeleted => self
                 .query("prefix", text_schema(), "Filter by name prefix")
                 .query("limit", number_schema(1, 10_000), "Maximum number of results")
                 .query("after", text_schema(), "Cursor from X-Next-After"),
             Endpoint::Watch => self.with_watch_options(),
             Endpoint::Restore => self.with_restore_options(),
+            Endpoint::VerifyKeys => self.query("compact", flag_schema(), "Always compact every node's files"),
             Endpoint::ReadAudit => self.with_audit_filters(),
             Endpoint::RemoveNode => self.query(
                 "force",

@@ -2,50 +2,56 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_api::json::Object;
-use hyperion_vault_api::roles::{CreateRoleRequest, Permission, RoleInfo, SetPermissionsRequest};
+use hyperion_vault_api::roles::{CreateRoleBody, Permission, RoleDetails, SetPermissionsBody};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::roles::{NewRole, Roles};
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Action, PathPattern, Rule};
+use hyperion_vault_core::policy::{Action, PathPattern, Role, Rule};
 use hyperion_vault_core::secret::Description;
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
 pub(crate) async fn create(roles: &Roles, call: &mut Call) -> HandlerResult {
-    let (permit, request) = call.admin_with::<CreateRoleRequest>().await?;
+    let (permit, request) = call.admin_with::<CreateRoleBody>().await?;
     let name = parse_name(&request.name, call)?;
     let description = request.description.as_deref().map(Description::parse).transpose();
     let new = NewRole {
         name,
         description: description.map_err(|error| AppError::Invalid(error.to_string()))?,
         is_admin: request.is_admin.unwrap_or(false),
-        rules: parse_rules(&request.permissions.unwrap_or_default())?,
+        rules: parse_rules(
+            &request.permissions.unwrap_or_default(),
+            &request.path_permissions.unwrap_or_default(),
+        )?,
     };
     let role = roles.create(permit, new, &mut call.audit).await?;
-    Ok(respond::json(StatusCode::CREATED, &RoleInfo::from(&role)))
+    Ok(respond::json(StatusCode::CREATED, &details(roles, &role)?))
 }
 
 pub(crate) async fn list(roles: &Roles, call: &mut Call) -> HandlerResult {
     let listed = roles.list(call.admin()?)?;
-    Ok(respond::json(StatusCode::OK, &listed.iter().map(RoleInfo::from).collect::<Vec<_>>()))
+    Ok(respond::json(
+        StatusCode::OK,
+        &listed.iter().map(|role| details(roles, role)).collect::<Result<Vec<_>, _>>()?,
+    ))
 }
 
 pub(crate) async fn read(roles: &Roles, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_parameter(call)?;
     let role = roles.read(permit, &name, &mut call.audit)?;
-    Ok(respond::json(StatusCode::OK, &RoleInfo::from(&role)))
+    Ok(respond::json(StatusCode::OK, &details(roles, &role)?))
 }
 
 pub(crate) async fn set_permissions(roles: &Roles, call: &mut Call) -> HandlerResult {
     call.admin()?;
     let name = parse_parameter(call)?;
-    let request: SetPermissionsRequest = call.json().await?;
+    let request: SetPermissionsBody = call.json().await?;
     let permit = call.admin()?;
-    let rules = parse_rules(&request.permissions)?;
+    let rules = parse_rules(&request.permissions, &request.path_permissions.unwrap_or_default())?;
     let role = roles.set_rules(permit, name, rules, &mut call.audit).await?;
-    Ok(respond::json(StatusCode::OK, &RoleInfo::from(&role)))
+    Ok(respond::json(StatusCode::OK, &details(roles, &role)?))
 }
 
 pub(crate) async fn delete(roles: &Roles, call: &mut Call) -> HandlerResult {
@@ -65,17 +71,29 @@ fn parse_name(name: &str, call: &mut Call) -> Result<RoleName, AppError> {
     RoleName::parse(name).map_err(|error| AppError::Invalid(format!("name {error}")))
 }
 
-fn parse_rules(permissions: &[Object<Permission>]) -> Result<Vec<Rule>, AppError> {
-    let rules = permissions.iter().enumerate();
-    rules.map(|(index, Object(permission))| parse_rule(index, permission)).collect()
+fn details(roles: &Roles, role: &Role) -> Result<RoleDetails, AppError> {
+    Ok(RoleDetails::new(role, roles.warnings(role)?))
 }
 
-fn parse_rule(index: usize, permission: &Permission) -> Result<Rule, AppError> {
-    let action = Action::parse(&permission.action).ok_or_else(|| {
-        let known: Vec<_> = Action::ALL.iter().map(|(_, text)| *text).collect();
-        AppError::Invalid(format!("permissions[{index}].action must be one of {}", known.join(", ")))
-    })?;
-    let path = PathPattern::parse(&permission.path)
-        .map_err(|error| AppError::Invalid(format!("permissions[{index}].path {error}")))?;
-    Ok(Rule { action, path })
+fn parse_rules(names: &[Object<Permission>], paths: &[Object<Permission>]) -> Result<Vec<Rule>, AppError> {
+    let names = parse_field("permissions", names, PathPattern::parse)?;
+    Ok([names, parse_field("path_permissions", paths, PathPattern::parse_full)?].concat())
+}
+
+fn parse_field<E: std::fmt::Display>(
+    field: &str,
+    permissions: &[Object<Permission>],
+    parse_path: fn(&str) -> Result<PathPattern, E>,
+) -> Result<Vec<Rule>, AppError> {
+    let mut rules = Vec::new();
+    for (index, Object(permission)) in permissions.iter().enumerate() {
+        let action = Action::parse(&permission.action).ok_or_else(|| {
+            let known = Action::ALL.map(|(_, text)| text).join(", ");
+            AppError::Invalid(format!("{field}[{index}].action must be one of {known}"))
+        })?;
+        let path = parse_path(&permission.path)
+            .map_err(|error| AppError::Invalid(format!("{field}[{index}].path {error}")))?;
+        rules.push(Rule { action, path });
+    }
+    Ok(rules)
 }

@@ -2,12 +2,12 @@
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenRequest, IssuedToken, TokenInfo};
+use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::service_tokens::{ListedTokens, ServiceTokens};
-use hyperion_vault_app::tokens::{NewToken, Tokens};
-use hyperion_vault_core::name::{RoleName, TokenName};
-use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_app::tokens::{NewToken, TokenCursor, TokenKinds, Tokens};
+use hyperion_vault_core::name::TokenName;
+use hyperion_vault_core::permissions::Permissions;
+use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::query::{parse_flag, parse_limit};
 use hyperion_vault_pipeline::{Call, respond};
@@ -15,37 +15,40 @@ use hyperion_vault_pipeline::{Call, respond};
 use crate::HandlerResult;
 use crate::secrets::response::NEXT_AFTER;
 
-/// Maximum service tokens per page. Listing a token looks up all its ancestors.
-const SERVICE_TOKENS_PAGE_MAX: usize = 1_000;
+/// Maximum tokens per page. Listing a service token looks up all its ancestors.
+const PAGE_TOKENS_MAX: usize = 1_000;
 
 pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> HandlerResult {
-    let (permit, request) = call.admin_with::<IssueTokenRequest>().await?;
+    let (permit, request) = call.admin_with::<IssueTokenBody>().await?;
     let name = parse_name(&request.name, call)?;
-    let role = RoleName::parse(&request.role).map_err(|error| AppError::Invalid(format!("role {error}")))?;
+    let roles: Vec<_> = request.role.into_iter().chain(request.roles).collect();
+    let permissions = Permissions::parse(&roles, &request.policies).map_err(AppError::from)?;
+    let role = permissions.roles.first().map(ToString::to_string).unwrap_or_default();
     let lifetime = request.expires_in_secs.map(Seconds::new);
-    let new = NewToken::parse(name, role, lifetime, request.allowed_ips)?;
+    let new = NewToken::parse(name, permissions, lifetime, request.allowed_ips)?;
     let token = tokens.issue(permit, new, &mut call.audit).await?;
-    let issued = IssuedToken { name: request.name, role: request.role, token: SecretText::new(token) };
+    let issued = IssuedToken { name: request.name, role, token: SecretText::new(token) };
     Ok(respond::secret_json(StatusCode::CREATED, issued.to_json()))
 }
 
-pub(crate) async fn list(tokens: &Tokens, service_tokens: &ServiceTokens, call: &mut Call) -> HandlerResult {
+pub(crate) async fn list(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin_with_query()?;
-    let [service_only, limit, after] = call.query(["given", "limit", "after"])?;
-    if parse_flag("given", service_only.as_deref())? {
-        let limit = parse_limit(limit.as_deref(), SERVICE_TOKENS_PAGE_MAX, SERVICE_TOKENS_PAGE_MAX)?;
-        return service_token_page(&service_tokens.list(permit, parse_after(after.as_deref())?, limit)?);
-    }
-    if limit.is_some() || after.is_some() {
-        return Err(AppError::Invalid("limit and after require given=true".to_owned()).into());
-    }
-    let listed = tokens.list(permit)?;
-    Ok(respond::json(StatusCode::OK, &listed.iter().map(TokenInfo::from).collect::<Vec<_>>()))
-}
-
-fn service_token_page(page: &ListedTokens) -> HandlerResult {
-    let items: Vec<_> = page.tokens.iter().map(GivenTokenInfo::from).collect();
-    let mut response = respond::json(StatusCode::OK, &items);
+    let [given, kind, limit, after] = call.query(["given", "kind", "limit", "after"])?;
+    let is_given = parse_flag("given", given.as_deref())?;
+    let Some(kinds) = parse_kinds(is_given, kind.as_deref())? else {
+        if limit.is_some() || after.is_some() {
+            return Err(AppError::Invalid("limit and after require given=true or kind".to_owned()).into());
+        }
+        let listed = tokens.list(permit)?;
+        return Ok(respond::json(StatusCode::OK, &listed.iter().map(TokenInfo::from).collect::<Vec<_>>()));
+    };
+    let limit = parse_limit(limit.as_deref(), PAGE_TOKENS_MAX, PAGE_TOKENS_MAX)?;
+    let page = tokens.page(permit, kinds, parse_after(after.as_deref())?.as_ref(), limit)?;
+    let mut response = if is_given {
+        respond::json(StatusCode::OK, &page.tokens.iter().filter_map(given_info).collect::<Vec<_>>())
+    } else {
+        respond::json(StatusCode::OK, &page.tokens.iter().map(TokenDetails::from).collect::<Vec<_>>())
+    };
     if let Some(next) = &page.after {
         let value = HeaderValue::from_str(&next.to_string()).map_err(AppError::internal)?;
         response.headers_mut().insert(NEXT_AFTER, value);
@@ -53,27 +56,40 @@ fn service_token_page(page: &ListedTokens) -> HandlerResult {
     Ok(response)
 }
 
-fn parse_after(text: Option<&str>) -> Result<Option<Accessor>, AppError> {
-    let malformed =
-        || AppError::Invalid("after must be the X-Next-After value of a previous response".to_owned());
-    text.filter(|text| !text.is_empty()).map(|text| Accessor::parse(text).ok_or_else(malformed)).transpose()
+fn given_info(bearer: &Bearer) -> Option<GivenTokenInfo> {
+    if let Bearer::Service(token) = bearer { Some((&**token).into()) } else { None }
 }
 
-/// Revokes a token by name. If there is none, treats the name as a service token's accessor.
-pub(crate) async fn revoke(
-    tokens: &Tokens,
-    service_tokens: &ServiceTokens,
-    call: &mut Call,
-) -> HandlerResult {
+/// Returns `None` for the unpaginated list of named tokens.
+fn parse_kinds(is_given: bool, kind: Option<&str>) -> Result<Option<TokenKinds>, AppError> {
+    match (is_given, kind) {
+        (false, None) => Ok(None),
+        (false, Some("all")) => Ok(Some(TokenKinds::All)),
+        (false, Some("named")) => Ok(Some(TokenKinds::Named)),
+        (false, Some("service")) | (true, None) => Ok(Some(TokenKinds::Service)),
+        (false, Some(_)) => Err(AppError::Invalid("kind must be all, named or service".to_owned())),
+        (true, Some(_)) => Err(AppError::Invalid("give either kind or given=true".to_owned())),
+    }
+}
+
+fn parse_after(text: Option<&str>) -> Result<Option<TokenCursor>, AppError> {
+    let malformed =
+        || AppError::Invalid("after must be the X-Next-After value of a previous response".to_owned());
+    text.filter(|text| !text.is_empty())
+        .map(|text| TokenCursor::parse(text).ok_or_else(malformed))
+        .transpose()
+}
+
+pub(crate) async fn read(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin()?;
     let name = parse_name(&call.parameter.clone(), call)?;
-    let accessor = Accessor::parse(name.as_str());
-    match (tokens.revoke(permit, name, &mut call.audit).await, accessor) {
-        (Err(AppError::NotFound(_)), Some(accessor)) => {
-            service_tokens.revoke_listed(call.admin()?, accessor, &mut call.audit).await?;
-        }
-        (revoked, _) => revoked?,
-    }
+    Ok(respond::json(StatusCode::OK, &TokenDetails::from(&tokens.look_up(permit, &name)?)))
+}
+
+pub(crate) async fn revoke(tokens: &Tokens, call: &mut Call) -> HandlerResult {
+    let permit = call.admin()?;
+    let name = parse_name(&call.parameter.clone(), call)?;
+    tokens.revoke(permit, name, &mut call.audit).await?;
     Ok(respond::no_content())
 }
 

@@ -1,7 +1,7 @@
 //! The use cases that all roles, users, groups and auth method configurations share.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthSetting, MethodSetting, SettingName};
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, MethodSetting, SettingName};
 use hyperion_vault_core::policy::{ApiCall, Permit, Principal, call};
 use hyperion_vault_core::state::table::auth_settings;
 
@@ -10,6 +10,14 @@ use crate::error::AppError;
 use crate::quotas::meter;
 use crate::replica::request;
 use crate::revision;
+use crate::roles::assignment::check_constraints;
+
+/// The mount, kind and name of a setting.
+type RowKey<'a> = (&'a AuthName, AuthKind, &'a AuthName);
+
+fn key_of<S: MethodSetting>(name: &SettingName<S>) -> RowKey<'_> {
+    (name.mount(), S::KIND, name.name())
+}
 
 impl AuthSettings {
     /// Returns the sorted names.
@@ -26,15 +34,14 @@ impl AuthSettings {
         &self,
         permit: &Permit<call::ReadSetting<S>>,
     ) -> Result<Option<S>, AppError> {
-        let name = permit.target();
-        let found = self.grants.verified(auth_settings::get(
-            &*self.replica.view(),
-            name.mount(),
-            S::KIND,
-            name.name(),
-        )?)?;
+        Ok(self.read_row(key_of(permit.target()))?.and_then(S::from_setting))
+    }
+
+    /// Reads a setting, and notes its revision for a conditional write.
+    pub(crate) fn read_row(&self, (mount, kind, name): RowKey<'_>) -> Result<Option<AuthSetting>, AppError> {
+        let found = self.grants.verified(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
         request::set_seen_revision(revision::of_record(found.as_ref().map(|found| &found.mac)));
-        Ok(found.and_then(|found| S::from_setting(found.setting)))
+        Ok(found.map(|found| found.setting))
     }
 
     /// Authorizes a write against the current state, so that a denied caller gets no validation errors and causes no password
@@ -63,7 +70,9 @@ impl AuthSettings {
         audit: &mut AuditContext,
         change: impl Fn(Option<S>) -> Result<S, AppError>,
     ) -> Result<(), AppError> {
-        self.change(permit, audit, change).await
+        let change =
+            move |old: Option<AuthSetting>| Ok(change(old.and_then(S::from_setting))?.into_setting());
+        self.change_row(permit, key_of(permit.target()), audit, change).await
     }
 
     /// Deleting a setting that doesn't exist succeeds.
@@ -81,20 +90,26 @@ impl AuthSettings {
         self.find(name.mount(), name.name())
     }
 
-    /// Like [`AuthSettings::write`], also for the calls that change a single field.
-    pub(crate) async fn change<S: MethodSetting>(
+    /// Like [`AuthSettings::write`], for a route that an auth method declares.
+    pub(crate) async fn change_row(
         &self,
-        permit: &Permit<impl ApiCall<Target = SettingName<S>>>,
+        permit: &Permit<impl ApiCall>,
+        (mount, kind, name): RowKey<'_>,
         audit: &mut AuditContext,
-        change: impl Fn(Option<S>) -> Result<S, AppError>,
+        change: impl Fn(Option<AuthSetting>) -> Result<AuthSetting, AppError>,
     ) -> Result<(), AppError> {
         meter::charge_path(|| permit.path())?;
         let make = |old: Option<AuthSetting>| {
             permit.check_write(old.is_some())?;
-            let new = change(old.clone().and_then(S::from_setting))?.into_setting();
-            self.check_replaceable(permit.target().mount(), old.as_ref(), &new, permit.caller())?;
+            let new = change(old.clone())?;
+            if matches!(new, AuthSetting::TokenRole(_))
+                && new.roles() != old.as_ref().map(AuthSetting::roles).unwrap_or_default()
+            {
+                check_constraints(permit)?;
+            }
+            self.check_replaceable((mount, name), old.as_ref(), &new, permit.caller())?;
             Ok(new)
         };
-        self.put(permit.target().mount(), S::KIND, permit.target().name(), make, audit).await
+        self.put(mount, kind, name, make, audit).await
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_core::identity::{CallerEntity, Identity, IdentityId, ResolvedEntity};
-use hyperion_vault_core::service_token::TokenText;
+use hyperion_vault_core::identity::{CallerEntity, Identity, ResolvedEntity};
+use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::state::{Authenticated, Bearer, requested_recent_restore};
 use hyperion_vault_core::time::Timestamp;
 
@@ -22,8 +22,9 @@ impl Authenticator {
     ) -> Result<Option<ResolvedEntity>, TokenError> {
         let Bearer::Service(token) = &found.bearer else { return Ok(None) };
         let Some(id) = token.grant.entity else { return Ok(None) };
-        match IdentityReader::new(view, &self.grants).resolve(id) {
-            Ok(resolved) => Ok(Some(resolved)),
+        let reader = IdentityReader::new(view, &self.grants);
+        match reader.resolve(id) {
+            Ok(resolved) => Ok(Some(reader.for_token(resolved, &token.grant)?)),
             Err(ResolveError::Missing) if requested_recent_restore(&**view, found.chain(), now)? => Ok(None),
             Err(ResolveError::Missing) => Err(TokenError::Refused("entity no longer exists")),
             Err(ResolveError::Unusable(detail)) => Err(TokenError::Refused(detail)),
@@ -35,12 +36,13 @@ impl Authenticator {
     pub(super) fn enabled_entity(
         &self,
         view: &View,
-        id: Option<IdentityId>,
+        grant: &TokenGrant,
     ) -> Result<Option<ResolvedEntity>, AppError> {
-        match id.map(|id| IdentityReader::new(view, &self.grants).resolve(id)).transpose() {
-            Ok(resolved) if resolved.as_ref().is_none_or(|resolved| !resolved.entity.is_disabled) => {
-                Ok(resolved)
-            }
+        let (Some(id), reader) = (grant.entity, IdentityReader::new(view, &self.grants)) else {
+            return Ok(None);
+        };
+        match reader.resolve(id) {
+            Ok(resolved) if !resolved.entity.is_disabled => reader.for_token(resolved, grant).map(Some),
             Err(ResolveError::Failed(error)) => Err(error),
             _ => Err(AppError::Invalid("invalid token: its entity is disabled or deleted".to_owned())),
         }

@@ -1,8 +1,9 @@
-//! Caches the compiled ACL for each combination of policies and roles used by service tokens.
+//! Caches the compiled ACL for each combination of policies and roles that tokens hold.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
+use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::identity::{Identity, ResolvedEntity};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, Capability, Policy, Role, TemplateValues};
@@ -11,12 +12,15 @@ use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::TokenPurpose;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::roles;
+use hyperion_vault_core::token::Token;
 
+use super::templated_acls::variants::{Unknowns, Variant};
 use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::identity::{IdentityReader, identity_policies};
 use crate::ports::View;
+use crate::roles::mounts_of;
 
 /// The cache is cleared when it is full.
 const COMBINATIONS_MAX: usize = 512;
@@ -30,7 +34,9 @@ pub(crate) struct ServiceAcls {
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Names {
     policies: PolicyNames,
+    /// Includes those of the token's entity and groups.
     roles: Vec<RoleName>,
+    has_built_in_default: bool,
     /// The policies of the token's entity and groups that the token does not hold itself.
     identity_policies: Vec<PolicyName>,
 }
@@ -39,7 +45,10 @@ impl Names {
     fn new(policies: &PolicyNames, roles: &[RoleName], entity: Option<&ResolvedEntity>) -> Names {
         let mut identity_policies = entity.map(identity_policies).unwrap_or_default();
         identity_policies.retain(|name| !policies.contains(name));
-        Names { policies: policies.clone(), roles: roles.to_vec(), identity_policies }
+        let mut all_roles = entity.map(ResolvedEntity::roles).unwrap_or_default();
+        all_roles.extend(roles);
+        let roles = all_roles.into_iter().cloned().collect();
+        Names { policies: policies.clone(), roles, has_built_in_default: false, identity_policies }
     }
 
     fn all_policies(&self) -> impl Iterator<Item = &PolicyName> {
@@ -59,6 +68,7 @@ struct Compiled {
 struct Sources {
     policies: Vec<Option<StoredPolicy>>,
     roles: Vec<Option<Role>>,
+    mounts: Vec<KvMount>,
 }
 
 impl ServiceAcls {
@@ -77,6 +87,32 @@ impl ServiceAcls {
             (Some(templated), Some(entity)) => self.templated.of(templated, entity, view, grants).map(Some),
             _ => Ok(Some(Arc::clone(&compiled.acl))),
         }
+    }
+
+    /// Like [`ServiceAcls::of`], for each relevant choice of the unknown values. Empty if there are no templates.
+    pub(crate) fn variants(
+        &self,
+        (policies, roles): (&PolicyNames, &[RoleName]),
+        entity: Option<&ResolvedEntity>,
+        unknowns: &Unknowns<'_>,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<Vec<Variant>, AppError> {
+        let compiled = self.compiled(Names::new(policies, roles, entity), view, grants)?;
+        let templated = compiled.as_ref().and_then(|compiled| compiled.templated.as_ref());
+        templated.map_or(Ok(Vec::new()), |templated| templated.variants(entity, unknowns, view, grants))
+    }
+
+    /// Like [`ServiceAcls::of`]. A named token has the built-in text of `default`, unless it was given that policy.
+    pub(super) fn of_named(
+        &self,
+        token: &Token,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<Option<Arc<Acl>>, AppError> {
+        let mut names = Names::new(&token.permissions.policies, &token.permissions.roles, None);
+        names.has_built_in_default = !names.policies.iter().any(PolicyName::is_default);
+        Ok(self.compiled(names, view, grants)?.map(|compiled| Arc::clone(&compiled.acl)))
     }
 
     /// Classifies a login. `entity` may not be stored yet. A login whose rights can't be determined gets no reserve.
@@ -105,7 +141,7 @@ impl ServiceAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Compiled>>, AppError> {
-        let sources = Sources::read(&names, view)?;
+        let sources = Sources::read(&names, view, grants)?;
         if let Some(cached) = self.compiled.read().unwrap_or_else(PoisonError::into_inner).get(&names)
             && cached.sources == sources
         {
@@ -138,10 +174,12 @@ fn may_revoke_others(acl: &Acl) -> bool {
 }
 
 impl Sources {
-    fn read(names: &Names, view: &View) -> Result<Sources, AppError> {
+    fn read(names: &Names, view: &View, grants: &GrantVerifier) -> Result<Sources, AppError> {
         let policies = names.all_policies().map(|name| policies::get(&**view, name));
         let roles = names.roles.iter().map(|name| roles::get(&**view, name));
-        Ok(Sources { policies: policies.collect::<Result<_, _>>()?, roles: roles.collect::<Result<_, _>>()? })
+        let roles: Vec<Option<Role>> = roles.collect::<Result<_, _>>()?;
+        let mounts = mounts_of(roles.iter().flatten().flat_map(|role| &role.rules), view, grants)?;
+        Ok(Sources { policies: policies.collect::<Result<_, _>>()?, roles, mounts })
     }
 
     fn verify(&self, names: &Names, grants: &GrantVerifier) -> Result<Option<Rules>, AppError> {
@@ -161,11 +199,12 @@ impl Sources {
                 None => {}
             }
         }
+        own.extend(names.has_built_in_default.then(Policy::built_in_default));
         let mut roles = Vec::new();
         for role in self.roles.iter().flatten() {
             let Some(role) = grants.authentic(role.clone())? else { return Ok(None) };
             roles.push(role);
         }
-        Ok(Some(Rules { roles, own, inherited }))
+        Ok(Some(Rules { roles, mounts: self.mounts.clone(), own, inherited }))
     }
 }

@@ -1,10 +1,12 @@
 //! Fills the placeholders of templated policies, and caches the ACL for each set of values.
 
+pub(super) mod variants;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount};
 use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::policy::{Acl, Placeholder, Policy, Role, TemplateValues};
 use hyperion_vault_core::state::table::auth_settings;
@@ -19,6 +21,8 @@ const CACHED_RULES_MAX: usize = 256 * 1024;
 /// The verified roles and parsed policies of a token.
 pub(super) struct Rules {
     pub roles: Vec<Role>,
+    /// The mounts that the roles' full paths are in.
+    pub mounts: Vec<KvMount>,
     pub own: Vec<Policy>,
     /// From the token's entity and groups.
     pub inherited: Vec<Policy>,
@@ -32,7 +36,13 @@ impl Rules {
 
     pub(super) fn compile(&self, values: &TemplateValues<'_>) -> Arc<Acl> {
         let (own, inherited) = (Vec::from_iter(&self.own), Vec::from_iter(&self.inherited));
-        Arc::new(Acl::compile_for_entity(&Vec::from_iter(&self.roles), &own, &inherited, values))
+        Arc::new(Acl::compile_for_entity(
+            &Vec::from_iter(&self.roles),
+            &self.mounts,
+            &own,
+            &inherited,
+            values,
+        ))
     }
 }
 

@@ -59,7 +59,7 @@ mod tests {
         Token {
             name: TokenName::parse(name).unwrap(),
             fingerprint: TokenFingerprint::of(name.as_bytes()),
-            role: RoleName::parse("r").unwrap(),
+            permissions: RoleName::parse("r").unwrap().into(),
             created_at: Timestamp::EPOCH,
             last_used_at: last_used_ms.map(Timestamp::from_unix_ms),
             revoked_at: None,

@@ -113,13 +113,18 @@ impl Authenticator {
         let token = token.ok_or(refused("unknown token"))?;
         let token = self.grants.authentic(token)?.ok_or(refused("altered token row"))?;
         token.admits(client, now)?;
-        let role = roles::get(&**view, &token.role)?.ok_or(refused("token role no longer exists"))?;
-        let role = self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
+        for name in &token.permissions.roles {
+            let role = roles::get(&**view, name)?.ok_or(refused("token role no longer exists"))?;
+            self.grants.authentic(role)?.ok_or(refused("altered role row"))?;
+        }
         let principal = Principal {
             token: token.name.clone(),
             fingerprint,
-            acl: self.role_acls.of(&role),
-            role: Some(role.name),
+            acl: self
+                .service_acls
+                .of_named(&token, view, &self.grants)?
+                .ok_or(refused("altered policy or role row"))?,
+            named_roles: Some(token.permissions.roles.as_slice().into()),
             entity: None,
             mount: Mount::default(),
         };
@@ -151,7 +156,7 @@ impl Authenticator {
         let entity = resolved.as_ref().map(|resolved| entities::caller_entity(&resolved.entity, &found));
         let token = TokenName::parse(&grant.accessor.to_string()).map_err(AppError::internal)?;
         let principal =
-            |acl| Principal { token, fingerprint, role: None, acl, entity, mount: Mount::default() };
+            |acl| Principal { token, fingerprint, named_roles: None, acl, entity, mount: Mount::default() };
         if resolved.as_ref().is_some_and(|resolved| resolved.entity.is_disabled) {
             return Err(TokenError::Disabled(Box::new(principal(Arc::new(Acl::compile(&[], &[]))))));
         }

@@ -60,7 +60,7 @@ impl Identities {
     ) -> Result<WrittenAlias, AppError> {
         let kind = permit.target().kind;
         let id = if let Selector::Id(id) = &permit.target().selector { Some(id) } else { input.id.as_ref() };
-        self.commit(audit, |draft| {
+        self.commit(permit.caller(), audit, |draft| {
             let (source, old) = find_alias(draft, kind, id, input)?.unzip();
             let blank = || Alias::new(draft.new_id(), TokenText::default(), AliasName::default(), draft.now);
             let mut alias = old.clone().unwrap_or_else(blank);
@@ -88,14 +88,14 @@ impl Identities {
     /// Disables or enables the entity that has an alias, creating both if there is none.
     pub(crate) async fn set_disabled(
         &self,
-        _: AdminPermit,
+        admin: AdminPermit,
         (mount, name): (&AuthMount, &str),
         is_disabled: bool,
         audit: &mut AuditContext,
     ) -> Result<Identity, AppError> {
         let input =
             AliasInput { name: Some(name.to_owned()), mount: Some(mount.clone()), ..AliasInput::default() };
-        self.commit(audit, |draft| {
+        self.commit_as(Some(admin), audit, |draft| {
             let old = find_alias(draft, IdentityKind::Entity, None, &input)?.map(|(owner, _)| owner);
             let entity = if let Some(old) = &old {
                 old.identity.clone()
@@ -118,7 +118,7 @@ impl Identities {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let Selector::Id(id) = &permit.target().selector else { return Ok(()) };
-        self.commit(audit, |draft| {
+        self.commit(permit.caller(), audit, |draft| {
             match (draft.reader.alias_owner(permit.target().kind, id)?, IdentityId::parse(id)) {
                 (Some(owner), Some(id)) => draft.put(Some(&owner), without_alias(&owner, id)),
                 _ => Ok(()),

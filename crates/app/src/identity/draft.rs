@@ -15,13 +15,15 @@ pub(super) struct Draft<'a> {
     pub now: Timestamp,
     /// Encoded size of the new records.
     pub bytes: usize,
+    /// Whether the changes come from a caller who manages identities but is not an admin.
+    pub is_delegated: bool,
     entropy: &'a dyn Entropy,
     change: ChangeIdentities,
 }
 
 impl<'a> Draft<'a> {
     pub(super) fn new(reader: IdentityReader<'a>, entropy: &'a dyn Entropy, now: Timestamp) -> Draft<'a> {
-        Draft { reader, now, bytes: 0, entropy, change: ChangeIdentities::default() }
+        Draft { reader, now, bytes: 0, is_delegated: false, entropy, change: ChangeIdentities::default() }
     }
 
     pub(super) fn new_id(&self) -> IdentityId {
@@ -41,6 +43,9 @@ impl<'a> Draft<'a> {
 
     /// Replaces `old` with `new`, which also loses its deleted groups.
     pub(super) fn put(&mut self, old: Option<&StoredIdentity>, mut new: Identity) -> Result<(), AppError> {
+        if self.is_delegated {
+            self.reader.check_delegated(old.map(|old| &old.identity), &new)?;
+        }
         let drafted = self.change.new.first().map(|first| &first.identity);
         let drafted =
             drafted.filter(|first| first.kind == IdentityKind::Group && new.groups.contains(&first.id));
@@ -55,8 +60,12 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, old: &StoredIdentity) {
+    pub(super) fn remove(&mut self, old: &StoredIdentity) -> Result<(), AppError> {
+        if self.is_delegated {
+            self.reader.reject_admin(&old.identity)?;
+        }
         self.change.old.push(old.into());
+        Ok(())
     }
 
     /// Returns `None` if nothing was written or removed.

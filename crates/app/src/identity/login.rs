@@ -36,12 +36,6 @@ pub(crate) struct LoginAlias<'a> {
     pub certificate_role: Option<&'a AuthName>,
 }
 
-impl<'a> LoginAlias<'a> {
-    pub(crate) fn machine(name: &'a str) -> LoginAlias<'a> {
-        LoginAlias { name, groups: &[], has_metadata: false, is_person: false, certificate_role: None }
-    }
-}
-
 /// The identity part of one login, which may take several attempts.
 pub(crate) struct EntityLogin<'a> {
     alias: &'a LoginAlias<'a>,
@@ -151,7 +145,7 @@ impl<'a> EntityLogin<'a> {
 }
 
 /// Truncating a name could give two clients one entity, so a name that can't be stored is hashed.
-fn alias_name(name: &str) -> Result<AliasName, AppError> {
+pub(super) fn alias_name(name: &str) -> Result<AliasName, AppError> {
     match AliasName::parse(name) {
         Ok(valid) if !name.to_ascii_lowercase().starts_with(HASHED_NAME_PREFIX) => Ok(valid),
         _ => {

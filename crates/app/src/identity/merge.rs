@@ -12,10 +12,10 @@ use crate::error::AppError;
 
 impl Identities {
     /// Moves the aliases, groups and tokens of the entities `from` to the entity `to`, and deletes them. As in Vault,
-    /// their policies and metadata are dropped. `keep` names the alias that remains if several have the same mount.
+    /// their roles, policies and metadata are dropped. `keep` names the alias that remains if several have the same mount.
     pub async fn merge(
         &self,
-        _: &Permit<call::MergeEntities>,
+        permit: &Permit<call::MergeEntities>,
         (from, to): (&[String], &str),
         keep: &[String],
         audit: &mut AuditContext,
@@ -27,14 +27,14 @@ impl Identities {
         if from.contains(to) {
             return Err(invalid("to_entity_id should not be present in from_entity_ids"));
         }
-        self.commit(audit, |draft| {
+        self.commit(permit.caller(), audit, |draft| {
             let target = draft.reader.by_id(IdentityKind::Entity, to)?;
             let target = target.ok_or_else(|| invalid("entity id to merge to is invalid"))?;
             let mut merged = Identity { expires: false, ..target.identity.clone() };
             for id in &from {
                 let source = draft.reader.by_id(IdentityKind::Entity, id)?;
                 let source = source.ok_or_else(|| invalid("entity id to merge from is invalid"))?;
-                draft.remove(&source);
+                draft.remove(&source)?;
                 absorb(&mut merged, source.identity);
             }
             merged.aliases = without_clashes(&merged.aliases, keep)?;

@@ -2,9 +2,9 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity};
+use hyperion_vault_core::permissions::{parse_policies, parse_roles};
 use hyperion_vault_core::policy::call::{IdentityPath, Selector};
 use hyperion_vault_core::policy::{Permit, call};
-use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenMetadata;
 
 use super::draft::Draft;
@@ -13,6 +13,7 @@ use super::{Identities, IdentityReader, invalid};
 use crate::error::AppError;
 use crate::replica::request;
 use crate::revision;
+use crate::roles::assignment::check_constraints;
 
 /// An update to an entity or group. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +25,7 @@ pub struct IdentityInput {
     pub name: Option<String>,
     pub metadata: Option<Vec<(String, String)>>,
     pub policies: Option<Vec<String>>,
+    pub roles: Option<Vec<String>>,
     pub is_disabled: Option<bool>,
     pub is_external: Option<bool>,
     pub member_entities: Option<Vec<String>>,
@@ -54,7 +56,10 @@ impl IdentityInput {
             identity.metadata = metadata("metadata", entries)?;
         }
         if let Some(names) = &self.policies {
-            identity.policies = policies(names)?;
+            identity.policies = parse_policies(names)?;
+        }
+        if let Some(names) = &self.roles {
+            identity.roles = Some(parse_roles(names)?).filter(|roles| !roles.is_empty());
         }
         identity.is_disabled = self.is_disabled.unwrap_or(identity.is_disabled);
         identity.expires = false;
@@ -93,19 +98,24 @@ impl Identities {
             revision::check_record(expected.as_deref(), old.as_ref().map(|old| &old.mac))?;
             let mut new = starting_point(draft, kind, &selector, old.as_ref(), input)?;
             input.apply(&selector, &mut new)?;
+            let old_roles = old.as_ref().map(|old| old.identity.roles()).unwrap_or_default();
+            if new.roles() != old_roles {
+                check_constraints(permit)?;
+                draft.reader.roles().check_exist(old_roles, new.roles())?;
+            }
             let written = WrittenIdentity { id: new.id, name: new.name.clone(), is_new: old.is_none() };
             let members = Members::requested(&draft.reader, &new, written.is_new, input)?;
             draft.put(old.as_ref(), new)?;
             let is_complete = members.draft_batch(draft)?;
             Ok((written, members, is_complete))
         };
-        let (written, members, mut is_complete) = self.commit(audit, plan).await?;
+        let (written, members, mut is_complete) = self.commit(permit.caller(), audit, plan).await?;
         for _ in 0..Members::BATCHES_MAX {
             if is_complete {
                 return Ok(written);
             }
             audit.restart();
-            is_complete = self.commit(audit, |draft| members.draft_batch(draft)).await?;
+            is_complete = self.commit(permit.caller(), audit, |draft| members.draft_batch(draft)).await?;
         }
         Err(AppError::unavailable("the group's members were only partly set; try again", "too many batches"))
     }
@@ -143,12 +153,4 @@ fn starting_point(
 pub(super) fn metadata(field: &str, entries: &[(String, String)]) -> Result<TokenMetadata, AppError> {
     let entries = entries.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     TokenMetadata::parse(entries).map_err(|error| invalid(format!("{field}: {error}")))
-}
-
-fn policies(names: &[String]) -> Result<PolicyNames, AppError> {
-    let names = names.iter().map(|name| name.trim()).filter(|name| !name.is_empty());
-    let names: Result<Vec<_>, _> = names.map(PolicyName::parse).collect();
-    let names = names.map_err(|error| invalid(format!("policy name {error}")))?;
-    let names = PolicyNames::new(names).map_err(|error| invalid(format!("an entity or group {error}")))?;
-    if names.contains_root() { Err(invalid("policies cannot contain root")) } else { Ok(names) }
 }

@@ -3,6 +3,7 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::TokenRole;
 use hyperion_vault_core::identity::IdentityId;
+use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
 use hyperion_vault_core::service_token::{
@@ -15,7 +16,6 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
 
-use super::permissions::Permissions;
 use super::{IssuedServiceToken, ServiceTokens, capped_warning};
 use crate::auth_settings::auth_name;
 use crate::authentication::ServiceAcls;
@@ -24,6 +24,7 @@ use crate::grants::GrantVerifier;
 use crate::identity::IdentityReader;
 use crate::mounts::TOKEN_MOUNT;
 use crate::replica::{ChangeError, Replica};
+use crate::roles::assignment::{RoleReader, check_constraints};
 use crate::tokens::marked_token;
 
 /// The creation path of web UI sessions. No API request can produce a token with this path.
@@ -32,8 +33,9 @@ pub const SESSION_PATH: &str = "ui/sign-in";
 /// The requested properties of a new token.
 #[derive(Debug, Default)]
 pub struct TokenRequest {
-    /// If empty, the token gets the role's allowed policies, or else the parent's policies.
+    /// If this and `roles` are empty, the token gets what the token role allows, or else what its parent has.
     pub policies: Vec<String>,
+    pub roles: Vec<String>,
     pub no_default_policy: bool,
     /// Needs `sudo`. Ignored with a role, which decides this itself.
     pub no_parent: bool,
@@ -44,11 +46,12 @@ pub struct TokenRequest {
 }
 
 /// The creator of a token and its privileges.
-struct Issuer<'a> {
-    parent: &'a Bearer,
+pub(super) struct Issuer<'a> {
+    pub parent: &'a Bearer,
     kind: &'a TokenKind,
     path: &'a str,
-    has_sudo: bool,
+    pub has_sudo: bool,
+    pub is_admin: bool,
 }
 
 impl Issuer<'_> {
@@ -86,8 +89,16 @@ impl ServiceTokens {
         request: &TokenRequest,
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, AppError> {
-        let issuer =
-            Issuer { parent, kind: permit.target(), path: &permit.path(), has_sudo: permit.has_sudo() };
+        let issuer = Issuer {
+            parent,
+            kind: permit.target(),
+            path: &permit.path(),
+            has_sudo: permit.has_sudo(),
+            is_admin: permit.caller().acl.is_admin(),
+        };
+        if !request.roles.is_empty() {
+            check_constraints(permit)?;
+        }
         let needs_sudo = request.limits.period > Some(Seconds::ZERO)
             || (request.no_parent && !matches!(issuer.kind, TokenKind::Role(_)));
         if needs_sudo && !issuer.has_sudo {
@@ -111,7 +122,8 @@ impl ServiceTokens {
         let limits = RequestedLimits { ttl: Some(ttl), ..RequestedLimits::default() };
         let request =
             TokenRequest { limits, display_name, is_renewable: Some(false), ..TokenRequest::default() };
-        let issuer = Issuer { parent, kind: &TokenKind::Child, path: SESSION_PATH, has_sudo: false };
+        let issuer =
+            Issuer { parent, kind: &TokenKind::Child, path: SESSION_PATH, has_sudo: false, is_admin: false };
         self.issue(&issuer, &request, audit).await
     }
 
@@ -170,8 +182,11 @@ impl ServiceTokens {
     ) -> Result<(TokenGrant, Option<String>), AppError> {
         let now = self.now()?;
         let role = self.role_for(issuer.kind, request)?;
-        let Permissions { policies, roles } =
-            Permissions::for_child(issuer.parent, &role, request, issuer.has_sudo)?;
+        let Permissions { policies, roles } = issuer.permissions(
+            &role,
+            request,
+            RoleReader { rows: &*self.replica.view(), grants: &self.grants },
+        )?;
         let sources = LimitSources {
             mount: super::token_mount_limits(&self.settings)?,
             role: &role.token,

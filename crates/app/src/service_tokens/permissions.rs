@@ -2,52 +2,53 @@
 
 use hyperion_vault_core::auth::TokenRole;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{ADMIN_ROLE, DEFAULT_POLICY, fold_case};
+use hyperion_vault_core::permissions::{Permissions, parse_roles};
+use hyperion_vault_core::policy::{DEFAULT_POLICY, Policy, fold_case};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::Bearer;
+use hyperion_vault_core::state::table::policies;
 use hyperion_vault_engine::glob;
 
 use super::TokenRequest;
+use super::create::Issuer;
 use crate::error::AppError;
+use crate::roles::assignment::RoleReader;
 
-pub(super) struct Permissions {
-    pub policies: PolicyNames,
-    pub roles: Vec<RoleName>,
+fn held_by(token: &Bearer) -> Permissions {
+    match token {
+        Bearer::Named(token) if token.permissions.has_built_in_admin() => {
+            Permissions { roles: Vec::new(), policies: PolicyNames::root() }
+        }
+        _ => Permissions { roles: token.roles().to_vec(), policies: token.policies().clone() },
+    }
 }
 
-impl Permissions {
-    fn of(token: &Bearer) -> Permissions {
-        let (policies, roles) = match token {
-            Bearer::Named(token) if token.role.as_str() == ADMIN_ROLE => (PolicyNames::root(), Vec::new()),
-            Bearer::Named(token) => (PolicyNames::default(), vec![token.role.clone()]),
-            Bearer::Service(token) => (token.grant.policies.clone(), token.grant.roles.clone()),
-        };
-        Permissions { policies, roles }
-    }
-
-    /// The rights of a new token. They exceed the parent's only with `sudo`, or through the role's allowed policies.
-    pub(super) fn for_child(
-        parent: &Bearer,
+impl Issuer<'_> {
+    /// The rights of a new token. They exceed the parent's only with `sudo`, or through what the token role allows.
+    pub(super) fn permissions(
+        &self,
         role: &TokenRole,
         request: &TokenRequest,
-        has_sudo: bool,
+        reader: RoleReader<'_>,
     ) -> Result<Permissions, AppError> {
-        let own = Permissions::of(parent);
+        let (parent, has_sudo, own) = (self.parent, self.has_sudo, held_by(self.parent));
         let default = policy_name(DEFAULT_POLICY)?;
         let omits_default = request.no_default_policy || role.token.no_default_policy;
         let mut names =
             request.policies.iter().map(|name| policy_name(name)).collect::<Result<Vec<_>, _>>()?;
-        let mut roles = Vec::new();
+        let mut roles = parse_roles(&request.roles)?;
+        let is_unspecified = names.is_empty() && roles.is_empty();
         // Named tokens have the default policy implicitly.
         let holds = |name: &PolicyName| {
             own.policies.contains(name) || (name.is_default() && matches!(parent, Bearer::Named(_)))
         };
         let adds_default = if has_allowlist(role) {
-            if names.is_empty() {
+            if is_unspecified {
                 names.extend(role.allowed_policies.iter().cloned());
+                roles.clone_from(&role.token.roles);
             }
             true
-        } else if names.is_empty() {
+        } else if is_unspecified {
             names.extend(own.policies.iter().cloned());
             roles.clone_from(&own.roles);
             false
@@ -61,9 +62,35 @@ impl Permissions {
         } else if adds_default && !is_disallowed(role, &default) {
             names.push(default);
         }
-        check_role_allows(role, &names)?;
-        Ok(Permissions { policies: normalized(names, own.policies.contains_root())?, roles })
+        check_role_allows(role, &names, &roles)?;
+        let child = Permissions { policies: normalized(names, own.policies.contains_root())?, roles };
+        if !request.roles.is_empty() && !has_sudo && !has_allowlist(role) {
+            check_narrowed(&own, &child, reader)?;
+        }
+        if !self.is_admin {
+            reader.check_delegated(&own.roles, &child.roles)?;
+        }
+        reader.check_exist(&own.roles, &child.roles)?;
+        Ok(child)
     }
+}
+
+/// A `deny` restricts the parent's roles, so a child can't take a role without it.
+fn check_narrowed(parent: &Permissions, child: &Permissions, reader: RoleReader<'_>) -> Result<(), AppError> {
+    if !child.roles.iter().all(|name| parent.roles.contains(name)) {
+        return Err(AppError::Invalid("child roles must be subset of parent".to_owned()));
+    }
+    for name in parent.policies.iter().filter(|name| !child.policies.contains(name)) {
+        let stored = reader.grants.verified(policies::get(reader.rows, name)?)?;
+        if stored
+            .is_some_and(|stored| Policy::parse(&stored.text).ok().is_none_or(|policy| policy.has_denials()))
+        {
+            return Err(AppError::Invalid(format!(
+                "a child with roles must keep the policy {name}, which has deny rules"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// `root` replaces all other policies, and only a root token can pass it on.
@@ -75,8 +102,15 @@ fn normalized(names: Vec<PolicyName>, parent_is_root: bool) -> Result<PolicyName
     parent_is_root.then(PolicyNames::root).ok_or_else(|| AppError::Invalid(message.to_owned()))
 }
 
-/// Checks policies against a token role's allowed and disallowed lists.
-pub(super) fn check_role_allows(role: &TokenRole, policies: &[PolicyName]) -> Result<(), AppError> {
+/// Checks policies and roles against a token role's allowed and disallowed lists.
+pub(super) fn check_role_allows(
+    role: &TokenRole,
+    policies: &[PolicyName],
+    roles: &[RoleName],
+) -> Result<(), AppError> {
+    if let Some(name) = roles.iter().find(|name| has_allowlist(role) && !role.token.roles.contains(name)) {
+        return Err(AppError::Invalid(format!("the role {name} is not in the token role's allowed_roles")));
+    }
     for name in policies {
         let is_allowed =
             name.is_default() || matches(&role.allowed_policies, &role.allowed_policies_glob, name);
@@ -99,6 +133,7 @@ pub(crate) fn role_offers(role: &TokenRole, name: &PolicyName) -> bool {
 
 fn has_allowlist(role: &TokenRole) -> bool {
     role.allowed_policies.iter().chain(role.allowed_policies_glob.iter()).next().is_some()
+        || !role.token.roles.is_empty()
 }
 
 fn is_disallowed(role: &TokenRole, name: &PolicyName) -> bool {

@@ -17,7 +17,7 @@ use super::permissions::check_role_allows;
 use super::{ServiceTokens, TokenRef, capped_warning, token_mount_limits};
 use crate::auth_settings::{AuthSettings, auth_name};
 use crate::error::AppError;
-use crate::logins::{LOGIN_TTL_DEFAULT, PresentedCertificates, current_login_limits, current_login_source};
+use crate::logins::{LOGIN_TTL_DEFAULT, Logins, PresentedCertificates, current_login_limits};
 use crate::mounts::TOKEN_MOUNT;
 use crate::replica::ChangeError;
 
@@ -31,7 +31,7 @@ impl ServiceTokens {
         &self,
         permit: &Permit<call::RenewToken<'_>>,
         increment: Option<Seconds>,
-        certificates: &PresentedCertificates,
+        (logins, certificates): (&Logins, &PresentedCertificates),
         audit: &mut AuditContext,
     ) -> Result<(ServiceToken, Option<String>), AppError> {
         let bearer = self.find(&TokenRef::selected(*permit.target(), permit.caller())?)?;
@@ -44,7 +44,7 @@ impl ServiceTokens {
             _ => return Err(not_renewable()),
         };
         let source = if grant.is_login {
-            current_login_source(&self.settings, &grant, certificates, now)?
+            logins.current_login_source(&grant, certificates).await?
         } else {
             current_token_source(&self.settings, &grant)?
         };
@@ -120,7 +120,7 @@ fn current_token_source(
     if !role.is_renewable {
         return Err(renewal_refused("its token role is not renewable"));
     }
-    check_role_allows(&role, grant.policies.as_slice()).map_err(renewal_refused)?;
+    check_role_allows(&role, grant.policies.as_slice(), &grant.roles).map_err(renewal_refused)?;
     Ok((mount, TokenSettings { ttl: grant.ttl, ..role.token }))
 }
 

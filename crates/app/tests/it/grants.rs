@@ -144,9 +144,9 @@ async fn rejects_escalated_role() {
 async fn rejects_escalated_token() {
     type Change = (&'static str, fn(&mut Token, &Token));
     let changes: [Change; 7] = [
-        ("another role", |worker, _| worker.role = role("admin")),
+        ("another role", |worker, _| worker.permissions = role("admin").into()),
         ("another role, with a copied MAC", |worker, custom_admin| {
-            (worker.role, worker.mac) = (custom_admin.role.clone(), custom_admin.mac);
+            (worker.permissions, worker.mac) = (custom_admin.permissions.clone(), custom_admin.mac);
         }),
         ("expires later", |worker, _| {
             worker.expires_at = worker.expires_at.map(|at| at.plus(Seconds::new(1)));
@@ -296,7 +296,14 @@ async fn rejects_grants_forged_in_raft_log() {
     let mac = record::<Token>(&rows, &token_key("bootstrap-admin")).mac;
     let issue = |name: &str, role_name: &str, mac| {
         let (name, role) = (token(name), role(role_name));
-        Command::IssueToken(IssueToken { name, role, fingerprint, allowed_ips: None, expires_at: None, mac })
+        Command::IssueToken(IssueToken {
+            name,
+            permissions: role.into(),
+            fingerprint,
+            allowed_ips: None,
+            expires_at: None,
+            mac,
+        })
     };
     let commands = [
         issue("forged", "admin", mac),
@@ -356,7 +363,9 @@ async fn altered_role_can_only_be_deleted() {
 #[tokio::test]
 async fn altered_token_is_hidden_but_revocable() {
     let fixture = Fixture::new().await;
-    fixture.write(|rows| edit(rows, &token_key("worker"), |worker: &mut Token| worker.role = role("admin")));
+    fixture.write(|rows| {
+        edit(rows, &token_key("worker"), |worker: &mut Token| worker.permissions = role("admin").into())
+    });
     let listed = fixture.node.tokens.list(permit()).unwrap();
     let names: Vec<_> = listed.iter().map(|token| token.name.as_str()).collect();
     assert_eq!(names, ["bootstrap-admin", "custom-admin", "revoked"]);

@@ -1,4 +1,4 @@
-//! `hyperion-vault group`: identity groups, whose policies apply to their members.
+//! `hyperion-vault group`: groups, whose roles and policies apply to their members.
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
@@ -7,15 +7,15 @@ use hyperion_vault_admin::{
 };
 
 use super::details::{UNREADABLE, aligned, names};
-use super::token_flags::PolicyEdits;
+use super::token_flags::{NewPermissions, PermissionEdits};
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, report};
 use crate::output::{self, Format, or_dash, printable, table};
 use crate::remote::Remote;
 
-/// Manage groups, whose policies apply to their members
+/// Manage groups, whose roles and policies apply to their members
 #[derive(Args)]
 #[command(after_help = "Example:
-  hyperion-vault group create shop --policy shop --member ada")]
+  hyperion-vault group create shop --role shop --member ada")]
 pub(crate) struct GroupArgs {
     #[command(subcommand)]
     command: GroupCommand,
@@ -38,14 +38,13 @@ enum GroupCommand {
 /// according to the claim that the login role names in groups_claim.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  hyperion-vault group create shop --policy shop --member ada --member grace
+  hyperion-vault group create shop --role shop --member ada --member grace
   hyperion-vault group create ops --policy ops --sso oidc --sso-group 'Ops Team'")]
 struct CreateGroup {
     /// Group name
     name: String,
-    /// Policy to assign (repeatable)
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    policy: Vec<String>,
+    #[command(flatten)]
+    permissions: NewPermissions,
     /// User to add (repeatable)
     #[arg(long, value_name = "NAME", conflicts_with = "sso")]
     member: Vec<String>,
@@ -68,7 +67,7 @@ struct MemberSource {
     sso_group: Option<String>,
 }
 
-/// List groups.
+/// List groups, including the group mappings of auth methods.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault group list")]
@@ -77,7 +76,7 @@ struct ListGroups {
     format: Format,
 }
 
-/// Show a group's policies and members.
+/// Show a group's roles, policies and members.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault group show shop")]
@@ -88,9 +87,9 @@ struct ShowGroup {
     format: Format,
 }
 
-/// Change a group's policies or members.
+/// Change a group's roles, policies or members.
 ///
-/// Changes to policies and named members apply to existing tokens immediately.
+/// Changes apply to existing tokens immediately. Those to a group mapping (METHOD/NAME) apply at the next login.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault group edit shop --add-member grace --remove-member ada
@@ -99,7 +98,7 @@ struct EditGroup {
     /// Group name
     name: String,
     #[command(flatten)]
-    policies: PolicyEdits,
+    permissions: PermissionEdits,
     /// User to add (repeatable)
     #[arg(long, value_name = "NAME")]
     add_member: Vec<String>,
@@ -130,20 +129,29 @@ pub(super) fn run(args: &GroupArgs) -> anyhow::Result<()> {
             output::print(&args.format, &admin.groups().await?, |all| groups_table(all))
         }
         GroupCommand::Show(args) => {
-            output::print(&args.format, &admin.group(&Resource::group(&args.name)?).await?, describe)
+            output::print(&args.format, &admin.group(&admin.find_group(&args.name).await?).await?, describe)
         }
         GroupCommand::Edit(args) => edit(admin, args).await,
         GroupCommand::Delete(args) => {
-            let consequence = "Its members will lose its policies immediately.";
-            args.confirmation.remove(admin, &Resource::group(&args.name)?, consequence).await
+            let group = admin.find_group(&args.name).await?;
+            let when = if group.is_group_mapping() { "at their next login" } else { "immediately" };
+            args.confirmation
+                .remove(admin, &group, &format!("Its members will lose its roles and policies {when}."))
+                .await
         }
     })
 }
 
 impl MemberSource {
-    fn change(&self, policies: ListChange, add: &[String], remove: &[String]) -> GroupChange {
+    fn change(
+        &self,
+        (policies, roles): (ListChange, ListChange),
+        add: &[String],
+        remove: &[String],
+    ) -> GroupChange {
         GroupChange {
             policies,
+            roles,
             member_method: self.path.clone(),
             add_members: add.to_vec(),
             remove_members: remove.to_vec(),
@@ -157,18 +165,16 @@ async fn create(admin: &Admin, args: &CreateGroup) -> anyhow::Result<()> {
         bail!("--sso-group requires --sso with the path of the auth method");
     }
     let group = Resource::group(&args.name)?;
-    admin
-        .create_group(&group, &args.source.change(ListChange::adding(&args.policy), &args.member, &[]))
-        .await?;
+    admin.create_group(&group, &args.source.change(args.permissions.changes(), &args.member, &[])).await?;
     report(&args.format, "created", &group)
 }
 
 async fn edit(admin: &Admin, args: &EditGroup) -> anyhow::Result<()> {
-    let change = args.source.change(args.policies.change(), &args.add_member, &args.remove_member);
+    let change = args.source.change(args.permissions.changes(), &args.add_member, &args.remove_member);
     if change.is_empty() {
         bail!(NOTHING_TO_CHANGE);
     }
-    let group = Resource::group(&args.name)?;
+    let group = admin.find_group(&args.name).await?;
     admin.edit_group(&group, &change).await?;
     report(&args.format, "updated", &group)
 }
@@ -178,14 +184,19 @@ fn groups_table(groups: &[GroupSummary]) -> String {
         [
             group.name.clone(),
             names(group.policies.as_deref()),
-            group.member_count.map_or_else(|| UNREADABLE.to_owned(), |count| count.to_string()),
+            names(group.roles.as_deref()),
+            if group.kind.is_some() {
+                or_dash(group.member_count.map(|count| count.to_string()))
+            } else {
+                UNREADABLE.to_owned()
+            },
             match group.kind {
                 Some(_) => or_dash(group.sso.as_ref().map(login_label)),
                 None => UNREADABLE.to_owned(),
             },
         ]
     });
-    table(["NAME", "POLICIES", "MEMBERS", "SSO GROUP"], rows)
+    table(["NAME", "POLICIES", "ROLES", "MEMBERS", "SSO GROUP"], rows)
 }
 
 fn describe(group: &Group) -> String {
@@ -197,6 +208,7 @@ fn describe(group: &Group) -> String {
         ("type", or_dash(summary.kind.as_ref())),
         ("sso group", summary.sso.as_ref().map(login_label).unwrap_or_default()),
         ("policies", names(summary.policies.as_deref())),
+        ("roles", names(summary.roles.as_deref())),
         ("members", if members.is_empty() { "-".to_owned() } else { lines(&members) }),
         ("member groups", lines(&group.member_groups)),
         ("member of", lines(&group.parent_groups)),

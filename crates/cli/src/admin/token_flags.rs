@@ -1,4 +1,4 @@
-//! The options that decide which token a user or login role obtains.
+//! The options that decide the roles and policies of a user, group or login role, and the limits of its tokens.
 
 use clap::Args;
 use hyperion_vault_admin::{ListChange, TokenChange};
@@ -7,12 +7,8 @@ use crate::duration::parse_secs;
 
 #[derive(Args)]
 pub(super) struct NewGrants {
-    /// Policy to assign (repeatable)
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    policy: Vec<String>,
-    /// Native role to assign (repeatable); see `role list`
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    role: Vec<String>,
+    #[command(flatten)]
+    permissions: NewPermissions,
     #[command(flatten)]
     limits: TokenLimits,
 }
@@ -20,16 +16,7 @@ pub(super) struct NewGrants {
 #[derive(Args)]
 pub(super) struct GrantEdits {
     #[command(flatten)]
-    policies: PolicyEdits,
-    /// Native role to add (repeatable)
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    add_role: Vec<String>,
-    /// Native role to remove (repeatable)
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    remove_role: Vec<String>,
-    /// Replace all native roles; '' removes them
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with_all = ["add_role", "remove_role"])]
-    set_roles: Option<Vec<String>>,
+    permissions: PermissionEdits,
     #[command(flatten)]
     limits: TokenLimits,
     /// Allow all addresses
@@ -38,7 +25,26 @@ pub(super) struct GrantEdits {
 }
 
 #[derive(Args)]
-pub(super) struct PolicyEdits {
+pub(super) struct NewPermissions {
+    /// Policy to assign (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    policy: Vec<String>,
+    /// Role to assign (repeatable); see `role list`
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    role: Vec<String>,
+}
+
+#[derive(Args)]
+pub(super) struct PermissionEdits {
+    /// Role to add (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    add_role: Vec<String>,
+    /// Role to remove (repeatable)
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    remove_role: Vec<String>,
+    /// Replace all roles; '' removes them
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with_all = ["add_role", "remove_role"])]
+    set_roles: Option<Vec<String>>,
     /// Policy to add (repeatable)
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     add_policy: Vec<String>,
@@ -65,28 +71,43 @@ struct TokenLimits {
 
 impl NewGrants {
     pub(super) fn change(&self) -> TokenChange {
-        let (policies, roles) = (ListChange::adding(&self.policy), ListChange::adding(&self.role));
+        let (policies, roles) = self.permissions.changes();
         TokenChange { policies, roles, ..self.limits.change() }
     }
 }
 
 impl GrantEdits {
     pub(super) fn change(&self) -> TokenChange {
-        let (add, remove) = (self.add_role.clone(), self.remove_role.clone());
+        let (policies, roles) = self.permissions.changes();
         let limits = self.limits.change();
         TokenChange {
-            policies: self.policies.change(),
-            roles: ListChange { set: self.set_roles.clone(), add, remove },
+            policies,
+            roles,
             allowed_ips: if self.any_ip { Some(Vec::new()) } else { limits.allowed_ips },
             ..limits
         }
     }
 }
 
-impl PolicyEdits {
-    pub(super) fn change(&self) -> ListChange {
-        let (add, remove) = (self.add_policy.clone(), self.remove_policy.clone());
-        ListChange { set: self.set_policies.clone(), add, remove }
+impl NewPermissions {
+    /// Returns the changes to the policies and the roles.
+    pub(super) fn changes(&self) -> (ListChange, ListChange) {
+        (ListChange::adding(&self.policy), ListChange::adding(&self.role))
+    }
+}
+
+impl PermissionEdits {
+    /// Returns the changes to the policies and the roles.
+    pub(super) fn changes(&self) -> (ListChange, ListChange) {
+        let change = |set, add: &[String], remove: &[String]| ListChange {
+            set,
+            add: add.to_vec(),
+            remove: remove.to_vec(),
+        };
+        (
+            change(self.set_policies.clone(), &self.add_policy, &self.remove_policy),
+            change(self.set_roles.clone(), &self.add_role, &self.remove_role),
+        )
     }
 }
 

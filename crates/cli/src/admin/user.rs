@@ -202,7 +202,8 @@ async fn lasting_access(admin: &Admin, path: &str, user: &Resource) -> Option<St
     let identity = admin.user_identity(path, user.name()).await.ok()??;
     let groups = identity.groups.iter().map(|name| format!("group {name}"));
     let policies = identity.entity_policies.iter().map(|name| format!("policy {name}"));
+    let roles = identity.entity_roles.iter().map(|name| format!("role {name}"));
     let access: Vec<_> =
-        groups.chain(policies).chain(identity.disabled.then(|| "disabled".to_owned())).collect();
+        groups.chain(roles).chain(policies).chain(identity.disabled.then(|| "disabled".to_owned())).collect();
     (!access.is_empty()).then(|| access.join(", "))
 }

@@ -1,5 +1,6 @@
 //! End-to-end tests of the web UI, using Chromium and the server binary.
 
+mod access;
 mod administration;
 mod browser;
 mod clipboard;
@@ -152,6 +153,7 @@ fn visit_admin_pages(browser: &mut Browser, base: &str) {
     browser.wait_for_text("shop created");
     browser.open(&format!("{base}/ui/new-token"));
     browser.fill("#name", "shop-1");
+    browser.click("shop");
     browser.click("Issue token");
     browser.wait_for("document.querySelector('.open')?.textContent.startsWith('hvt_')");
     browser.open(&format!("{base}/ui/access?who=shop-1&action=read&path=shop/db"));

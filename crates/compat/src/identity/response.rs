@@ -60,7 +60,8 @@ pub(super) fn details(details: &IdentityDetails, mounts: &AuthMounts) -> Object 
             ("type", json!(if identity.is_external { "external" } else { "internal" })),
         ]),
     };
-    shared.into_iter().chain(specific).collect()
+    let roles = identity.roles.as_ref().map(|roles| ("roles".to_owned(), strings(roles)));
+    shared.into_iter().chain(specific).chain(roles).collect()
 }
 
 /// Returns the `key_info` of an entity or group.

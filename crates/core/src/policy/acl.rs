@@ -19,6 +19,7 @@ use super::role_compiler;
 use super::rule_path::{RulePath, Wildcard};
 use super::template::{PathSource, TemplateValues};
 use super::{ADMIN_PATH, Denied, Policy, Role};
+use crate::auth::KvMount;
 
 static DENIED: Granted = Granted { capabilities: CapabilitySet::of(&[Capability::Deny]), constraints: None };
 
@@ -77,18 +78,29 @@ impl Acl {
 
     /// Combines roles and policies. Role rules are additive. A policy rule is merged with other rules for the same path
     /// and overrides less specific ones. No role rule overrides a `deny`, but an admin role is equivalent to `root`.
-    /// Templates are treated as for a token without an entity.
+    /// Templates are treated as for a token without an entity, and roles apply only in the built-in mount.
     #[must_use]
     pub fn compile(roles: &[&Role], policies: &[&Policy]) -> Acl {
-        Acl::compile_with(roles, policies, &TemplateValues::new())
+        Acl::compile_with(roles, &[], policies, &TemplateValues::new())
     }
 
-    fn compile_with(roles: &[&Role], policies: &[&Policy], values: &TemplateValues<'_>) -> Acl {
+    /// Compiles one role without any policy. `mounts` are those that its full paths are in.
+    #[must_use]
+    pub fn of_role_alone(role: &Role, mounts: &[KvMount]) -> Acl {
+        Acl::compile_with(&[role], mounts, &[], &TemplateValues::new())
+    }
+
+    fn compile_with(
+        roles: &[&Role],
+        mounts: &[KvMount],
+        policies: &[&Policy],
+        values: &TemplateValues<'_>,
+    ) -> Acl {
         if roles.iter().any(|role| role.is_admin) {
             return Acl { roles_only: Some(Box::new(Acl::root())), ..Acl::root() };
         }
         let mut rules = AclBuilder::default();
-        role_compiler::add(&mut rules, roles.iter().flat_map(|role| &role.rules));
+        role_compiler::add(&mut rules, &roles.iter().flat_map(|role| &role.rules), mounts);
         let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
         let (mut has_deny, mut unresolved_denials) = (false, Vec::new());
         for (path, granted) in policies.iter().flat_map(|policy| policy.rules()) {
@@ -104,26 +116,27 @@ impl Acl {
             has_deny |= granted.capabilities.denies();
         }
         let policies_only =
-            (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile_with(&[], policies, values)));
+            (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile_with(&[], &[], policies, values)));
         Acl { unresolved_denials, roles_only, policies_only, ..rules.compile() }
     }
 
     /// Like [`Acl::compile`], with the policies `inherited` from an entity and its groups, and its template `values`.
     /// These never make a token an admin, because the right to manage identities would then be equivalent
-    /// to `root`.
+    /// to `root`. `mounts` are those that the full paths of the roles are in.
     #[must_use]
     pub fn compile_for_entity(
         roles: &[&Role],
+        mounts: &[KvMount],
         own: &[&Policy],
         inherited: &[&Policy],
         values: &TemplateValues<'_>,
     ) -> Acl {
         let all = [own, inherited].concat();
-        let acl = Acl::compile_with(roles, &all, values);
+        let acl = Acl::compile_with(roles, mounts, &all, values);
         if !acl.is_admin() || Acl::compile(roles, own).is_admin() {
             return acl;
         }
-        Acl::compile_with(roles, &[&all[..], &[&Policy::denying(ADMIN_PATH)]].concat(), values)
+        Acl::compile_with(roles, mounts, &[&all[..], &[&Policy::denying(ADMIN_PATH)]].concat(), values)
     }
 
     #[must_use]

@@ -142,7 +142,7 @@ fn admin_access_requires_update_and_sudo() {
         Principal {
             token,
             fingerprint,
-            role: None,
+            named_roles: None,
             acl: Arc::new(acl(&[policy])),
             entity: None,
             mount: Mount::default(),
@@ -226,7 +226,14 @@ pub(super) fn mixed_acl(action: Action, rules: &[(&str, &'static str)]) -> Acl {
 
 pub(super) fn principal(acl: Acl) -> Principal {
     let (token, fingerprint) = (TokenName::parse("t").unwrap(), TokenFingerprint::of(b"t"));
-    Principal { token, fingerprint, role: None, acl: Arc::new(acl), entity: None, mount: Mount::default() }
+    Principal {
+        token,
+        fingerprint,
+        named_roles: None,
+        acl: Arc::new(acl),
+        entity: None,
+        mount: Mount::default(),
+    }
 }
 
 fn allows(acl: &Acl, operation: Operation) -> bool {

@@ -7,7 +7,7 @@ use super::Capability::{Delete, List, Read, Update};
 use super::Requirement::{CreateOrUpdate, Only, WithSudo};
 pub use super::identity_call::{IdentityPath, Selector};
 use super::{ApiCall, Requirement};
-use crate::auth::{AppRole, AuthKind, AuthName, MethodSetting, SettingName, User};
+use crate::auth::{AppRole, AuthName, MethodSetting, SettingName};
 use crate::identity::IdentityKind;
 use crate::mount::{Mount, MountPath};
 use crate::policy_name::PolicyName;
@@ -57,6 +57,11 @@ calls! {
     ReadPeers(() = ()) => Only(Read), "sys/storage/raft/configuration";
     CallEngine(path_and_requirement = (String, Requirement)) => path_and_requirement.1, &path_and_requirement.0;
 
+    ListPasswordPolicies(() = ()) => Only(List), "sys/policies/password";
+    ReadPasswordPolicy(name = AuthName) => Only(Read), format!("sys/policies/password/{name}");
+    WritePasswordPolicy(name = AuthName) => Only(Update), format!("sys/policies/password/{name}");
+    DeletePasswordPolicy(name = AuthName) => Only(Delete), format!("sys/policies/password/{name}");
+    GeneratePassword(name = AuthName) => Only(Read), format!("sys/policies/password/{name}/generate");
     ListQuotas(() = ()) => Only(List), "sys/quotas/rate-limit";
     ReadQuota(name = AuthName) => Only(Read), format!("sys/quotas/rate-limit/{name}");
     WriteQuota(name = AuthName) => Only(Update), format!("sys/quotas/rate-limit/{name}");
@@ -71,14 +76,12 @@ calls! {
     ListAccessors(() = ()) => WithSudo(List), "auth/token/accessors";
     Rewrap(() = ()) => Only(Update), "sys/wrapping/rewrap";
 
+    CallAuthMethod(path_and_requirement = (String, Requirement)) => path_and_requirement.1, &path_and_requirement.0;
     ListSettings<S: MethodSetting>(all = SettingName<S>) => Only(List), all.path();
     ReadSetting<S: MethodSetting>(name = SettingName<S>) => Only(Read), name.path();
-    WriteSetting<S: MethodSetting>(name = SettingName<S>) => write_requirement(S::KIND), name.path();
+    WriteSetting<S: MethodSetting>(name = SettingName<S>) => CreateOrUpdate, name.path();
     DeleteSetting<S: MethodSetting>(name = SettingName<S>) => Only(Delete), name.path();
-    SetUserPassword(user = SettingName<User>) => Only(Update), user.path() + "/password";
-    SetUserPolicies(user = SettingName<User>) => Only(Update), user.path() + "/policies";
     ReadRoleId(role = SettingName<AppRole>) => Only(Read), role.path() + "/role-id";
-    SetRoleId(role = SettingName<AppRole>) => Only(Update), role.path() + "/role-id";
     ListSecretIds(role = SettingName<AppRole>) => Only(List), role.path() + "/secret-id";
     CreateSecretId<'a>(new = NewSecretId<'a>) => Only(Update), new.path();
     LookUpSecretId<'a>(id = SecretIdPath<'a>) => Only(Update), id.path("lookup");
@@ -95,18 +98,6 @@ calls! {
     ReadAlias(alias = IdentityPath) => Only(Read), alias.path("-alias");
     WriteAlias(alias = IdentityPath) => Only(Update), alias.path("-alias");
     DeleteAlias(alias = IdentityPath) => Only(Delete), alias.path("-alias");
-}
-
-/// As in OpenBao, configurations, certificate roles and CRLs need `update` even for the first write.
-fn write_requirement(kind: AuthKind) -> Requirement {
-    match kind {
-        AuthKind::JwtConfig
-        | AuthKind::KubernetesConfig
-        | AuthKind::CertificateConfig
-        | AuthKind::CertificateRole
-        | AuthKind::Crl => Only(Update),
-        _ => CreateOrUpdate,
-    }
 }
 
 /// Policies are served under two paths, which are authorized separately.

@@ -154,6 +154,12 @@ impl Policy {
         }
     }
 
+    /// Whether a rule has `deny` or no capabilities.
+    #[must_use]
+    pub fn has_denials(&self) -> bool {
+        self.rules.iter().any(|(_, granted)| !granted.capabilities.allows_any())
+    }
+
     /// Returns the submitted text, after any base64 decoding.
     #[must_use]
     pub fn text(&self) -> &str {
@@ -195,7 +201,7 @@ impl Policy {
 }
 
 /// Decodes the input if it is base64-encoded UTF-8, and otherwise returns it unchanged.
-fn decode(input: &str) -> Cow<'_, str> {
+pub(super) fn decode(input: &str) -> Cow<'_, str> {
     let is_base64 =
         |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=' | b'\r' | b'\n');
     if !input.bytes().all(is_base64) {

@@ -1,11 +1,11 @@
-//! Names the rules behind an ACL decision, for people who ask why.
+//! Decides a request that nobody has sent yet, and names the rules behind the decision.
 
 use std::sync::Arc;
 
 use super::capability::CapabilitySet;
 use super::operation::Folder;
 use super::parameters::ANY;
-use super::{Acl, Operation};
+use super::{Acl, Operation, ParameterRules, Requirement};
 use crate::mount::{KvVersion, Mount};
 use crate::name::SecretName;
 
@@ -18,16 +18,60 @@ pub struct MatchedRule {
     pub has_constraints: bool,
 }
 
-impl Acl {
-    /// Whether some request to one of the APIs can perform `operation`. Unlike the other frontends, the Vault API can
-    /// satisfy parameter constraints, and lists, deletes and undeletes without access to the data path.
+/// What someone might try to do.
+#[derive(Debug, Clone)]
+pub enum Attempt {
+    /// An operation on a secret, through any of the APIs.
+    Secret { mount: Mount, operation: Operation, name: SecretName },
+    /// Any other request to the Vault API. The path of a listing ends with a slash.
+    Route { path: String, requirement: Requirement },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Decision {
+    Allowed,
+    /// Allowed if the request's parameters satisfy these constraints.
+    Constrained(ParameterRules),
+    Denied,
+}
+
+impl Attempt {
+    /// Returns the API paths whose rules can affect the decision.
     #[must_use]
-    pub fn allows_some_request(
-        self: &Arc<Acl>,
-        mount: &Mount,
-        operation: Operation,
-        name: &SecretName,
-    ) -> bool {
+    pub fn paths(&self) -> Vec<String> {
+        match self {
+            Attempt::Secret { mount, operation, name } => secret_paths(mount, *operation, name),
+            Attempt::Route { path, .. } => vec![path.clone()],
+        }
+    }
+}
+
+impl Acl {
+    #[must_use]
+    pub fn decide(self: &Arc<Acl>, attempt: &Attempt) -> Decision {
+        match attempt {
+            Attempt::Secret { mount, operation, name } => self.decide_secret(mount, *operation, name),
+            Attempt::Route { path, requirement } => {
+                self.with_parameters(std::slice::from_ref(path), None, |acl| {
+                    requirement.check(acl, path).is_ok()
+                })
+            }
+        }
+    }
+
+    /// Returns the rules on [`Attempt::paths`], without duplicates.
+    #[must_use]
+    pub fn rules_for(&self, attempt: &Attempt) -> Vec<MatchedRule> {
+        let mut found = Vec::new();
+        for path in attempt.paths() {
+            found.extend(self.matched_rule(&path).filter(|rule| !found.contains(rule)));
+        }
+        found
+    }
+
+    /// Unlike the other frontends, the Vault API can satisfy parameter constraints, and lists, deletes and undeletes
+    /// without access to the data path.
+    fn decide_secret(self: &Arc<Acl>, mount: &Mount, operation: Operation, name: &SecretName) -> Decision {
         let (operation, needed) = match operation {
             Operation::Restore | Operation::UndeleteVersions => {
                 (Operation::UndeleteVersions, Some("versions"))
@@ -40,50 +84,64 @@ impl Acl {
             _ => (operation, None),
         };
         let parent = name.as_str().trim_end_matches(|character| character != '/');
-        let with_parameters = |folder: Folder| {
-            let path = [mount.path(), folder.path_in(mount), name.as_str()].concat();
-            let acl = Arc::clone(self)
-                .for_request(&path, |rules| needed.is_none_or(|needed| rules.may_accept(needed)));
-            acl.is_ok_and(|acl| acl.allows_in(mount, operation, name))
-        };
-        self.allows_in(mount, operation, name)
-            || (operation == Operation::List && self.can_list_in(mount, parent))
-            || (operation == Operation::DeleteRecoverably
-                && self.allows_some_request(mount, Operation::DeleteVersions, name))
-            || (operation != Operation::Rotate && Folder::ALL.into_iter().any(with_parameters))
+        let paths =
+            if operation == Operation::Rotate { Vec::new() } else { secret_paths(mount, operation, name) };
+        let decision = self.with_parameters(&paths, needed, |acl| {
+            acl.allows_in(mount, operation, name)
+                || (operation == Operation::List && acl.can_list_in(mount, parent))
+        });
+        if decision == Decision::Denied && operation == Operation::DeleteRecoverably {
+            return self.decide_secret(mount, Operation::DeleteVersions, name);
+        }
+        decision
     }
 
-    /// Returns the rules on the API paths that `operation` depends on, without duplicates.
-    #[must_use]
-    pub fn rules_for(&self, mount: &Mount, operation: Operation, name: &SecretName) -> Vec<MatchedRule> {
-        let folders: &[Folder] = match operation {
-            Operation::Create
-            | Operation::Update
-            | Operation::Patch
-            | Operation::Read
-            | Operation::DeleteCurrent
-            | Operation::Edit
-            | Operation::Everything => &[Folder::Data],
-            Operation::Delete
-            | Operation::ReadMetadata
-            | Operation::CreateMetadata
-            | Operation::UpdateMetadata
-            | Operation::PatchMetadata => &[Folder::Metadata],
-            Operation::List | Operation::Describe | Operation::Hide => &[Folder::Metadata, Folder::Data],
-            Operation::DeleteRecoverably => &[Folder::Metadata, Folder::Data, Folder::Delete],
-            Operation::ReadSubkeys => &[Folder::Subkeys, Folder::Data],
-            Operation::Rotate => &[Folder::Rotate, Folder::Data],
-            Operation::DeleteVersions => &[Folder::Delete],
-            Operation::UndeleteVersions | Operation::Restore => &[Folder::Undelete, Folder::Data],
-            Operation::DestroyVersions => &[Folder::Destroy],
-        };
-        let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(mount), name].concat();
-        let parent = name.as_str().trim_end_matches(|character| character != '/');
-        let listed = (operation == Operation::List).then(|| path(Folder::Metadata, parent));
-        let mut rules = Vec::new();
-        for path in folders.iter().map(|folder| path(*folder, name.as_str())).chain(listed) {
-            rules.extend(self.matched_rule(&path).filter(|rule| !rules.contains(rule)));
+    /// Tries `allows` as it is, and then with the constraints of each path satisfied. A request must have the parameter
+    /// `needed`.
+    fn with_parameters(
+        self: &Arc<Acl>,
+        paths: &[String],
+        needed: Option<&str>,
+        allows: impl Fn(&Acl) -> bool,
+    ) -> Decision {
+        if allows(self) {
+            return Decision::Allowed;
         }
-        rules
+        let constrained = paths.iter().find_map(|path| {
+            let rules = self.constraints(path)?;
+            let is_possible =
+                rules.required.iter().map(String::as_str).chain(needed).all(|name| rules.may_accept(name));
+            let satisfied = Arc::clone(self).for_request(path, |_| is_possible).ok()?;
+            allows(&satisfied).then(|| Decision::Constrained(rules.clone()))
+        });
+        constrained.unwrap_or(Decision::Denied)
     }
+}
+
+fn secret_paths(mount: &Mount, operation: Operation, name: &SecretName) -> Vec<String> {
+    let folders: &[Folder] = match operation {
+        Operation::Create
+        | Operation::Update
+        | Operation::Patch
+        | Operation::Read
+        | Operation::DeleteCurrent
+        | Operation::Edit
+        | Operation::Everything => &[Folder::Data],
+        Operation::Delete
+        | Operation::ReadMetadata
+        | Operation::CreateMetadata
+        | Operation::UpdateMetadata
+        | Operation::PatchMetadata => &[Folder::Metadata],
+        Operation::List | Operation::Describe | Operation::Hide => &[Folder::Metadata, Folder::Data],
+        Operation::DeleteRecoverably => &[Folder::Metadata, Folder::Data, Folder::Delete],
+        Operation::ReadSubkeys => &[Folder::Subkeys, Folder::Data],
+        Operation::Rotate => &[Folder::Rotate, Folder::Data],
+        Operation::DeleteVersions => &[Folder::Delete],
+        Operation::UndeleteVersions | Operation::Restore => &[Folder::Undelete, Folder::Data],
+        Operation::DestroyVersions => &[Folder::Destroy],
+    };
+    let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(mount), name].concat();
+    let parent = name.as_str().trim_end_matches(|character| character != '/');
+    let listed = (operation == Operation::List).then(|| path(Folder::Metadata, parent));
+    folders.iter().map(|folder| path(*folder, name.as_str())).chain(listed).collect()
 }

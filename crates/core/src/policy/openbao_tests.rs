@@ -68,7 +68,7 @@ fn matches_recorded_openbao_decisions() {
                 entity: None,
                 token: TokenName::parse("t").unwrap(),
                 fingerprint: TokenFingerprint::of(b"t"),
-                role: None,
+                named_roles: None,
                 acl: Arc::new(acl(rules)),
             });
             continue;

@@ -158,7 +158,8 @@ impl Acl {
             Operation::Read => has(Folder::Data, Read),
             // A role grants this along with `read`, which a policy may have denied.
             Operation::ReadSubkeys => {
-                has(Folder::Subkeys, Read) && !(denied(Folder::Data) && self.role_allows(operation, name))
+                has(Folder::Subkeys, Read)
+                    && !(denied(Folder::Data) && self.role_allows(mount, operation, name))
             }
             Operation::Delete => has(Folder::Metadata, Delete),
             Operation::DeleteCurrent => has(Folder::Data, Delete),
@@ -191,9 +192,9 @@ impl Acl {
         }
     }
 
-    /// Whether the token's roles, without its policies, allow `operation`. Roles cover only the built-in mount.
-    pub(super) fn role_allows(&self, operation: Operation, name: &SecretName) -> bool {
-        self.roles_only().is_some_and(|roles| roles.allows(operation, name))
+    /// Whether the token's roles, without its policies, allow `operation`.
+    pub(super) fn role_allows(&self, mount: &Mount, operation: Operation, name: &SecretName) -> bool {
+        self.roles_only().is_some_and(|roles| roles.allows_in(mount, operation, name))
     }
 
     /// A role's `rotate` action needs no other action.
@@ -205,11 +206,11 @@ impl Acl {
 
     /// A policy needs `list` on the secret's folder. A role lists every name that one of its rules covers, unless a
     /// policy denies the folder.
-    fn can_list_name(&self, mount: &Mount, name: &SecretName) -> bool {
+    pub(super) fn can_list_name(&self, mount: &Mount, name: &SecretName) -> bool {
         let folder = name.as_str().trim_end_matches(|character| character != '/');
-        with_joined(&[mount.path(), Folder::Metadata.path(), folder], |path| {
+        with_joined(&[mount.path(), Folder::Metadata.path_in(mount), folder], |path| {
             self.can_list(path)
-                || (self.role_allows(Operation::ReadMetadata, name)
+                || (self.role_allows(mount, Operation::ReadMetadata, name)
                     && !self.folder_capabilities(path).denies())
         })
     }

@@ -4,6 +4,7 @@
 //! checked the request against them, which only the Vault API can do.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use super::capability::{Capability, CapabilitySet};
 
@@ -50,6 +51,19 @@ impl ParameterRules {
             && parameters.iter().all(|(name, value)| self.accepts_one(&name.to_lowercase(), value))
     }
 
+    /// Whether the rule constrains `policies` but not `roles`. Its author did not mean to leave the choice of roles open.
+    #[must_use]
+    pub fn restricts_only_policies(&self) -> bool {
+        // Token roles call these fields `allowed_policies`, `allowed_policies_glob` and `allowed_roles`.
+        let mentions = |word: &str| {
+            self.allowed
+                .keys()
+                .chain(self.denied.keys())
+                .any(|name| name.contains(word) && name != "token_roles")
+        };
+        mentions("policies") && !mentions("roles")
+    }
+
     /// Whether some value of the parameter `name` is accepted. [`ANY`] stands for a parameter of the client's choice.
     pub(super) fn may_accept(&self, name: &str) -> bool {
         let is_allowed = name == ANY
@@ -93,6 +107,43 @@ impl ParameterRules {
         }
         self.required.extend(other.required.iter().cloned());
     }
+}
+
+/// Describes the constraints as in `required: ttl; allowed: ttl (1h or 2h)`.
+impl fmt::Display for ParameterRules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let entry = |(name, values): (&String, &Vec<ParameterValue>)| match values.is_empty() {
+            true => name.clone(),
+            false => format!("{name} ({})", joined(values, " or ")),
+        };
+        let lists = [
+            ("required", joined(&self.required, ", ")),
+            ("allowed", joined(self.allowed.iter().map(entry), ", ")),
+            ("denied", joined(self.denied.iter().map(entry), ", ")),
+        ];
+        let used = lists.iter().filter(|(_, list)| !list.is_empty());
+        f.write_str(&joined(used.map(|(label, list)| format!("{label}: {list}")), "; "))
+    }
+}
+
+impl fmt::Display for ParameterValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ParameterValue::Text(text) | ParameterValue::Literal(text) => f.write_str(text),
+            ParameterValue::List(items) => write!(f, "[{}]", joined(items, ", ")),
+            ParameterValue::Object(members) => {
+                write!(
+                    f,
+                    "{{{}}}",
+                    joined(members.iter().map(|(name, value)| format!("{name} = {value}")), ", ")
+                )
+            }
+        }
+    }
+}
+
+fn joined(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 
 /// Forms the union of two value lists, in which an empty list stands for all values.

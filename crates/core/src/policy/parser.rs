@@ -5,6 +5,7 @@
 //! input can overflow the stack.
 
 mod constraints;
+pub(super) mod password;
 
 use std::mem;
 
@@ -45,11 +46,8 @@ type Rules = Vec<(PathSource, Granted)>;
 
 /// Returns the rules in source order.
 pub(super) fn parse(text: &str) -> Result<Rules, PolicyError> {
-    let mut lexer = Lexer::new(text);
-    let (line, token) = lexer.next_token()?;
-    let is_json = token == Token::Punctuation('{');
-    let mut parser = Parser { lexer, line, token, is_json, rules: Vec::new() };
-    if is_json {
+    let mut parser = Parser::new(text)?;
+    if parser.is_json {
         parser.json()?
     } else {
         parser.hcl()?
@@ -67,6 +65,13 @@ struct Parser<'a> {
 }
 
 impl Parser<'_> {
+    fn new(text: &str) -> Result<Parser<'_>, PolicyError> {
+        let mut lexer = Lexer::new(text);
+        let (line, token) = lexer.next_token()?;
+        let is_json = token == Token::Punctuation('{');
+        Ok(Parser { lexer, token, line, is_json, rules: Vec::new() })
+    }
+
     fn hcl(&mut self) -> Result<(), PolicyError> {
         while self.token != Token::End {
             let (line, key) = self.key()?;
@@ -85,7 +90,7 @@ impl Parser<'_> {
         while !self.accept('}')? {
             let (line, key) = self.key()?;
             match key.as_str() {
-                "path" => self.json_paths()?,
+                "path" => self.blocks(Parser::json_paths)?,
                 "name" => self.value()?,
                 _ => return Err(error_at(line, PolicyFault::UnknownEntry)),
             }
@@ -94,21 +99,27 @@ impl Parser<'_> {
         if self.token == Token::End { Ok(()) } else { Err(self.expected("the end of the text")) }
     }
 
-    /// Parses an object of rules, or an array of such objects.
-    fn json_paths(&mut self) -> Result<(), PolicyError> {
-        self.expect(':')?;
-        if !self.accept('[')? {
-            return self.json_object();
+    /// Parses a block, or in JSON an array of blocks. `body` starts after the opening brace and consumes the closing one.
+    fn blocks(
+        &mut self,
+        mut body: impl FnMut(&mut Self) -> Result<(), PolicyError>,
+    ) -> Result<(), PolicyError> {
+        if self.is_json {
+            self.expect(':')?;
+        }
+        if !(self.is_json && self.accept('[')?) {
+            self.expect('{')?;
+            return body(self);
         }
         while !self.accept(']')? {
-            self.json_object()?;
+            self.expect('{')?;
+            body(self)?;
             self.end_member(']')?;
         }
         Ok(())
     }
 
-    fn json_object(&mut self) -> Result<(), PolicyError> {
-        self.expect('{')?;
+    fn json_paths(&mut self) -> Result<(), PolicyError> {
         while !self.accept('}')? {
             self.rule()?;
             self.end_member('}')?;

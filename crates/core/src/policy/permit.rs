@@ -98,7 +98,7 @@ mod tests {
         Principal {
             token,
             fingerprint,
-            role: None,
+            named_roles: None,
             acl: Acl::compile(&[], &[&policy]).into(),
             entity: None,
             mount: crate::mount::Mount::default(),

@@ -1,5 +1,7 @@
 //! The `{{identity.…}}` expressions of templated policies, and their values for an entity.
 
+use std::fmt;
+
 use crate::identity::{Alias, Identity, IdentityId, ResolvedEntity};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,6 +53,20 @@ impl Placeholder {
         if let Subject::AliasByMount(path) = &self.subject { Some(path) } else { None }
     }
 
+    /// Returns the key, if the placeholder refers to the metadata that each login writes to its alias.
+    #[must_use]
+    pub fn login_metadata_key(&self) -> Option<&str> {
+        match (&self.subject, &self.field) {
+            (Subject::AliasByAccessor(_) | Subject::AliasByMount(_), Field::Metadata(key)) => Some(key),
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub fn is_of_group(&self) -> bool {
+        matches!(self.subject, Subject::GroupById(_) | Subject::GroupByName(_))
+    }
+
     /// Returns the value, unless it is missing or empty. `mount_accessor` is the current accessor of
     /// [`Placeholder::mount_path`].
     #[must_use]
@@ -68,6 +84,26 @@ impl Placeholder {
                 .of_identity(groups.iter().find(|group| group.name.as_str().eq_ignore_ascii_case(name))?),
         };
         value.filter(|value| !value.is_empty())
+    }
+}
+
+impl fmt::Display for Placeholder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.subject {
+            Subject::Entity => write!(f, "identity.entity"),
+            Subject::AliasByAccessor(mount) | Subject::AliasByMount(mount) => {
+                write!(f, "identity.entity.aliases.{mount}")
+            }
+            Subject::GroupById(Some(id)) => write!(f, "identity.groups.ids.{id}"),
+            Subject::GroupById(None) => write!(f, "identity.groups.ids.(invalid)"),
+            Subject::GroupByName(name) => write!(f, "identity.groups.names.{name}"),
+        }?;
+        match &self.field {
+            Field::Id => write!(f, ".id"),
+            Field::Name => write!(f, ".name"),
+            Field::Metadata(key) => write!(f, ".metadata.{key}"),
+            Field::CustomMetadata(key) => write!(f, ".custom_metadata.{key}"),
+        }
     }
 }
 

@@ -11,63 +11,124 @@ use super::operation::{EVERYTHING, Folder};
 use super::prefix_table::PrefixTable;
 use super::rule_path::RulePath;
 use super::{Action, Rule};
-use crate::mount::BUILT_IN_MOUNT;
+use crate::auth::KvMount;
+use crate::mount::{BUILT_IN_MOUNT, KvVersion};
 
-/// Adds the combined rules of one or more roles.
-pub(super) fn add<'a>(rules: &mut AclBuilder, granted: impl Iterator<Item = &'a Rule>) {
-    let (mut names, mut prefixes) = (BTreeMap::new(), BTreeMap::new());
-    for Rule { action, path } in granted {
-        let (paths, path, rights) = match path.as_str().strip_suffix('*') {
-            Some(prefix) => (&mut prefixes, prefix, Permissions::of(*action).with_lists()),
-            None => (&mut names, path.as_str(), Permissions::of(*action)),
-        };
-        let all: &mut Permissions = paths.entry(Box::<str>::from(path)).or_default();
-        *all = all.union(&rights);
-    }
-    let prefixes = PrefixTable::with_inheritance(prefixes, |own: Permissions, shorter| own.union(shorter));
-    for (name, own) in names {
-        let rights = prefixes.longest(&name).map_or(own, |(_, enclosing)| own.union(enclosing));
-        // An exact rule also matches the folder of the same name, so it must keep `list` from the prefix rules.
-        let is_folder = prefixes.longest(&format!("{name}/")).is_some();
-        let rights = if is_folder { rights.with_lists() } else { rights };
-        rights.add_to(rules, |folder| RulePath::Exact([BUILT_IN_MOUNT, folder, &name].concat().into()));
-    }
-    for (prefix, rights) in prefixes.iter() {
-        rights.add_to(rules, |folder| RulePath::Prefix([BUILT_IN_MOUNT, folder, prefix].concat().into()));
+/// Adds the combined rules of one or more roles. A rule outside `mounts` and the built-in mount grants nothing.
+pub(super) fn add<'a>(
+    rules: &mut AclBuilder,
+    granted: &(impl Iterator<Item = &'a Rule> + Clone),
+    mounts: &[KvMount],
+) {
+    for (mount, layout) in layouts(mounts) {
+        let patterns = granted.clone().filter_map(|rule| Some((rule.action, rule.path.within(mount)?)));
+        let patterns: Vec<_> = patterns.filter(|(action, _)| layout.supports(*action)).collect();
+        for section in layout.sections() {
+            add_section(rules, mount, section, &patterns);
+        }
     }
 }
 
-/// The capabilities for each of [`Folder::ALL`].
-#[derive(Debug, Clone, Copy, Default)]
-struct Permissions([CapabilitySet; Folder::ALL.len()]);
-
-impl Permissions {
-    fn of(action: Action) -> Permissions {
-        Permissions(Folder::ALL.map(|folder| capabilities(action, folder)))
+fn add_section(rules: &mut AclBuilder, mount: &str, section: Section, patterns: &[(Action, &str)]) {
+    let (mut names, mut prefixes) = (BTreeMap::new(), BTreeMap::new());
+    for &(action, path) in patterns {
+        let (paths, path, granted) = match path.strip_suffix('*') {
+            Some(prefix) => (&mut prefixes, prefix, section.for_prefix(action)),
+            None => (&mut names, path, section.for_name(action)),
+        };
+        let all: &mut CapabilitySet = paths.entry(Box::<str>::from(path)).or_default();
+        *all = all.union(granted);
     }
-
-    fn union(self, other: &Permissions) -> Permissions {
-        let mut all = self;
-        for (capabilities, others) in all.0.iter_mut().zip(other.0) {
-            *capabilities = capabilities.union(others);
+    let prefixes = PrefixTable::with_inheritance(prefixes, |own: CapabilitySet, shorter| own.union(*shorter));
+    let enclosing = |name: &str| prefixes.longest(name).map(|(_, granted)| *granted).unwrap_or_default();
+    let path = |name: &str| Box::<str>::from([mount, section.path(), name].concat());
+    let list = CapabilitySet::from(Capability::List);
+    for (name, own) in names {
+        let granted = own.union(enclosing(&name));
+        // An exact rule also matches the folder of the same name, so it must keep `list` from the prefix rules.
+        let granted = if enclosing(&format!("{name}/")).allows(list) { granted.union(list) } else { granted };
+        if granted.allows_any() {
+            rules.add(RulePath::Exact(path(&name)), granted);
         }
-        all
     }
-
-    /// Adds `list` on the metadata path.
-    fn with_lists(self) -> Permissions {
-        let list = Folder::ALL.map(|folder| match folder {
-            Folder::Metadata => Capability::List.into(),
-            _ => CapabilitySet::default(),
-        });
-        self.union(&Permissions(list))
+    for (prefix, granted) in prefixes.iter().filter(|(_, granted)| granted.allows_any()) {
+        rules.add(RulePath::Prefix(path(prefix)), *granted);
     }
+}
 
-    fn add_to(&self, rules: &mut AclBuilder, path: impl Fn(&str) -> RulePath) {
-        for (folder, capabilities) in Folder::ALL.into_iter().zip(self.0) {
-            if capabilities.allows_any() {
-                rules.add(path(folder.path()), capabilities);
+impl Rule {
+    /// Returns why the rule grants nothing while `mounts` are enabled, or `None` if it has an effect.
+    #[must_use]
+    pub fn why_ineffective(&self, mounts: &[KvMount]) -> Option<&'static str> {
+        match layouts(mounts).find_map(|(mount, layout)| Some((self.path.within(mount)?, layout))) {
+            None => Some("no mount is enabled at this path"),
+            Some((names, _)) if names.starts_with('/') => Some("it was not saved as a full path"),
+            Some((_, layout)) => {
+                (!layout.supports(self.action)).then_some("rotate applies only in KV version 2 mounts")
             }
+        }
+    }
+}
+
+/// How a mount maps names to API paths.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Layout {
+    Kv(KvVersion),
+    Engine,
+}
+
+fn layouts(mounts: &[KvMount]) -> impl Iterator<Item = (&str, Layout)> {
+    let layout =
+        |mount: &KvMount| if mount.engine.is_some() { Layout::Engine } else { Layout::Kv(mount.version) };
+    let additional = mounts.iter().map(move |mount| (mount.path.as_str(), layout(mount)));
+    [(BUILT_IN_MOUNT, Layout::Kv(KvVersion::V2))].into_iter().chain(additional)
+}
+
+impl Layout {
+    /// Only KV v2 has a path that allows rotation and nothing else.
+    fn supports(self, action: Action) -> bool {
+        action != Action::Rotate || self == Layout::Kv(KvVersion::V2)
+    }
+
+    fn sections(self) -> Vec<Section> {
+        match self {
+            Layout::Kv(KvVersion::V2) => Folder::ALL.map(Section::Versioned).to_vec(),
+            Layout::Kv(KvVersion::V1) => vec![Section::Unversioned],
+            Layout::Engine => vec![Section::Engine],
+        }
+    }
+}
+
+/// A part of a mount's API in which each name has one path.
+#[derive(Clone, Copy)]
+enum Section {
+    Versioned(Folder),
+    Unversioned,
+    Engine,
+}
+
+impl Section {
+    fn path(self) -> &'static str {
+        if let Section::Versioned(folder) = self { folder.path() } else { "/" }
+    }
+
+    fn for_name(self, action: Action) -> CapabilitySet {
+        use Capability::{Create, Delete, List, Patch, Read, Update};
+        match (self, action) {
+            (Section::Versioned(folder), _) => capabilities(action, folder),
+            (Section::Engine, Action::Read) => CapabilitySet::of(&[List, Read]),
+            (Section::Engine, Action::Any) => CapabilitySet::of(&[Create, Delete, List, Patch, Read, Update]),
+            (Section::Unversioned | Section::Engine, _) => capabilities(action, Folder::Data),
+        }
+    }
+
+    /// Every action on a prefix of secret names includes listing them.
+    fn for_prefix(self, action: Action) -> CapabilitySet {
+        match self {
+            Section::Versioned(Folder::Metadata) | Section::Unversioned => {
+                self.for_name(action).union(Capability::List.into())
+            }
+            Section::Versioned(_) | Section::Engine => self.for_name(action),
         }
     }
 }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod full_paths;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;

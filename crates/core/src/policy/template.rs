@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use super::Policy;
 use super::placeholder::Placeholder;
 use super::rule_path::{RulePath, RulePathError};
 
@@ -30,6 +31,44 @@ pub(super) struct Template {
 /// Stands for a missing value. No rule or value contains a control character.
 const MISSING: char = '\0';
 
+/// Limits the backtracking over adjacent placeholders.
+const BINDING_STEPS_MAX: usize = 10_000;
+
+impl Policy {
+    /// Returns, for each templated rule that can match `path`, values with which it does. They extend `known`.
+    #[must_use]
+    pub fn values_matching<'a>(
+        &'a self,
+        path: &'a str,
+        known: &TemplateValues<'a>,
+    ) -> Vec<TemplateValues<'a>> {
+        let bound = self.rules().iter().filter_map(|(source, _)| match source {
+            PathSource::Template(template) => {
+                let (mut values, mut steps_left) = (known.clone(), BINDING_STEPS_MAX);
+                template.bind(0, path, &mut values, &mut steps_left).then_some(values)
+            }
+            PathSource::Fixed(_) => None,
+        });
+        bound.collect()
+    }
+}
+
+/// Removes the text between two placeholders from the start of `path`. The flags tell whether it begins and ends the rule,
+/// because `+` is a wildcard only as a whole segment.
+fn strip_text<'a>(text: &str, (is_first, is_last): (bool, bool), mut path: &'a str) -> Option<&'a str> {
+    let text = text.strip_prefix('/').filter(|_| is_first).unwrap_or(text);
+    let slashes = text.matches('/').count();
+    for (index, piece) in text.split('/').enumerate() {
+        if index > 0 {
+            path = path.strip_prefix('/')?;
+        }
+        let is_wildcard = piece == "+" && (index > 0 || is_first) && (index < slashes || is_last);
+        path =
+            if is_wildcard { path.trim_start_matches(|char| char != '/') } else { path.strip_prefix(piece)? };
+    }
+    Some(path)
+}
+
 impl PathSource {
     pub(super) fn parse(text: &str) -> Result<PathSource, RulePathError> {
         let Some((head, _)) = text.split_once("{{") else {
@@ -51,6 +90,39 @@ impl PathSource {
 impl Template {
     pub(super) fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
         self.parts.iter().map(|(_, placeholder)| placeholder)
+    }
+
+    /// Searches for values with which the parts from `index` on match `path`, and adds them to `values`.
+    fn bind<'a>(
+        &'a self,
+        index: usize,
+        path: &'a str,
+        values: &mut TemplateValues<'a>,
+        steps_left: &mut usize,
+    ) -> bool {
+        let Some((before, placeholder)) = self.parts.get(index) else {
+            return match self.end.strip_suffix('*') {
+                Some(prefix) => strip_text(prefix, (false, false), path).is_some(),
+                None => matches!(strip_text(&self.end, (false, true), path), Some("" | "/")),
+            };
+        };
+        let Some(path) = strip_text(before, (index == 0, false), path) else { return false };
+        if let Some(value) = values.get(placeholder).copied() {
+            return path
+                .strip_prefix(value)
+                .is_some_and(|rest| self.bind(index + 1, rest, values, steps_left));
+        }
+        let segment_bytes = path.find('/').unwrap_or(path.len());
+        for (value, rest) in (1..=segment_bytes).rev().filter_map(|end| path.split_at_checked(end)) {
+            let Some(left) = steps_left.checked_sub(1) else { break };
+            *steps_left = left;
+            values.insert(placeholder, value);
+            if self.bind(index + 1, rest, values, steps_left) {
+                return true;
+            }
+        }
+        values.remove(placeholder);
+        false
     }
 
     /// Returns the path with the values filled in. Otherwise returns, as the error, a pattern for all that it could mean.

@@ -30,8 +30,7 @@ impl Acl {
             Operation::UndeleteVersions | Operation::Restore => &[Create, Delete],
             Operation::Everything => return self.permits_unversioned(mount, name, EVERYTHING),
             Operation::List => {
-                let folder = name.as_str().trim_end_matches(|character| character != '/');
-                return self.can_list_in(mount, folder) && self.permits_unversioned(mount, name, Read.into());
+                return self.can_list_name(mount, name) && self.permits_unversioned(mount, name, Read.into());
             }
         };
         self.permits_unversioned(mount, name, CapabilitySet::of(needed))

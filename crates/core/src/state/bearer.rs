@@ -6,6 +6,8 @@ use super::rows::{Rows, StateFault};
 use super::table::{service_tokens, token_fingerprints, tokens};
 use crate::grant::GrantMac;
 use crate::limits::TOKEN_ANCESTORS_MAX;
+use crate::name::RoleName;
+use crate::policy_name::PolicyNames;
 use crate::service_token::{Accessor, ServiceToken, TokenParent};
 use crate::state::EncodeError;
 use crate::time::Timestamp;
@@ -14,7 +16,7 @@ use crate::token::{Token, TokenFingerprint, TokenRefusal};
 /// A named token or a service token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Bearer {
-    /// Issued by an admin, with a name and one role.
+    /// Issued by an admin, with a name.
     Named(Box<Token>),
     /// Issued by a login or by another token.
     Service(Box<ServiceToken>),
@@ -46,6 +48,24 @@ impl Bearer {
         match self {
             Bearer::Named(token) => Ok(token.mac_input()),
             Bearer::Service(token) => token.grant.mac_input(),
+        }
+    }
+
+    /// The token's own roles, without those of its entity and groups.
+    #[must_use]
+    pub fn roles(&self) -> &[RoleName] {
+        match self {
+            Bearer::Named(token) => &token.permissions.roles,
+            Bearer::Service(token) => &token.grant.roles,
+        }
+    }
+
+    /// The token's own policies, without those of its entity and groups.
+    #[must_use]
+    pub fn policies(&self) -> &PolicyNames {
+        match self {
+            Bearer::Named(token) => &token.permissions.policies,
+            Bearer::Service(token) => &token.grant.policies,
         }
     }
 

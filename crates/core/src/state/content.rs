@@ -111,6 +111,8 @@ pub fn walk<E: From<StateFault>>(
     rows: &dyn Rows,
     visit: &mut dyn FnMut(ContentRecord) -> Result<(), E>,
 ) -> Result<(), E> {
+    // Records leave the vault from here, so they must stay sealed.
+    let rows = &super::sealed::AsStored(rows);
     walk_grants(rows, visit)?;
     access_content::walk(rows, &mut |record| visit(ContentRecord::Access(Box::new(record))))?;
     walk_secrets(rows, visit)?;
@@ -153,7 +155,7 @@ fn walk_secrets<E: From<StateFault>>(
 }
 
 /// Returns a secret, its history and its versions.
-pub(super) fn records_of_secret(rows: &dyn Rows, secret: &Secret) -> Result<Vec<ContentRecord>, StateFault> {
+pub fn records_of_secret(rows: &dyn Rows, secret: &Secret) -> Result<Vec<ContentRecord>, StateFault> {
     let mut records = Vec::new();
     one_secret(rows, secret, &mut |record| {
         records.push(record);
@@ -229,7 +231,7 @@ pub(super) fn put_token(rows: &mut dyn RowsMut, token: &Token) -> Result<(), Sta
     match tokens::get(rows, &token.name)? {
         Some(old) => {
             token_fingerprints::remove(rows, &old.fingerprint, &old.name)?;
-            role_tokens::remove(rows, &old.role, &old.name)?;
+            role_tokens::remove(rows, &old)?;
             if old.fingerprint != token.fingerprint {
                 let gone_at = token.created_at;
                 service_token_children::orphan(rows, TokenParent::Named(old.fingerprint), gone_at)?;
@@ -240,7 +242,7 @@ pub(super) fn put_token(rows: &mut dyn RowsMut, token: &Token) -> Result<(), Sta
     tokens::put(rows, token)?;
     token_fingerprints::put(rows, &token.fingerprint, &token.name)?;
     match token.revoked_at {
-        None => role_tokens::put(rows, &token.role, &token.name),
+        None => role_tokens::put(rows, token),
         Some(at) => service_token_children::orphan(rows, TokenParent::Named(token.fingerprint), at),
     }
 }

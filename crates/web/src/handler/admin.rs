@@ -2,13 +2,13 @@
 //! as in the APIs. A page is selected by its query, because names may contain any character.
 
 pub(crate) mod auth_entry;
+mod auth_forms;
 pub(crate) mod auth_method;
 mod edits;
 pub(crate) mod engine;
 pub(crate) mod group;
 pub(crate) mod kv_mount;
 pub(super) mod links;
-mod method_config;
 pub(crate) mod password;
 pub(crate) mod person;
 pub(crate) mod setup;
@@ -21,14 +21,20 @@ use hyperion_vault_pipeline::Call;
 use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::response::{render_mode, render_view};
 use crate::session::User;
-use crate::view::{AdminPage, Block, Confirmed, Input, InputForm, Link, Row, Table};
+use crate::view::{AdminPage, Block, Confirmed, Input, InputForm, Link, LinkStyle, Row, Table};
 use edits::Edits;
 
 /// Rows per page of a table.
 const PAGE_ROWS: usize = 50;
 
 impl AdminPage {
-    fn new(user: &User, call: &Call, parent: Link, title: impl Into<String>, address: String) -> AdminPage {
+    pub(super) fn new(
+        user: &User,
+        call: &Call,
+        parent: Link,
+        title: impl Into<String>,
+        address: String,
+    ) -> AdminPage {
         let (links, actions, blocks) = (Vec::new(), Vec::new(), Vec::new());
         AdminPage {
             frame: user.frame(call),
@@ -51,7 +57,7 @@ impl AdminPage {
         self.actions.push(Confirmed { label, name, value: String::new(), question, consequence });
     }
 
-    fn respond(&self, call: &Call) -> HandlerResult {
+    pub(super) fn respond(&self, call: &Call) -> HandlerResult {
         render_view(StatusCode::OK, self, render_mode(&call.headers))
     }
 
@@ -67,14 +73,19 @@ impl AdminPage {
 impl Table {
     /// Keeps the page of rows that starts at `from`, and links to the next page of the table at `address`.
     pub(super) fn paged(mut self, from: Option<&str>, address: &str) -> Table {
-        let from = from.and_then(|from| from.parse().ok()).unwrap_or(0).min(self.rows.len());
-        if self.rows.len() > from + PAGE_ROWS {
-            let sign = if address.contains('?') { '&' } else { '?' };
-            self.links.insert(0, Link::new("Next page", format!("{address}{sign}from={}", from + PAGE_ROWS)));
-        }
-        self.rows = self.rows.into_iter().skip(from).take(PAGE_ROWS).collect();
-        self
+        let (rows, next) = page_of(self.rows, from, address);
+        self.links.extend(next);
+        Table { rows, ..self }
     }
+}
+
+/// Returns the page of `items` that starts at `from`, and a link to the next page at `address`.
+pub(super) fn page_of<T>(items: Vec<T>, from: Option<&str>, address: &str) -> (Vec<T>, Option<Link>) {
+    let from = from.and_then(|from| from.parse().ok()).unwrap_or(0).min(items.len());
+    let (end, sign) = (from + PAGE_ROWS, if address.contains('?') { '&' } else { '?' });
+    let next = (items.len() > end)
+        .then(|| Link::new("Next page", format!("{address}{sign}from={end}")).styled(LinkStyle::MoreRows));
+    (items.into_iter().skip(from).take(PAGE_ROWS).collect(), next)
 }
 
 impl Row {

@@ -21,7 +21,7 @@ use crate::response::{render_mode, render_view, resource_url};
 use crate::session::User;
 use crate::view::{Field, Grants, Role};
 
-const LIST: &str = "/ui/access?show=policies";
+const LIST: &str = "/ui/access?show=permissions";
 const EVERYTHING: &str = "# This policy grants full access.\n";
 /// Initial text of a new policy.
 const EXAMPLE: &str = "path \"secret/data/team/*\" {\n  capabilities = [\"read\"]\n}\n";
@@ -61,7 +61,7 @@ impl WebUi {
         Ok(Acl::compile(&[], &[&policy]))
     }
 
-    fn policy_text(&self, user: &User, name: &str) -> Result<String, HandlerError> {
+    pub(super) fn policy_text(&self, user: &User, name: &str) -> Result<String, HandlerError> {
         let permit = user.principal.permit(ReadPolicy(parse_name(name)?.into()))?;
         let text = self.policies.read(&permit)?;
         Ok(text.ok_or(AppError::NotFound("no such policy"))?)
@@ -173,7 +173,7 @@ fn policy(user: &User, existing: Option<String>, text: Field, call: &Call) -> Ro
         name: Field::new(existing.clone().unwrap_or_default()),
         existing,
         problem: None,
-        warning: call.reads_without_token().then_some(tokenless_reads::WARNING),
+        warnings: Vec::from_iter(call.reads_without_token().then(|| tokenless_reads::WARNING.to_owned())),
         description: Field::default(),
         grants: Grants::Policy(text),
         revision: String::new(),

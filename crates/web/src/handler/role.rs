@@ -6,7 +6,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::roles::{NewRole, revision_of};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{self, Action, PathPattern};
+use hyperion_vault_core::policy::{self, Action, FullPatternError, PathPattern};
 use hyperion_vault_core::secret::Description;
 use hyperion_vault_core::token::Token;
 use hyperion_vault_pipeline::Call;
@@ -20,7 +20,7 @@ use crate::response::{render_mode, render_view, resource_url};
 use crate::session::User;
 use crate::view::{Field, Grants, Holders, Role, Rule};
 
-const ROLES: &str = "/ui/access?show=roles";
+const ROLES: &str = "/ui/access?show=permissions";
 const HOLDERS_MAX: usize = 50;
 
 pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -74,7 +74,8 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         call.audit.set_action(AuditAction::RoleRead, 200);
         return render_view(StatusCode::OK, &role, render_mode(&call.headers));
     }
-    let Some(rules) = rules(&mut role.grants) else {
+    let stored_rules = ui.roles.read(user.admin()?, &name, &mut call.audit)?.rules;
+    let Some(rules) = rules(&mut role.grants, &stored_rules) else {
         return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers));
     };
     match ui.roles.edit_rules(user.admin()?, name.clone(), (rules, &role.revision), &mut call.audit).await {
@@ -104,6 +105,10 @@ fn describe(grants: &Grants) -> String {
 }
 
 impl WebUi {
+    pub(super) fn role_names(&self, user: &User) -> Result<Vec<String>, AppError> {
+        Ok(self.roles.list(user.admin()?)?.iter().map(|role| role.name.to_string()).collect())
+    }
+
     /// Returns `None` unless the user is an admin.
     pub(super) async fn holders(&self, user: &User, grant: &Grant) -> Result<Option<Holders>, AppError> {
         let Ok(permit) = user.admin() else { return Ok(None) };
@@ -135,7 +140,7 @@ fn parse_name(call: &mut Call) -> Result<RoleName, AppError> {
 async fn existing(ui: &WebUi, user: &User, call: &mut Call) -> Result<Role, HandlerError> {
     let name = parse_name(call)?;
     let role = ui.roles.read(user.admin()?, &name, &mut call.audit)?;
-    let is_blocking = |token: &Token| token.role == name && token.revoked_at.is_none();
+    let is_blocking = |token: &Token| token.permissions.roles.contains(&name) && token.revoked_at.is_none();
     let blocks_deletion = ui.tokens.list(user.admin()?)?.iter().any(is_blocking);
     let holders = ui.holders(user, &Grant::Role(name.clone())).await?;
     let rule = |rule: &policy::Rule| Rule {
@@ -152,6 +157,7 @@ async fn existing(ui: &WebUi, user: &User, call: &mut Call) -> Result<Role, Hand
             Grants::Rules(role.rules.iter().map(rule).collect())
         },
         revision: revision_of(&role),
+        warnings: ui.roles.warnings(&role)?.iter().map(|text| sentence(text)).collect(),
         holders: holders.map(|holders| Holders { blocks_deletion, ..holders }),
         may_change: !role.is_built_in(),
         ..blank(user, Vec::new(), call)
@@ -163,7 +169,7 @@ fn blank(user: &User, rules: Vec<Rule>, call: &Call) -> Role {
         frame: user.frame(call),
         existing: None,
         problem: None,
-        warning: None,
+        warnings: Vec::new(),
         name: Field::default(),
         description: Field::default(),
         grants: Grants::Rules(rules),
@@ -209,25 +215,38 @@ fn new_role(role: &mut Role) -> Option<NewRole> {
     role.name.error = name.as_ref().err().map(|error| sentence(&format!("name {error}")));
     let description = Description::parse(&role.description.value);
     role.description.error = description.as_ref().err().map(|error| sentence(&error.to_string()));
-    let rules = rules(&mut role.grants)?;
+    let rules = rules(&mut role.grants, &[])?;
     let description = description.ok()?;
     let description = Some(description).filter(|text| !text.as_str().is_empty());
     Some(NewRole { name: name.ok()?, description, is_admin: false, rules })
 }
 
 /// Parses the rules, dropping those with an empty path. Returns `None` if any is invalid.
-fn rules(grants: &mut Grants) -> Option<Vec<policy::Rule>> {
+fn rules(grants: &mut Grants, stored: &[policy::Rule]) -> Option<Vec<policy::Rule>> {
     let Grants::Rules(rules) = grants else { return Some(Vec::new()) };
     rules.retain(|rule| !rule.path.value.is_empty());
     let mut parsed = Vec::with_capacity(rules.len());
     for rule in rules.iter_mut() {
-        match (Action::parse(&rule.action), PathPattern::parse(&rule.path.value)) {
+        match (Action::parse(&rule.action), parse_path(rule, stored)) {
             (Some(action), Ok(path)) => parsed.push(policy::Rule { action, path }),
             (_, Err(error)) => rule.path.error = Some(sentence(&format!("path {error}"))),
             (None, Ok(_)) => rule.path.error = Some("Select an action.".to_owned()),
         }
     }
     (parsed.len() == rules.len()).then_some(parsed)
+}
+
+/// A stored rule on names that begins with a slash matches nothing. Saving it again must not make it a full path.
+fn parse_path(rule: &Rule, stored: &[policy::Rule]) -> Result<PathPattern, FullPatternError> {
+    let text = rule.path.value.as_str();
+    let mut same = stored.iter().filter(|stored| stored.path.as_str().trim() == text);
+    let is_full = same.clone().all(|stored| stored.path.is_full())
+        || same.any(|stored| stored.path.is_full() && stored.action.as_str() == rule.action);
+    if is_full && text.starts_with('/') {
+        PathPattern::parse_full(text)
+    } else {
+        Ok(PathPattern::parse(text)?)
+    }
 }
 
 #[cfg(test)]
@@ -238,9 +257,9 @@ mod tests {
     fn rejects_invalid_paths_and_skips_empty_ones() {
         let rule = |path: &str| Rule { action: "read".to_owned(), path: Field::new(path) };
         let mut grants = Grants::Rules(vec![rule("a/*"), rule("")]);
-        assert_eq!(rules(&mut grants).map(|rules| rules.len()), Some(1));
+        assert_eq!(rules(&mut grants, &[]).map(|rules| rules.len()), Some(1));
         let mut grants = Grants::Rules(vec![rule("a/*"), rule("a/*/b")]);
-        assert!(rules(&mut grants).is_none());
+        assert!(rules(&mut grants, &[]).is_none());
         assert!(
             matches!(&grants, Grants::Rules(rules) if rules.iter().any(|rule| rule.path.error.is_some()))
         );

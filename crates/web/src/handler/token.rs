@@ -5,7 +5,8 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::tokens::NewToken;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::limits::TOKEN_ALLOWED_IPS_MAX;
-use hyperion_vault_core::name::{RoleName, TokenName};
+use hyperion_vault_core::name::TokenName;
+use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
@@ -15,7 +16,7 @@ use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::response::{render_mode, render_view};
 use crate::session::User;
-use crate::view::{Field, IssueToken, IssuedToken, Plaintext};
+use crate::view::{Field, Input, IssueToken, IssuedToken, Plaintext};
 
 /// Default lifetime, so that a non-expiring token requires an explicit choice.
 const DEFAULT_LIFETIME: Seconds = Seconds::new(90 * 86_400);
@@ -30,11 +31,12 @@ pub(crate) async fn issue(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let form = user.form(call).await?;
     let mut issue = IssueToken {
         name: Field::new(form.text("name").trim()),
-        role: Field::new(form.text("role")),
         lifetime: form.seconds("life"),
         from: Field::new(form.text("from").trim()),
         ..blank(ui, &user, call)?
     };
+    issue.roles.field = Field::new(chosen(&form, "role").join("\n"));
+    issue.policies.field = Field::new(chosen(&form, "policy").join("\n"));
     let name = match TokenName::parse(&issue.name.value) {
         Ok(name) => name,
         Err(error) => {
@@ -60,6 +62,16 @@ pub(crate) async fn issue(ui: &WebUi, call: &mut Call) -> HandlerResult {
     }
 }
 
+/// Reads checkboxes, or the text area that replaces many of them.
+fn chosen(form: &Form, key: &str) -> Vec<String> {
+    form.all(key)
+        .flat_map(str::lines)
+        .map(str::trim)
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect()
+}
+
 /// Splits a list of addresses on commas and whitespace.
 fn addresses(input: &str) -> impl Iterator<Item = &str> {
     input.split([',', ' ', '\n', '\t']).filter(|range| !range.is_empty())
@@ -82,27 +94,24 @@ async fn issue_token(
     call: &mut Call,
 ) -> Result<IssuedToken, HandlerError> {
     let permit = user.admin()?;
-    let role = RoleName::parse(form.text("role"));
-    let role = role.map_err(|_| AppError::Invalid("choose a role".to_owned()))?;
+    let permissions =
+        Permissions::parse(&chosen(form, "role"), &chosen(form, "policy")).map_err(AppError::from)?;
     let from: Vec<String> = addresses(form.text("from")).map(str::to_owned).collect();
     let lifetime = Some(form.seconds("life")).filter(|lifetime| *lifetime > Seconds::ZERO);
-    let new = NewToken::parse(name.clone(), role, lifetime, Some(from).filter(|from| !from.is_empty()))?;
+    let new =
+        NewToken::parse(name.clone(), permissions, lifetime, Some(from).filter(|from| !from.is_empty()))?;
     let token = ui.tokens.issue(permit, new, &mut call.audit).await?;
     let token = Plaintext::new(Zeroizing::new(token.as_bytes().to_vec()));
     Ok(IssuedToken { name: name.to_string(), token })
 }
 
 fn blank(ui: &WebUi, user: &User, call: &Call) -> Result<IssueToken, HandlerError> {
-    let roles = ui.roles.list(user.admin()?)?;
-    let roles: Vec<String> = roles.iter().map(|role| role.name.to_string()).collect();
-    // Never preselect the `admin` role.
-    let first = roles.iter().find(|name| *name != "admin").cloned().unwrap_or_default();
     Ok(IssueToken {
         frame: user.frame(call),
         problem: None,
         name: Field::default(),
-        role: Field::new(first),
-        roles,
+        roles: Input::choices("role", "Roles", &ui.role_names(user)?, Vec::new()),
+        policies: Input::choices("policy", "Policies", &ui.assignable_policies(user), Vec::new()),
         lifetime: DEFAULT_LIFETIME,
         from: Field::default(),
         issued: None,

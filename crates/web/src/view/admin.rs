@@ -1,4 +1,4 @@
-//! View model for the pages that manage people, groups, auth methods, mounts, engines and shares. Each is a list of
+//! View model for the pages that manage people, groups, auth methods, mounts and shares. Each is a list of
 //! blocks.
 
 use std::borrow::Cow;
@@ -33,22 +33,16 @@ pub enum Block {
     Table(Table),
     /// Text to copy.
     Value(Plaintext),
-    /// Text to copy that is not secret.
-    Code {
-        title: String,
-        text: String,
-    },
-    /// Each link, after whether it is the current page.
-    Tabs(Vec<(bool, Link)>),
-    Lookup(Lookup),
+    /// Shown next to the other blocks.
+    Aside(Panel),
 }
 
-/// A form that opens `address` with the query parameters `show` and `name`.
+/// A short list in the side column.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Lookup {
-    pub label: &'static str,
-    pub address: String,
-    pub show: &'static str,
+pub struct Panel {
+    pub title: &'static str,
+    /// Each with a line of explanation, which may be empty.
+    pub items: Vec<(Link, String)>,
 }
 
 /// Plain text if there is no address.
@@ -56,17 +50,48 @@ pub struct Lookup {
 pub struct Link {
     pub text: String,
     pub address: Option<String>,
+    pub style: LinkStyle,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkStyle {
+    Text,
+    Code,
+    Badge,
+    Warning,
+    /// The name of a role or policy, with its kind.
+    Grant(&'static str),
+    /// Leads to more rows, and is shown below its table.
+    MoreRows,
 }
 
 impl Link {
     #[must_use]
     pub fn new(text: impl Into<String>, address: impl Into<String>) -> Link {
-        Link { text: text.into(), address: Some(address.into()) }
+        Link::optional(text, Some(address.into()))
     }
 
     #[must_use]
     pub fn plain(text: impl Into<String>) -> Link {
-        Link { text: text.into(), address: None }
+        Link::optional(text, None)
+    }
+
+    #[must_use]
+    pub fn optional(text: impl Into<String>, address: Option<String>) -> Link {
+        Link { text: text.into(), address, style: LinkStyle::Text }
+    }
+
+    #[must_use]
+    pub fn styled(self, style: LinkStyle) -> Link {
+        Link { style, ..self }
+    }
+
+    pub(super) fn is_text(&self) -> bool {
+        self.style == LinkStyle::Text
+    }
+
+    pub(super) fn is_more_rows(&self) -> bool {
+        self.style == LinkStyle::MoreRows
     }
 }
 
@@ -77,7 +102,7 @@ pub struct Table {
     pub rows: Vec<Row>,
     /// Shown if there are no rows.
     pub empty: &'static str,
-    /// Shown as buttons below the rows, such as the next page.
+    /// Shown as buttons next to the title, except for [`LinkStyle::MoreRows`].
     pub links: Vec<Link>,
 }
 
@@ -135,6 +160,15 @@ impl Input {
     }
 }
 
+impl AdminPage {
+    fn panels(&self) -> Vec<&Panel> {
+        self.blocks
+            .iter()
+            .filter_map(|block| if let Block::Aside(panel) = block { Some(panel) } else { None })
+            .collect()
+    }
+}
+
 impl Framed for AdminPage {
     const SECTION: Section = Section::Access;
 
@@ -144,9 +178,6 @@ impl Framed for AdminPage {
 
     fn section(&self) -> Section {
         match self.parent.address.as_deref() {
-            _ if ["/ui/engines", "/ui/leases/"].iter().any(|start| self.address.starts_with(start)) => {
-                Section::Engines
-            }
             Some("/ui/share") => Section::Share,
             Some("/ui/secrets/") => Section::Secrets,
             _ => Self::SECTION,

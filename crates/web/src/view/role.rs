@@ -21,7 +21,7 @@ pub struct Role {
     /// The stored name, or `None` when creating a role or policy.
     pub existing: Option<String>,
     pub problem: Option<String>,
-    pub warning: Option<&'static str>,
+    pub warnings: Vec<String>,
     pub name: Field,
     pub description: Field,
     pub grants: Grants,

@@ -7,11 +7,11 @@ use hyperion_vault_core::time::Seconds;
 
 use super::frame::{self, Framed, Section};
 use super::periods::{self, Period};
-use super::{Field, Frame, Plaintext};
+use super::{Field, Frame, Input, Plaintext};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
-/// `GET /ui/new-token`. Posts `name`, `role`, `life` (seconds, 0 for no expiry) and `from` (addresses separated by
+/// `GET /ui/new-token`. Posts `name`, each `role` and `policy`, `life` (seconds, 0 for no expiry) and `from` (addresses separated by
 /// commas or spaces) to the same URL. The response displays the token.
 #[derive(Template)]
 #[template(path = "token.html", blocks = ["part"])]
@@ -19,8 +19,8 @@ pub struct IssueToken {
     pub frame: Frame,
     pub problem: Option<String>,
     pub name: Field,
-    pub role: Field,
-    pub roles: Vec<String>,
+    pub roles: Input,
+    pub policies: Input,
     pub lifetime: Seconds,
     pub from: Field,
     pub issued: Option<IssuedToken>,
@@ -33,10 +33,6 @@ pub struct IssuedToken {
 }
 
 impl IssueToken {
-    fn is_selected(&self, role: &str) -> bool {
-        self.role.value == role
-    }
-
     fn lifetimes(&self) -> Vec<Period> {
         periods::choice(periods::TOKEN_LIFETIMES, self.lifetime, "never")
     }

@@ -1,5 +1,5 @@
 use hyperion_vault_web::view::{
-    AdminPage, Block, Confirmed, Field, Input, InputForm, InputKind, Link, Row, Table,
+    AdminPage, Block, Confirmed, Field, Input, InputForm, InputKind, Link, LinkStyle, Panel, Row, Table,
 };
 
 use super::{Sample, Text, frame, plain, sample, strings};
@@ -34,6 +34,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
                 ("Groups", vec![link(text, "support", "/ui/group?name=support")]),
                 ("Policies", Vec::new()),
             ]),
+            Block::Aside(panel(text)),
             Block::Table(table(text)),
             Block::Table(Table { rows: Vec::new(), ..table(text) }),
             Block::Form(InputForm { title: "Settings", inputs, button: ("save", "Save") }),
@@ -46,7 +47,14 @@ pub(super) fn link(text: Text, name: &str, address: &str) -> Link {
     Link::new(text(name), text(address))
 }
 
-fn confirmed(text: Text) -> Confirmed {
+pub(super) fn panel(text: Text) -> Panel {
+    Panel {
+        title: "Auth methods",
+        items: vec![(link(text, "oidc/", "/ui/auth-method?path=oidc"), text("Staff"))],
+    }
+}
+
+pub(super) fn confirmed(text: Text) -> Confirmed {
     let [value, question, consequence] = ["7f3a", "Revoke it?", "It stops working."].map(text);
     Confirmed { label: "Revoke", name: "revoke", value, question, consequence }
 }
@@ -64,6 +72,6 @@ pub(super) fn table(text: Text) -> Table {
         columns: &["Name", "Roles", "Revoke"],
         rows: vec![row("userpass/external-auditor"), row("oidc/platform-oncall")],
         empty: "There are no users.",
-        links: vec![link(text, "Next page", "/ui/access?from=50")],
+        links: vec![link(text, "Next page", "/ui/access?from=50").styled(LinkStyle::MoreRows)],
     }
 }

@@ -146,7 +146,7 @@ fn log_in(vault: &Vault) -> Output {
 async fn lists_and_revokes_service_tokens() {
     let vault = with_userpass(&[], json!({})).await;
     expect_code(&log_in(&vault), 0, "logged in");
-    expect_code(&run(&vault, &["token", "list"]), 0, "`token list --given`");
+    expect_code(&run(&vault, &["token", "list"]), 0, "userpass/eve");
     let listed = run(&vault, &["token", "list", "--given", "--json"]);
     let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
     assert_eq!(

@@ -124,7 +124,7 @@ impl Vault {
         let fingerprint = fingerprint(byte);
         self.run(Command::IssueToken(IssueToken {
             name: TokenName::parse(name).unwrap(),
-            role: RoleName::parse("admin").unwrap(),
+            permissions: RoleName::parse("admin").unwrap().into(),
             fingerprint,
             allowed_ips: None,
             expires_at: None,
@@ -213,6 +213,7 @@ fn grant(accessor: Accessor) -> TokenGrant {
         token_role: None,
         groups: None,
         unmapped_groups: None,
+        sealed: None,
         entity: None,
         max_ttl: None,
     }

@@ -11,10 +11,8 @@ use crate::name::{RoleName, TokenName};
 use crate::policy::ADMIN_ROLE;
 use crate::state::command::IssueToken;
 use crate::state::feature_level::KNOWN_TOKENS_SINCE;
-use crate::state::table::{
-    bootstraps, meta, revocation_list, revocations, roles, token_fingerprints, tokens,
-};
-use crate::state::{Outcome, Refusal, Rows, RowsMut, StateFault, find_bearer};
+use crate::state::table::{bootstraps, meta, revocation_list, revocations, token_fingerprints, tokens};
+use crate::state::{Bearer, Outcome, Refusal, Rows, RowsMut, StateFault, find_bearer, owners};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
 
@@ -68,7 +66,7 @@ pub(super) fn admin_token(
     mac: Option<GrantMac>,
 ) -> Option<IssueToken> {
     let (name, role) = (TokenName::parse(name).ok()?, RoleName::parse(ADMIN_ROLE).ok()?);
-    Some(IssueToken { name, role, fingerprint, allowed_ips: None, expires_at: None, mac })
+    Some(IssueToken { name, permissions: role.into(), fingerprint, allowed_ips: None, expires_at: None, mac })
 }
 
 /// Whether the fingerprint belongs to a stored or revoked token.
@@ -82,7 +80,7 @@ pub(super) fn is_known(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Resul
 /// Whether any unexpired, unrevoked named token has an admin role.
 pub fn live_admin_exists(rows: &dyn Rows, now: Timestamp) -> Result<bool, StateFault> {
     for token in tokens::all(rows)? {
-        if token.is_live(now) && roles::get(rows, &token.role)?.is_some_and(|role| role.is_admin) {
+        if token.is_live(now) && owners::is_root(rows, &Bearer::Named(Box::new(token)))? {
             return Ok(true);
         }
     }

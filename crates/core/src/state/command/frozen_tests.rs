@@ -66,7 +66,7 @@ impl Cluster {
         cluster.run(Command::Bootstrap(Bootstrap { fingerprint: fingerprint(0), mac: None }));
         cluster.run(Command::IssueToken(IssueToken {
             name: TokenName::parse("me").unwrap(),
-            role: RoleName::parse("admin").unwrap(),
+            permissions: RoleName::parse("admin").unwrap().into(),
             fingerprint: fingerprint(1),
             allowed_ips: None,
             expires_at: None,

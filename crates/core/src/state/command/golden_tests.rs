@@ -217,7 +217,7 @@ fn one_record_of_each_kind() -> Vec<ContentRecord> {
     let token = Token {
         name: TokenName::parse("t").unwrap(),
         fingerprint: fingerprint(1),
-        role: role.name.clone(),
+        permissions: role.name.clone().into(),
         created_at: at,
         last_used_at: Some(at),
         revoked_at: Some(at),
@@ -333,7 +333,7 @@ fn level_8_additions() -> Vec<Proposal> {
     let token = TokenName::parse("bot").unwrap();
     let issue = IssueToken {
         name: token.clone(),
-        role: RoleName::parse("ops").unwrap(),
+        permissions: RoleName::parse("ops").unwrap().into(),
         fingerprint: fingerprint(2),
         allowed_ips: None,
         expires_at: None,
@@ -438,7 +438,7 @@ fn level_1_commands() -> Vec<Command> {
         Command::DeleteRole(DeleteRole { name: role.clone() }),
         Command::IssueToken(IssueToken {
             name: token.clone(),
-            role,
+            permissions: role.into(),
             fingerprint: fingerprint(2),
             allowed_ips: Some(vec!["10.0.0.0/8".to_owned()]),
             expires_at: Some(at),
@@ -450,6 +450,7 @@ fn level_1_commands() -> Vec<Command> {
         }),
         Command::InstallIntegrityKey(InstallIntegrityKey {
             key: WrappedIntegrityKey {
+                ring: None,
                 kms_key_id: "local:k".to_owned(),
                 wrapped: vec![5; 8],
                 wrapped_rotation_at: None,

@@ -40,6 +40,7 @@ fn initialized() -> Table {
 
 fn install() -> Command {
     let key = WrappedIntegrityKey {
+        ring: None,
         kms_key_id: "k".to_owned(),
         wrapped: vec![1, 2],
         wrapped_rotation_at: None,
@@ -64,7 +65,7 @@ fn create_role() -> CreateRole {
 fn issue_token() -> IssueToken {
     IssueToken {
         name: TokenName::parse("bot").unwrap(),
-        role: ops(),
+        permissions: ops().into(),
         fingerprint: fingerprint(1),
         allowed_ips: Some(vec!["10.0.0.0/8".to_owned(), "::1".to_owned()]),
         expires_at: Some(Timestamp::from_unix_ms(9_000)),
@@ -187,7 +188,7 @@ fn mac_inputs_are_distinct() {
         IssueToken { allowed_ips: Some(vec![]), ..token.clone() },
         IssueToken { allowed_ips: Some(vec!["10.0.0.0/8::1".to_owned()]), ..token.clone() },
         IssueToken { fingerprint: fingerprint(2), ..token.clone() },
-        IssueToken { role: RoleName::parse("admin").unwrap(), ..token.clone() },
+        IssueToken { permissions: RoleName::parse("admin").unwrap().into(), ..token.clone() },
         IssueToken { name: TokenName::parse("bo").unwrap(), ..token },
     ];
     let mut all: Vec<_> =

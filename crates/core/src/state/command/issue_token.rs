@@ -4,7 +4,8 @@ use minicbor::{Decode, Encode};
 
 use crate::grant::{self, GrantMac};
 use crate::limits::TOKENS_MAX;
-use crate::name::{RoleName, TokenName};
+use crate::name::TokenName;
+use crate::permissions::Permissions;
 use crate::service_token::TokenParent;
 use crate::state::table::{meta, role_tokens, roles, service_token_children, token_fingerprints, tokens};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
@@ -16,7 +17,7 @@ pub struct IssueToken {
     #[n(0)]
     pub name: TokenName,
     #[n(1)]
-    pub role: RoleName,
+    pub permissions: Permissions,
     #[n(2)]
     pub fingerprint: TokenFingerprint,
     /// At most `TOKEN_ALLOWED_IPS_MAX` entries. `None` allows any address.
@@ -35,7 +36,7 @@ impl IssueToken {
     #[must_use]
     pub fn mac_input(&self) -> Vec<u8> {
         let allowed_ips = self.allowed_ips.as_deref();
-        grant::token_mac_input(&self.name, &self.fingerprint, &self.role, self.expires_at, allowed_ips)
+        grant::token_mac_input(&self.name, &self.fingerprint, &self.permissions, self.expires_at, allowed_ips)
     }
 
     pub(in crate::state) fn apply(
@@ -53,8 +54,10 @@ impl IssueToken {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        if roles::get(rows, &self.role)?.is_none() {
-            return Ok(Refusal::RoleNotFound.outcome());
+        for role in &self.permissions.roles {
+            if roles::get(rows, role)?.is_none() {
+                return Ok(Refusal::RoleNotFound.outcome());
+            }
         }
         match tokens::get(rows, &self.name)? {
             Some(token) if token.revoked_at.is_none() => Ok(Refusal::TokenExists.outcome()),
@@ -73,7 +76,7 @@ impl IssueToken {
         match tokens::get(rows, &self.name)? {
             Some(old) => {
                 token_fingerprints::remove(rows, &old.fingerprint, &old.name)?;
-                role_tokens::remove(rows, &old.role, &old.name)?;
+                role_tokens::remove(rows, &old)?;
                 service_token_children::orphan(rows, TokenParent::Named(old.fingerprint), now)?;
             }
             None => meta::count(rows, |counts| counts.tokens += 1)?,
@@ -81,7 +84,7 @@ impl IssueToken {
         let token = Token { is_marked, ..self.token(now) };
         tokens::put(rows, &token)?;
         token_fingerprints::put(rows, &token.fingerprint, &token.name)?;
-        role_tokens::put(rows, &token.role, &token.name)?;
+        role_tokens::put(rows, &token)?;
         Ok(Effect::Token(Box::new(token)).outcome())
     }
 
@@ -89,7 +92,7 @@ impl IssueToken {
         Token {
             name: self.name.clone(),
             fingerprint: self.fingerprint,
-            role: self.role.clone(),
+            permissions: self.permissions.clone(),
             created_at: now,
             last_used_at: None,
             revoked_at: None,

@@ -41,7 +41,7 @@ impl RemoveStaleTokens {
 fn remove(token: &Token, since: Timestamp, now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     tokens::remove(rows, &token.name)?;
     token_fingerprints::remove(rows, &token.fingerprint, &token.name)?;
-    role_tokens::remove(rows, &token.role, &token.name)?;
+    role_tokens::remove(rows, token)?;
     service_token_children::orphan(rows, TokenParent::Named(token.fingerprint), now)?;
     meta::count(rows, |counts| counts.tokens = counts.tokens.saturating_sub(1))?;
     // An expired token is also expired in every backup.

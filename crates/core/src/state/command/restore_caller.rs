@@ -73,11 +73,7 @@ fn name_of(bearer: &Bearer) -> Option<TokenName> {
 
 /// Returns the token's roles, skipping any that don't exist.
 fn token_roles(bearer: &Bearer, rows: &dyn Rows) -> Result<Vec<Role>, StateFault> {
-    let names = match bearer {
-        Bearer::Named(token) => std::slice::from_ref(&token.role),
-        Bearer::Service(token) => token.grant.roles.as_slice(),
-    };
-    names.iter().filter_map(|name| roles::get(rows, name).transpose()).collect()
+    bearer.roles().iter().filter_map(|name| roles::get(rows, name).transpose()).collect()
 }
 
 fn grants_the_same(one: &Role, other: &Role) -> bool {

@@ -96,7 +96,7 @@ impl Vault {
     fn token(&mut self, name: &str, role: &str, byte: u8) -> Result<Effect, Refusal> {
         self.run(Command::IssueToken(IssueToken {
             name: token_name(name),
-            role: RoleName::parse(role).unwrap(),
+            permissions: RoleName::parse(role).unwrap().into(),
             fingerprint: fingerprint(byte),
             allowed_ips: None,
             expires_at: None,
@@ -347,7 +347,10 @@ fn preserves_caller_token_and_role() {
     vault.token("me", "ops", 5).unwrap();
     vault.restore(whole(), &before.backup()).unwrap();
     let me = tokens::get(&vault.visible_rows(), &token_name("me")).unwrap().unwrap();
-    assert_eq!((me.fingerprint, me.role.as_str(), me.revoked_at), (fingerprint(5), "ops", None));
+    assert_eq!(
+        (me.fingerprint, me.permissions.single_role().unwrap().as_str(), me.revoked_at),
+        (fingerprint(5), "ops", None)
+    );
     assert!(!vault.is_live("twin"));
     let named = table::token_fingerprints::get(&vault.visible_rows(), &fingerprint(5)).unwrap();
     assert_eq!(named, Some(token_name("me")));

@@ -29,7 +29,7 @@ impl RevokeToken {
         // Without a MAC, the token stays invalid even if an attacker clears `revoked_at`.
         token.mac = None;
         tokens::put(rows, &token)?;
-        role_tokens::remove(rows, &token.role, &token.name)?;
+        role_tokens::remove(rows, &token)?;
         service_token_children::orphan(rows, TokenParent::Named(token.fingerprint), now)?;
         if meta::feature_level(rows)? >= REVOCATIONS_SINCE {
             revocations::put(rows, &token.fingerprint, now)?;

@@ -102,7 +102,7 @@ impl Vault {
     fn token(&mut self, name: &str, role: &str, byte: u8) -> Result<Effect, Refusal> {
         self.run(Command::IssueToken(IssueToken {
             name: TokenName::parse(name).unwrap(),
-            role: RoleName::parse(role).unwrap(),
+            permissions: RoleName::parse(role).unwrap().into(),
             fingerprint: fingerprint(byte),
             allowed_ips: None,
             expires_at: None,
@@ -404,7 +404,10 @@ fn admin_recovery_is_single_use() {
     vault.bootstrap(1).unwrap();
     vault.recover_admin(2).unwrap();
     let recovered = vault.bearer(2).unwrap();
-    assert_eq!((recovered.name.as_str(), recovered.role.as_str()), ("recovered-admin", "admin"));
+    assert_eq!(
+        (recovered.name.as_str(), recovered.permissions.single_role().unwrap().as_str()),
+        ("recovered-admin", "admin")
+    );
     assert!(vault.bearer(1).unwrap().revoked_at.is_none());
     // The recovery token is lost too.
     vault.recover_admin(3).unwrap();
@@ -427,7 +430,7 @@ fn stale_token_removal_keeps_revocations() {
     let expires_at = Some(Timestamp::from_unix_ms(vault.now_ms + 10));
     let issue = |name: &str, byte, expires_at| IssueToken {
         name: TokenName::parse(name).unwrap(),
-        role: RoleName::parse("admin").unwrap(),
+        permissions: RoleName::parse("admin").unwrap().into(),
         fingerprint: fingerprint(byte),
         allowed_ips: None,
         expires_at,

@@ -1,4 +1,4 @@
-//! The tabs of the Access page that list people, machines, groups, auth methods and mounts.
+//! The lists of people, machines, groups, auth methods and mounts.
 
 use hyperion_vault_app::access_review::{Subject, SubjectKind};
 use hyperion_vault_app::error::AppError;
@@ -11,7 +11,7 @@ use crate::handler::admin::auth_entry::USERPASS;
 use crate::handler::admin::links::{self, Area};
 use crate::handler::admin::setup;
 use crate::session::User;
-use crate::view::{Link, Row, Table};
+use crate::view::{Link, LinkStyle, Row, Table};
 
 /// Lists the subjects of one kind.
 pub(super) fn subjects(
@@ -20,26 +20,27 @@ pub(super) fn subjects(
     all: &[Subject],
     kind: SubjectKind,
 ) -> Result<Table, AppError> {
-    let (title, column, empty, providers): (_, &[_], _, &[_]) = match kind {
+    let (title, column, empty): (_, &[_], _) = match kind {
         SubjectKind::Person => (
             "People",
             &["Name", "Signs in with", "Roles and policies"],
             "There are no users, and nobody has used single sign-on.",
-            &[Provider::SingleSignOn],
         ),
-        SubjectKind::Group => {
-            ("Groups", &["Name", "Members", "Roles and policies"], "There are no groups.", &[])
-        }
+        SubjectKind::Group => (
+            "Groups",
+            &["Name", "Members", "Roles and policies"],
+            "There are no groups. A group gives its roles and policies to its members.",
+        ),
         _ => (
             "Login roles",
             &["Login role", "Logs in with", "Roles and policies"],
-            "There are no login roles.",
-            &[Provider::GitHub, Provider::GitLab, Provider::Kubernetes],
+            "There are no login roles. With one, a job, pod or server logs in for a short-lived token.",
         ),
     };
     let rows = all.iter().filter(|subject| subject.kind == kind).map(|subject| {
-        let state = if subject.is_disabled() { ", disabled" } else { "" };
-        let mut row = Row::new(links::subject(user, subject), [format!("{}{state}", subject.description)]);
+        let mut name = vec![links::subject(user, subject)];
+        name.extend(subject.is_disabled().then(|| Link::plain("disabled").styled(LinkStyle::Warning)));
+        let mut row = Row { cells: vec![name, vec![Link::plain(&subject.description)]], action: None };
         row.cells.push(links::grants(user, subject, all));
         row
     });
@@ -47,15 +48,10 @@ pub(super) fn subjects(
     if kind == SubjectKind::Group && user.manages(Area::Groups) {
         links.push(Link::new("New group", links::address("group", &[])));
     }
-    if user.manages(Area::AuthMethods) {
-        if kind == SubjectKind::Person {
-            let method = ui.logins.for_passwords()?.map(|mounted| mounted.name().to_string());
-            links.push(Link::new(
-                "New user",
-                links::auth_entry(method.as_deref().unwrap_or(USERPASS), false, ""),
-            ));
-        }
-        links.extend(providers.iter().copied().map(setup::link));
+    if kind == SubjectKind::Person && user.manages(Area::AuthMethods) {
+        let method = ui.logins.for_passwords()?.map(|mounted| mounted.name().to_string());
+        links
+            .push(Link::new("New user", links::auth_entry(method.as_deref().unwrap_or(USERPASS), false, "")));
     }
     Ok(Table { title, columns: column, rows: rows.collect(), empty, links })
 }
@@ -72,7 +68,7 @@ pub(super) fn auth_methods(ui: &WebUi) -> Result<Table, AppError> {
         columns: &["Path", "Type", "Description"],
         rows: rows.collect(),
         empty: "",
-        links: [new].into_iter().chain(Provider::ALL.map(setup::link)).collect(),
+        links: vec![new, setup::link(Provider::SingleSignOn)],
     })
 }
 
@@ -86,10 +82,7 @@ pub(super) fn mounts(ui: &WebUi, user: &User) -> Result<Table, AppError> {
         let kind = match engine {
             Some(kind) => {
                 let is_visible = user.principal.can_see_mount(mount.path());
-                Link {
-                    text: kind.as_str().to_owned(),
-                    address: is_visible.then(|| links::engine(mount.path())),
-                }
+                Link::optional(kind.as_str(), is_visible.then(|| links::engine(mount.path())))
             }
             None if mount.version() == KvVersion::V1 => Link::plain("KV version 1"),
             None => Link::plain("KV version 2"),

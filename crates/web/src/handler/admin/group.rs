@@ -15,9 +15,10 @@ use super::edits::Edits;
 use super::links;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
+use crate::handler::access::permissions;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
-use crate::view::{AdminPage, Block, Input, Link};
+use crate::view::{AdminPage, Block, Input, Link, Table};
 
 /// The group that a request addresses, and the subjects that can be its members.
 struct Target {
@@ -63,6 +64,8 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     let mut page = AdminPage::new(user, call, links::tab("Groups", "groups"), "New group", address);
     let mut target = Target { group: None, subjects };
     let policies = |chosen| Input::choices("policies", "Policies", &ui.assignable_policies(user), chosen);
+    let offered = ui.role_names(user)?;
+    let roles = |chosen| Input::choices("roles", "Roles", &offered, chosen);
     if name.is_empty() {
         let methods = ui.auth_methods.logins()?;
         let methods = methods.iter().filter(|named| named.mount.method == AuthMethod::Jwt);
@@ -72,6 +75,7 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
             .collect();
         let mut inputs = vec![
             Input::text("name", "Name", ""),
+            roles(Vec::new()),
             policies(Vec::new()),
             target.member_input(SubjectKind::Person, &[]),
         ];
@@ -87,7 +91,10 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     target.group = ui.identities.read(&user.principal.permit(call::ReadIdentity(path(&name)))?)?;
     let group = target.group.as_ref().ok_or(AppError::NotFound("no such group"))?;
     page.title = group.identity.name.to_string();
-    let mut inputs = vec![policies(group.identity.policies.iter().map(ToString::to_string).collect())];
+    let mut inputs = vec![
+        roles(group.identity.roles().iter().map(ToString::to_string).collect()),
+        policies(group.identity.policies.iter().map(ToString::to_string).collect()),
+    ];
     if group.identity.is_external {
         let alias = group.identity.aliases.iter().map(|alias| Link::plain(alias.name.as_str())).collect();
         let members =
@@ -98,13 +105,21 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
         inputs.push(target.member_input(SubjectKind::Group, &group.member_groups));
     }
     page.add_form("", inputs, ("save", "Save"));
-    page.add_action(("delete", "Delete"), "Its members lose its policies immediately.");
+    page.add_action(("delete", "Delete"), "Its members lose its roles and policies immediately.");
     Ok((target, page))
 }
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
-    requested(ui, &user, call).await?.1.respond(call)
+    let (Target { group, subjects }, mut page) = requested(ui, &user, call).await?;
+    if let Some(own) =
+        group.and_then(|group| subjects.iter().find(|subject| subject.id == Some(group.identity.id)))
+    {
+        let table = permissions::table(ui, &user, &own.grants(), &subjects)?;
+        page.blocks.push(Block::Table(Table { title: "What members get", ..table }));
+        page.blocks.push(links::review(&format!("group:{}", own.name), None));
+    }
+    page.respond(call)
 }
 
 pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -144,6 +159,7 @@ async fn save(
     let mount = ui.auth_methods.login(edits.value("method"))?;
     let input = IdentityInput {
         policies: edits.list("policies"),
+        roles: edits.list("roles"),
         is_external: target.group.is_none().then_some(mount.is_some()),
         member_entities: member_ids(ui, user, (target, SubjectKind::Person), edits.list("members"), call)
             .await?,

@@ -18,7 +18,7 @@ use crate::frontend::WebUi;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::secret_url;
 use crate::session::User;
-use crate::view::{AdminPage, Block, Input, Link};
+use crate::view::{AdminPage, Block, Input, Link, LinkStyle, Panel};
 
 const KV: &str = "kv";
 const VERSIONS: [(&str, &str); 2] = [("2", "2: keeps versions"), ("1", "1: keeps only the current value")];
@@ -63,7 +63,8 @@ fn new_mount_inputs(ui: &WebUi) -> Vec<Input> {
     let engines = ui.engines.all().iter().map(|engine| engine.kind());
     let types: Vec<_> = [KV].into_iter().chain(engines).map(|kind| (kind, kind)).collect();
     vec![
-        Input::text("path", "Path", "").hint("Such as kv, team/kv or transit. Policies refer to it."),
+        Input::text("path", "Path", "")
+            .hint("Such as kv, team/kv or transit. Roles and policies refer to it."),
         Input::select("type", "Type", &types, KV),
         Input::select("version", "KV version", &VERSIONS, "2").hint("Only for the type kv."),
         Input::text("description", "Description", ""),
@@ -78,6 +79,12 @@ fn describe(ui: &WebUi, user: &User, mount: &Mount, page: &mut AdminPage) -> Res
     } else if user.principal.can_see_mount(mount.path()) {
         page.links.push(Link::new("Open", links::engine(mount.path())));
     }
+    let rule = Link::plain(format!("read:/{}/*", mount.path())).styled(LinkStyle::Code);
+    let items = vec![
+        (rule, "a role's rule for reading all of it".to_owned()),
+        (links::tab("Roles and policies", "permissions"), String::new()),
+    ];
+    page.blocks.push(Block::Aside(Panel { title: "Granting access", items }));
     let description = ui.kv_mounts.settings(mount)?.description.unwrap_or_default();
     let mut inputs = vec![Input::text("description", "Description", description.as_str())];
     if !is_engine && mount.version() == KvVersion::V1 {
@@ -86,8 +93,8 @@ fn describe(ui: &WebUi, user: &User, mount: &Mount, page: &mut AdminPage) -> Res
     }
     page.add_form("", inputs, ("save", "Save"));
     if !mount.is_built_in() {
-        let path =
-            Input::text("path", "New path", mount.path()).hint("Policies and clients are not updated.");
+        let path = Input::text("path", "New path", mount.path())
+            .hint("Roles, policies and clients are not updated.");
         page.add_form("Move", vec![path], ("move", "Move"));
         let consequence = match is_engine {
             true => "It can no longer be used, and its leases are revoked.",

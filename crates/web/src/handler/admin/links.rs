@@ -6,7 +6,7 @@ use hyperion_vault_core::policy::Capability;
 
 use crate::response::resource_url;
 use crate::session::User;
-use crate::view::{Link, query_string};
+use crate::view::{Block, Link, LinkStyle, Panel, query_string};
 
 pub(crate) const ENGINES: &str = "/ui/engines";
 
@@ -63,7 +63,7 @@ pub(crate) fn grant(user: &User, grant: &Grant) -> Link {
             user.manages(Area::Policies).then(|| resource_url("/ui/policies/", name.as_str()))
         }
     };
-    Link { text: grant.name().to_owned(), address }
+    Link::optional(grant.name(), address)
 }
 
 pub(crate) fn grants(user: &User, subject: &Subject, all: &[Subject]) -> Vec<Link> {
@@ -80,7 +80,7 @@ pub(crate) fn existing(user: &User, grants: &[Grant], all: &[Subject]) -> Vec<Li
         true => grant(user, each),
         false => Link::plain(format!("{} (missing)", each.name())),
     };
-    grants.iter().map(link).collect()
+    grants.iter().map(|each| link(each).styled(LinkStyle::Grant(each.kind().as_str()))).collect()
 }
 
 pub(crate) fn subject(user: &User, subject: &Subject) -> Link {
@@ -92,6 +92,7 @@ pub(crate) fn subject(user: &User, subject: &Subject) -> Link {
         (kind @ (SubjectKind::Group | SubjectKind::LoginRole), Some((method, _))) => user
             .manages(Area::AuthMethods)
             .then(|| auth_entry(method.as_str(), kind == SubjectKind::Group, subject.short_name())),
+        (SubjectKind::Token | SubjectKind::ServiceToken, _) => Some(address("access", &[("token", name)])),
         (SubjectKind::Role, _) => Some(resource_url("/ui/roles/", name)),
         (SubjectKind::Policy, _) => user.manages(Area::Policies).then(|| resource_url("/ui/policies/", name)),
         _ => Some(address(
@@ -99,5 +100,14 @@ pub(crate) fn subject(user: &User, subject: &Subject) -> Link {
             &[("actor", &subject.id.map_or_else(|| name.to_owned(), |id| id.to_string()))],
         )),
     };
-    Link { text: name.to_owned(), address }
+    Link::optional(name, address)
+}
+
+/// Links to the access check for `who`, and to the audit records of `actor`.
+pub(crate) fn review(who: &str, actor: Option<&str>) -> Block {
+    let check = Link::new("Check access", address("access", &[("who", who)]));
+    let mut items = vec![(check, "whether a path is allowed, and why".to_owned())];
+    let records = actor.map(|actor| Link::new("Audit records", address("audit", &[("actor", actor)])));
+    items.extend(records.map(|link| (link, "recent reads and changes".to_owned())));
+    Block::Aside(Panel { title: "Review", items })
 }

@@ -33,7 +33,7 @@ fn page(ui: &WebUi, user: &User, call: &Call) -> Result<(Provider, AdminPage), H
         let value = if question.key == "vault_url" { &own_url } else { question.default.unwrap_or_default() };
         Input::new(kind, question.key, question.label, value).hint(question.hint)
     };
-    let Link { text, address } = link(provider);
+    let Link { text, address, .. } = link(provider);
     let mut page =
         AdminPage::new(user, call, links::tab("Auth methods", "methods"), text, address.unwrap_or_default());
     page.add_form("", provider.questions().iter().map(input).collect(), ("save", "Set up"));

@@ -1,0 +1,83 @@
+//! Client methods for roles with full paths, tokens of both kinds, and groups.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::retry::TimeoutClass;
+use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
+use crate::access::SubjectList;
+use crate::roles::{Permission, RoleDetails};
+use crate::tokens::{IssueTokenBody, IssuedToken, TokenDetails};
+
+/// Adds each rule to the field for its kind. An empty `path_permissions` is omitted, because older servers refuse it.
+fn with_rules(mut body: Value, rules: &[Permission], current: &RoleDetails) -> Value {
+    let (paths, names): (Vec<_>, Vec<_>) = rules.iter().partition(|rule| current.is_full_path(rule));
+    if let Some(fields) = body.as_object_mut() {
+        fields.insert("permissions".to_owned(), json!(names));
+        fields.extend((!paths.is_empty()).then(|| ("path_permissions".to_owned(), json!(paths))));
+    }
+    body
+}
+
+#[allow(clippy::missing_errors_doc, reason = "every method returns ClientError")]
+impl Client {
+    /// Like [`Client::create_role`], but a rule that begins with a slash is on a full path.
+    pub async fn create_role_with_paths(
+        &self,
+        name: &str,
+        description: Option<&str>,
+        is_admin: bool,
+        rules: &[Permission],
+    ) -> Result<RoleDetails, ClientError> {
+        let body = json!({"name": name, "description": description, "is_admin": is_admin});
+        let body = write::plain(&with_rules(body, rules, &RoleDetails::default()));
+        read_json(self.execute(ApiRequest::once(Method::POST, Path::new("/v1/roles")).with(body)).await?)
+            .await
+    }
+
+    /// Replaces all rules of `role`. See [`RoleDetails::is_full_path`].
+    pub async fn set_rules(
+        &self,
+        role: &RoleDetails,
+        rules: &[Permission],
+    ) -> Result<RoleDetails, ClientError> {
+        let path = Path::role(&role.name)?.then("/permissions");
+        let call = ApiRequest { is_idempotent: true, ..ApiRequest::once(Method::PUT, path) };
+        read_json(self.execute(call.with(write::plain(&with_rules(json!({}), rules, role)))).await?).await
+    }
+
+    /// `GET /v1/roles`.
+    pub async fn list_role_details(&self) -> Result<Vec<RoleDetails>, ClientError> {
+        read_list(self.execute(ApiRequest::read(Path::new("/v1/roles"))).await?).await
+    }
+
+    /// `GET /v1/roles/{name}`.
+    pub async fn read_role_details(&self, name: &str) -> Result<RoleDetails, ClientError> {
+        read_json(self.execute(ApiRequest::read(Path::role(name)?)).await?).await
+    }
+
+    /// `POST /v1/tokens`, with any number of roles and policies.
+    pub async fn create_token(&self, body: &IssueTokenBody) -> Result<IssuedToken, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/tokens")).with(write::plain(&json!(body)));
+        read_json(self.execute(call).await?).await
+    }
+
+    /// `GET /v1/tokens?kind=`, fetching all pages. `kind` is `all`, `named` or `service`.
+    pub async fn list_token_details(&self, kind: &str) -> Result<Vec<TokenDetails>, ClientError> {
+        self.read_pages("/v1/tokens", &[("kind", kind)]).await
+    }
+
+    /// `GET /v1/tokens/{name}`. Service tokens are identified by accessor.
+    pub async fn read_token(&self, name: &str) -> Result<TokenDetails, ClientError> {
+        read_json(self.execute(ApiRequest::read(Path::child("/v1/tokens/", name)?)).await?).await
+    }
+
+    /// `GET /v1/admin/groups`.
+    pub async fn list_groups(&self) -> Result<SubjectList, ClientError> {
+        let call = ApiRequest {
+            timeout_class: TimeoutClass::Change,
+            ..ApiRequest::read(Path::new("/v1/admin/groups"))
+        };
+        read_json(self.execute(call).await?).await
+    }
+}

@@ -1,0 +1,40 @@
+//! Finds the commands that use roles and policies in a way that older members don't know.
+
+use crate::auth::AuthSetting;
+use crate::policy::Rule;
+use crate::state::content::ContentRecord;
+use crate::state::{AccessRecord, Command};
+
+pub(super) fn are_extended(command: &Command) -> bool {
+    match command {
+        Command::CreateRole(command) => has_full_path(&command.rules),
+        Command::SetRules(command) => has_full_path(&command.rules),
+        Command::IssueToken(command) => command.permissions.single_role().is_none(),
+        Command::IssueMarkedToken(command) => command.issue.permissions.single_role().is_none(),
+        Command::PutAuthSetting(command) => has_allowed_roles(&command.setting),
+        Command::ChangeIdentities(command) => command.new.iter().any(|new| new.identity.roles.is_some()),
+        Command::StageRecords(command) => command.records.iter().any(is_extended_record),
+        _ => false,
+    }
+}
+
+fn is_extended_record(record: &ContentRecord) -> bool {
+    match record {
+        ContentRecord::Role(role) => has_full_path(&role.rules),
+        ContentRecord::Token(token) => token.permissions.single_role().is_none(),
+        ContentRecord::Access(record) => match &**record {
+            AccessRecord::Identity(stored) => stored.identity.roles.is_some(),
+            AccessRecord::AuthSetting(stored) => has_allowed_roles(&stored.setting),
+            _ => false,
+        },
+        _ => false,
+    }
+}
+
+fn has_full_path(rules: &[Rule]) -> bool {
+    rules.iter().any(|rule| rule.path.is_full())
+}
+
+fn has_allowed_roles(setting: &AuthSetting) -> bool {
+    matches!(setting, AuthSetting::TokenRole(role) if !role.token.roles.is_empty())
+}
