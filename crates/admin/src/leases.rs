@@ -5,7 +5,7 @@ use hyperion_vault_api::text::SecretText;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{invalid, not_found};
-use crate::request::unreadable;
+use crate::request::{data, unreadable};
 use crate::{Admin, AdminError, Body, Fields, Response, Result};
 
 const LOOKUP: &str = "sys/leases/lookup";
@@ -35,6 +35,17 @@ pub struct Lease {
 pub struct Account {
     pub username: String,
     pub password: SecretText,
+}
+
+/// What the revocation of a prefix did.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub struct Revoked {
+    pub leases: u64,
+    /// Leases that are revoked in the background.
+    pub queued_leases: u64,
+    /// Leases that were removed by force, and whose credentials may remain.
+    pub abandoned_leases: u64,
+    pub tokens: u64,
 }
 
 impl Response {
@@ -93,14 +104,17 @@ impl Admin {
         }
     }
 
-    /// With `force`, a lease is removed even if its credential cannot be revoked.
-    pub async fn revoke_leases(&self, prefix: &str, force: bool) -> Result<()> {
+    /// With `force`, a lease is removed even if its credential cannot be revoked. Returns `None` if the server does not count.
+    pub async fn revoke_leases(&self, prefix: &str, force: bool) -> Result<Option<Revoked>> {
         let prefix = prefix.trim_matches('/');
         if prefix.is_empty() {
             return Err(invalid("the prefix must name a mount, as in database/creds/app"));
         }
         let route = if force { "revoke-force" } else { "revoke-prefix" };
-        self.put(&format!("sys/leases/{route}/{prefix}"), &Body::default()).await
+        let path = format!("sys/leases/{route}/{prefix}");
+        let response =
+            self.send(PathVerb::Write, &path, &[("count", "true")], Some(&Body::default())).await?;
+        data(Some(response.ok_or_else(|| not_found(format!("path {path}")))?), PathVerb::Write, &path)
     }
 
     /// Reports overdue revocations, and whether revocation is paused.

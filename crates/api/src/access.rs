@@ -38,11 +38,40 @@ pub struct AccessReport {
     pub partial: bool,
 }
 
+/// An access report, and how its question was understood.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AccessAnswer {
+    #[serde(flatten)]
+    pub report: AccessReport,
+    /// The full path that the findings are about. `null` from older servers.
+    pub path: Option<String>,
+    /// Names other things that the path could mean.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+}
+
+impl From<AccessReport> for AccessAnswer {
+    fn from(report: AccessReport) -> AccessAnswer {
+        AccessAnswer { report, path: None, warnings: Vec::new() }
+    }
+}
+
+impl AccessFinding {
+    /// Whether the access depends on a condition, which one of the reasons states.
+    #[must_use]
+    pub fn is_conditional(&self) -> bool {
+        self.reasons.iter().any(|reason| reason.verdict == "depends")
+    }
+}
+
 /// The decision for one subject.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessFinding {
     pub subject: SubjectInfo,
+    /// Whether some request can succeed. Reasons with the verdict `depends` state the conditions.
     pub allowed: bool,
     pub reasons: Vec<AccessReason>,
 }
@@ -50,7 +79,7 @@ pub struct AccessFinding {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessReason {
-    /// `allows`, `denies`, `note` or `irrelevant`.
+    /// `allows`, `denies`, `depends`, `note` or `irrelevant`.
     pub verdict: String,
     pub text: String,
 }
@@ -70,7 +99,7 @@ pub struct PersonRequest {
 pub struct OffboardingReport {
     pub name: String,
     pub revoked_tokens: u64,
-    /// The secrets that the person read or wrote and that have no newer version.
+    /// The secrets that the person read or wrote and that still have a value that they saw.
     pub secrets: Vec<KnownSecretInfo>,
     /// The names and accessors of valid tokens that the person created, and that are independent of their login.
     pub remaining_tokens: Vec<String>,

@@ -41,11 +41,14 @@ pub struct RestoreEffects {
     pub policies: Option<Difference>,
     /// Auth method and mount settings, by Vault API path. `null` from older servers.
     pub settings: Option<Difference>,
+    /// Every kind of thing that the restore affects, including those above. Empty from older servers.
+    #[serde(default)]
+    pub kinds: Vec<AffectedKind>,
 }
 
 impl From<RestorePreview> for RestoreEffects {
     fn from(preview: RestorePreview) -> RestoreEffects {
-        RestoreEffects { preview, policies: None, settings: None }
+        RestoreEffects { preview, policies: None, settings: None, kinds: Vec::new() }
     }
 }
 
@@ -86,6 +89,17 @@ pub struct KmsKeyNeed {
     pub versions: u64,
     /// Whether the server can use the key. `null` if not tested.
     pub usable: Option<bool>,
+}
+
+/// What a restore does to one kind of thing.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AffectedKind {
+    /// A plural noun, such as `leases` or `database roles`.
+    pub kind: String,
+    pub difference: Difference,
+    /// What the removals mean, if there are any and that is not obvious.
+    pub consequence: Option<String>,
 }
 
 /// The changes to one kind of record.

@@ -15,8 +15,10 @@ pub mod json;
 pub mod kms;
 pub mod lockouts;
 pub mod material;
+pub mod offboarding;
 pub mod roles;
 pub mod rotation;
+pub mod row_keys;
 #[cfg(feature = "openapi")]
 mod schemas;
 pub mod secrets;

@@ -1,20 +1,21 @@
 //! Answers "can X do this, and why?", "who can do this?" and "who holds this role or policy?".
 //!
-//! Every decision comes from the ACL that authorizes requests. `directory.rs` collects the subjects, and `reasons.rs`
-//! explains a decision.
+//! Every decision comes from the ACL that authorizes requests. `question.rs` interprets the path, `directory.rs`
+//! collects the subjects, `decision.rs` decides for one of them, and `reasons.rs` explains that.
 
+mod decision;
 mod directory;
+mod question;
 mod reasons;
 mod sessions;
 mod subject;
 
 use std::sync::Arc;
 
-use hyperion_vault_core::mount::Mount;
-use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{AdminPermit, Operation};
+use hyperion_vault_core::policy::AdminPermit;
 
 pub use directory::{Directory, Scope};
+pub use question::{ACTIONS, FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub use subject::{Grant, Subject, SubjectKind};
 
@@ -25,60 +26,11 @@ use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::Replica;
 
-/// The operations that can be checked, by their names in the API, the CLI and the web UI.
-pub const ACTIONS: [(&str, Operation); 12] = [
-    ("read", Operation::Read),
-    ("list", Operation::List),
-    ("create", Operation::Create),
-    ("update", Operation::Update),
-    ("patch", Operation::Patch),
-    ("rotate", Operation::Rotate),
-    ("delete", Operation::DeleteRecoverably),
-    ("undelete", Operation::Restore),
-    ("destroy", Operation::DestroyVersions),
-    ("purge", Operation::Delete),
-    ("read-metadata", Operation::ReadMetadata),
-    ("update-metadata", Operation::UpdateMetadata),
-];
-
-/// An operation on a secret, which need not exist.
-#[derive(Debug, Clone)]
-pub struct Question {
-    pub mount: Mount,
-    pub operation: Operation,
-    pub name: SecretName,
-    /// Whether this node serves reads without a token.
-    pub reads_without_token: bool,
-}
-
-impl Question {
-    /// # Errors
-    /// [`AppError::Invalid`] for an unknown action or an invalid name.
-    pub fn parse(
-        mount: Mount,
-        action: &str,
-        name: &str,
-        reads_without_token: bool,
-    ) -> Result<Question, AppError> {
-        let Some((_, operation)) = ACTIONS.into_iter().find(|(known, _)| *known == action) else {
-            let names = ACTIONS.map(|(name, _)| name).join(", ");
-            return Err(AppError::Invalid(format!("action must be one of {names}")));
-        };
-        let name = mount.name(name).map_err(|error| AppError::Invalid(format!("name {error}")))?;
-        Ok(Question { mount, operation, name, reads_without_token })
-    }
-
-    /// Whether an allowed address is enough for the operation.
-    #[must_use]
-    pub fn is_tokenless(&self) -> bool {
-        self.reads_without_token && self.operation == Operation::Read && self.mount.is_built_in()
-    }
-}
-
 /// The decision for one subject.
 #[derive(Debug, Clone)]
 pub struct Finding {
     pub subject: Subject,
+    /// Whether some request can succeed. Reasons with [`Verdict::Depends`] state the conditions.
     pub is_allowed: bool,
     pub reasons: Vec<Reason>,
 }
@@ -94,6 +46,7 @@ pub struct Findings {
 
 #[derive(Clone)]
 pub struct AccessReview {
+    pub questions: Arc<Questions>,
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     acls: Arc<ServiceAcls>,
@@ -101,8 +54,8 @@ pub struct AccessReview {
 
 impl AccessReview {
     #[must_use]
-    pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>) -> AccessReview {
-        AccessReview { replica, grants, acls: Arc::default() }
+    pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>, questions: Questions) -> AccessReview {
+        AccessReview { questions: Arc::new(questions), replica, grants, acls: Arc::default() }
     }
 
     /// Lists the subjects in `scope`.
@@ -143,7 +96,7 @@ impl AccessReview {
             let Directory { subjects, is_partial } = review.load(scope)?;
             let mut findings = Vec::from_iter(reasons::tokenless_reader(&question));
             for subject in subjects {
-                if review.allows(&subject, &question)? {
+                if review.allowing(&subject, &question)?.is_some() {
                     let mut finding = review.decide(subject, &question)?;
                     finding.reasons.retain(|reason| reason.verdict != Verdict::Irrelevant);
                     findings.push(finding);

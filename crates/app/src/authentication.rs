@@ -5,7 +5,6 @@ mod entities;
 mod idempotency;
 mod lockouts;
 mod replication;
-mod role_acls;
 mod service_acls;
 mod templated_acls;
 mod token_uses;
@@ -18,7 +17,7 @@ use std::sync::Arc;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::policy::{Acl, Principal};
 use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
-use hyperion_vault_core::state::table::{roles, token_fingerprints};
+use hyperion_vault_core::state::table::token_fingerprints;
 use hyperion_vault_core::state::{Bearer, StateFault};
 use hyperion_vault_core::token::{TokenFingerprint, TokenRefusal};
 
@@ -29,9 +28,9 @@ pub use used_token::UsedToken;
 
 pub(crate) use allowlist::check_reader;
 pub(crate) use service_acls::ServiceAcls;
+pub(crate) use templated_acls::variants::{Unknowns, Variant};
 
 use hyperion_vault_audit::AuditContext;
-use role_acls::RoleAcls;
 use verification::{VERIFIED_BYTES_MAX, Verified};
 
 use crate::derived::DerivedCache;
@@ -64,7 +63,6 @@ pub struct Authenticator {
     scrapers: Allowlist,
     read_auth: ReadAuth,
     uses: Arc<TokenUses>,
-    role_acls: RoleAcls,
     service_acls: ServiceAcls,
     /// By the token's fingerprint.
     verified: DerivedCache<[u8; 32], Verified>,
@@ -116,19 +114,9 @@ impl Authenticator {
         read_auth: ReadAuth,
         uses: Arc<TokenUses>,
     ) -> Authenticator {
-        let (role_acls, service_acls) = (RoleAcls::default(), ServiceAcls::default());
+        let service_acls = ServiceAcls::default();
         let verified = DerivedCache::new(VERIFIED_BYTES_MAX);
-        Authenticator {
-            replica,
-            grants,
-            readers,
-            scrapers,
-            read_auth,
-            uses,
-            role_acls,
-            service_acls,
-            verified,
-        }
+        Authenticator { replica, grants, readers, scrapers, read_auth, uses, service_acls, verified }
     }
 
     /// Verifies a token and returns its principal.
@@ -182,12 +170,10 @@ impl Authenticator {
         let altered = || AppError::internal("a role or policy row was altered");
         match bearer {
             Bearer::Named(token) => {
-                let role = roles::get(&*view, &token.role)?.ok_or_else(altered)?;
-                let role = self.grants.authentic(role)?.ok_or_else(altered)?;
-                Ok(self.role_acls.of(&role))
+                self.service_acls.of_named(token, &view, &self.grants)?.ok_or_else(altered)
             }
             Bearer::Service(token) => {
-                let resolved = self.enabled_entity(&view, token.grant.entity)?;
+                let resolved = self.enabled_entity(&view, &token.grant)?;
                 self.service_acls
                     .of((&token.grant.policies, &token.grant.roles), resolved.as_ref(), &view, &self.grants)?
                     .ok_or_else(altered)

@@ -1,27 +1,38 @@
 //! Disables, enables and offboards people.
 
+mod clean_up;
+mod credentials;
+mod engine_items;
+mod evidence;
 mod exposure;
+mod known_secrets;
+mod lineage;
 
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::service_token::{Accessor, ServiceToken};
-use hyperion_vault_core::state::command::RevokeServiceToken;
-use hyperion_vault_core::state::table::service_tokens;
-use hyperion_vault_core::state::{Command, Refusal};
+use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::TakeOneTime;
+use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
+use hyperion_vault_core::usage::Owner;
 
-pub use exposure::{Exposure, KnownSecret};
+pub use clean_up::{CleanUp, CleanedUp};
+pub use exposure::{Exposure, Item, Place, State};
 
-use crate::access_review::{AccessReview, Scope, Subject, SubjectKind, scan};
+use crate::access_review::{AccessReview, Scope, Subject, SubjectKind};
 use crate::audit_trails::AuditTrails;
+use crate::engines::Engines;
 use crate::error::AppError;
 use crate::identity::Identities;
 use crate::kv_mounts::KvMounts;
 use crate::mounts::Mounts;
-use crate::replica::{ChangeError, Replica};
-use crate::shares::Shares;
+use crate::one_time::{SHARE_PATH, none_if_missing};
+use crate::replica::Replica;
+use crate::secrets::Secrets;
+use crate::token_selection::TokenSelection;
 
 pub struct People {
     pub replica: Arc<Replica>,
@@ -30,7 +41,8 @@ pub struct People {
     pub auth_methods: Mounts,
     pub kv_mounts: Arc<KvMounts>,
     pub audit_trails: AuditTrails,
-    pub shares: Shares,
+    pub secrets: Arc<Secrets>,
+    pub engines: Arc<Engines>,
 }
 
 /// The result of offboarding a person.
@@ -38,6 +50,10 @@ pub struct People {
 pub struct Offboarded {
     pub name: String,
     pub revoked_tokens: u64,
+    /// The leases of those tokens, which the worker revokes.
+    pub queued_leases: u64,
+    pub ended_shares: u64,
+    pub ended_wrapped_responses: u64,
     pub exposure: Exposure,
 }
 
@@ -92,7 +108,8 @@ impl People {
         }
     }
 
-    /// Disables a person, revokes their tokens and shares, and lists what they may still know or hold. It can be repeated.
+    /// Disables a person, ends their tokens, shares and wrapped responses, and lists what they may still know or hold. It
+    /// can be repeated.
     pub async fn offboard(
         &self,
         caller: &Principal,
@@ -100,54 +117,87 @@ impl People {
         audit: &mut AuditContext,
     ) -> Result<Offboarded, AppError> {
         let entity = self.set_disabled(caller, person, true, audit).await?;
-        let ids: Vec<_> = [entity.id].into_iter().chain(entity.merged).collect();
-        let mut revoked_tokens = 0;
-        for accessor in self.tokens_of(&person.name, &ids).await? {
-            let _lock = self.replica.lock_grants().await;
-            audit.restart();
-            match self
-                .replica
-                .change(Command::RevokeServiceToken(RevokeServiceToken { accessor }), audit)
-                .await
-            {
-                // A child token ends with its parent.
-                Ok(_) | Err(ChangeError::Refused(Refusal::TokenNotFound)) => revoked_tokens += 1,
-                Err(other) => return Err(other.into()),
-            }
-        }
-        for share in self.shares.list(caller).await? {
-            if share.created_by.eq_ignore_ascii_case(&person.name) {
-                audit.restart();
-                match self.shares.revoke(caller, &share.accessor.to_string(), audit).await {
-                    Ok(()) | Err(AppError::NotFound(_)) => audit.set_name(&person.name),
-                    Err(other) => return Err(other),
-                }
-            }
-        }
-        let actors = ids.iter().map(ToString::to_string).chain([person.name.clone()]);
-        let exposure = self.exposure(caller, actors.collect()).await?;
-        Ok(Offboarded { name: person.name.clone(), revoked_tokens, exposure })
+        let names = self.names_of(person, Some(&entity))?;
+        let own = names.clone();
+        let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;
+        tokens.revoke(&self.replica, audit).await?;
+        let (ended_shares, ended_wrapped_responses) = self.end_one_time_values(names.clone(), audit).await?;
+        let evidence = self.evidence(caller, names.actors()).await?;
+        Ok(Offboarded {
+            name: person.name.clone(),
+            revoked_tokens: tokens.accessors.len() as u64,
+            queued_leases: tokens.leases as u64,
+            ended_shares,
+            ended_wrapped_responses,
+            exposure: self.exposure(caller, &evidence, &[], audit).await?,
+        })
     }
 
-    /// Returns the unexpired tokens of the entities, and those that a login as `name` got before it had an entity.
-    async fn tokens_of(&self, name: &str, entities: &[IdentityId]) -> Result<Vec<Accessor>, AppError> {
-        let (view, name, entities) = (self.replica.view(), name.to_owned(), entities.to_vec());
+    fn names_of(&self, person: &Subject, entity: Option<&Identity>) -> Result<Names, AppError> {
+        let mut names = Names { entities: Vec::new(), logins: vec![person.name.clone()] };
+        let Some(entity) = entity else { return Ok(names) };
+        names.entities.extend([&entity.id].into_iter().chain(&entity.merged));
+        for method in self.auth_methods.logins()? {
+            let login = entity
+                .alias_at(&method.mount.api_accessor())
+                .map(|alias| format!("{}/{}", method.name, alias.name));
+            names.logins.extend(login.filter(|login| *login != person.name));
+        }
+        Ok(names)
+    }
+
+    /// Returns the numbers of shares and of wrapped responses.
+    async fn end_one_time_values(
+        &self,
+        names: Names,
+        audit: &mut AuditContext,
+    ) -> Result<(u64, u64), AppError> {
+        let view = self.replica.view();
         let now = self.replica.now(&view)?;
-        let find = move || {
-            let page = |last: Option<&ServiceToken>, limit| {
-                service_tokens::page(&*view, last.map(|last| &last.grant.accessor), limit)
-            };
-            let mut accessors = Vec::new();
-            scan(usize::MAX, page, |token| {
-                let is_own = match token.grant.entity {
-                    Some(id) => entities.contains(&id),
-                    None => token.grant.is_login && token.grant.identity.as_str().eq_ignore_ascii_case(&name),
-                };
-                accessors.extend((is_own && token.is_live(now)).then_some(token.grant.accessor));
-                Ok(())
-            })?;
-            Ok(accessors)
+        let select = move |row: &OneTimeResponse| {
+            (row.expires_at > now && names.created(row))
+                .then(|| (row.fingerprint, row.path.as_str() == SHARE_PATH))
         };
-        tokio::task::spawn_blocking(find).await.map_err(AppError::internal)?
+        let found = tokio::task::spawn_blocking(move || one_time::filter_map(&*view, select)).await;
+        let (mut shares, mut responses) = (0, 0);
+        for (fingerprint, is_share) in found.map_err(AppError::internal)?? {
+            audit.continue_change();
+            let taken = self.replica.change(Command::TakeOneTime(TakeOneTime { fingerprint }), audit).await;
+            let count = if is_share { &mut shares } else { &mut responses };
+            *count += u64::from(none_if_missing(taken)?.is_some());
+        }
+        Ok((shares, responses))
+    }
+}
+
+/// All that tokens, one-time values and audit records call a person.
+#[derive(Clone)]
+struct Names {
+    /// Their entity, and those that were merged into it.
+    entities: Vec<IdentityId>,
+    /// `METHOD/NAME` for each alias.
+    logins: Vec<String>,
+}
+
+impl Names {
+    fn actors(&self) -> Vec<String> {
+        self.entities.iter().map(ToString::to_string).chain(self.logins.clone()).collect()
+    }
+
+    fn has_login(&self, name: &str) -> bool {
+        self.logins.iter().any(|login| login.eq_ignore_ascii_case(name))
+    }
+
+    /// A login from before the upgrade to entities has only its name.
+    fn holds(&self, grant: &TokenGrant) -> bool {
+        match grant.entity {
+            Some(id) => self.entities.contains(&id),
+            None => grant.is_login && self.has_login(grant.identity.as_str()),
+        }
+    }
+
+    fn created(&self, row: &OneTimeResponse) -> bool {
+        self.has_login(row.created_by.as_str())
+            || row.owner.as_ref().and_then(Owner::as_entity).is_some_and(|id| self.entities.contains(&id))
     }
 }

@@ -2,6 +2,7 @@
 
 mod change;
 mod deletion;
+pub(crate) mod digests;
 mod import;
 mod input;
 mod key_timeout;

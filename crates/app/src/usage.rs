@@ -99,7 +99,7 @@ impl Usage {
         }
     }
 
-    async fn remove(&self, mut items: &[Item], audit: &mut AuditContext) -> Result<u64, AppError> {
+    pub(crate) async fn remove(&self, mut items: &[Item], audit: &mut AuditContext) -> Result<u64, AppError> {
         let (mut size, mut removed) = (items.len(), 0);
         while !items.is_empty() {
             let (batch, rest) = items.split_at(size.min(items.len()));

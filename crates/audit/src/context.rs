@@ -7,9 +7,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::CallerEntity;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::ReserveUse;
 use hyperion_vault_core::state::table::rewrap::Pass;
 
@@ -81,6 +84,15 @@ impl AuditContext {
         }
     }
 
+    /// Creates a context for one step of this operation that needs a record of its own, with the same request ID and actor.
+    #[must_use]
+    pub fn for_step(&self, action: Action) -> AuditContext {
+        let Event { request_id, actor, entity, client, .. } = self.event.clone();
+        let mut step = AuditContext::start(Arc::clone(&self.log), request_id, action, actor);
+        (step.event.entity, step.event.client, step.claim.is_admin) = (entity, client, self.claim.is_admin);
+        step
+    }
+
     /// Sets the requested action and the HTTP status to record on success.
     pub fn set_action(&mut self, action: Action, success_status: u16) {
         self.event.action = action;
@@ -137,8 +149,23 @@ impl AuditContext {
 
     /// Sets the secrets requested by a batch. Their versions are set later by [`versions`](Self::versions).
     pub fn set_secrets(&mut self, names: &[SecretName]) {
-        let secrets = names.iter().map(|name| BatchSecret { name: name.clone(), version: None });
+        let secrets = names.iter().map(|name| BatchSecret { name: name.to_string(), version: None });
         self.event.secrets = secrets.collect();
+    }
+
+    /// Lists the accessor of a new credential as the record's only secret, so that offboarding can tell who created it.
+    pub fn set_credential(&mut self, accessor: &Accessor) {
+        self.set_secrets(SecretName::parse(&accessor.to_string()).ok().as_slice());
+    }
+
+    /// Like [`set_secrets`](Self::set_secrets). Those outside the record's mount are recorded by their full paths.
+    pub fn set_secrets_in<'a>(&mut self, secrets: impl IntoIterator<Item = (&'a Mount, &'a SecretName)>) {
+        let own = self.event.mount.as_deref();
+        let names = secrets.into_iter().map(|(mount, name)| match mount.additional_path() == own {
+            true => name.to_string(),
+            false => FullPath::of(mount.path(), name.as_str()).to_string(),
+        });
+        self.event.secrets = names.map(|name| BatchSecret { name, version: None }).collect();
     }
 
     /// Sets the secret version.
@@ -153,7 +180,7 @@ impl AuditContext {
             versions => {
                 let secrets = versions
                     .iter()
-                    .map(|version| BatchSecret { name: name.clone(), version: Some(*version) });
+                    .map(|version| BatchSecret { name: name.to_string(), version: Some(*version) });
                 self.event.secrets = secrets.collect();
             }
         }

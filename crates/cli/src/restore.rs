@@ -7,7 +7,9 @@ use anyhow::Context;
 use clap::Args;
 use futures::TryStreamExt;
 use hyperion_vault_admin::Admin;
-use hyperion_vault_api::backup::{Difference, Names, RestoreEffects, RestorePlan, RestoredRotations};
+use hyperion_vault_api::backup::{
+    AffectedKind, Difference, Names, RestoreEffects, RestorePlan, RestoredRotations,
+};
 use hyperion_vault_api::client::{Client, RestoreOptions, Upload};
 use indicatif::ProgressBar;
 use tokio_util::io::ReaderStream;
@@ -27,7 +29,8 @@ const NAMES_SHOWN: usize = 20;
 ///
 /// The backup is fully verified and then applied atomically. Changes made since the backup are lost. Cluster
 /// membership, the cluster ID and your own token are kept. Revoked tokens stay revoked, and tokens from logins are
-/// invalidated. Shows a preview and asks for confirmation unless --yes is given. Requires an admin token.
+/// invalidated, which revokes their leases.
+/// Shows a preview and asks for confirmation unless --yes is given. Requires an admin token.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault restore vault.jsonl --dry-run
@@ -37,7 +40,7 @@ pub(crate) struct RestoreArgs {
     /// Backup file
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Restore only secrets with this prefix; leave roles and tokens unchanged
+    /// Restore only secrets with this prefix, such as shop/ or /payroll/; leave roles and tokens unchanged
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
     /// Reactivate tokens that were revoked after the backup
@@ -62,9 +65,13 @@ pub(crate) struct RestoreArgs {
 pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     let RestoreArgs { revive_tokens, unreadable, other_cluster, .. } = *args;
-    let options = RestoreOptions { prefix: args.prefix.clone(), revive_tokens, unreadable, other_cluster };
     let file = UploadedFile::open(&args.file)?;
     block_on(async {
+        let at = client.locate(args.prefix.as_deref().unwrap_or_default()).await.map_err(with_hint)?;
+        // The full path of a whole mount selects it as `--mount` does.
+        let prefix = args.prefix.as_ref().filter(|_| at.root().is_empty() || !at.name().is_empty());
+        let (client, prefix) = (at.client().clone(), prefix.map(|_| at.name().to_owned()));
+        let options = RestoreOptions { prefix, revive_tokens, unreadable, other_cluster };
         if args.prefix.is_none() {
             warn_about_disabled_people(&client).await;
         }
@@ -124,10 +131,30 @@ fn print_restored(path: &Path, key_ids: &[String]) -> io::Result<()> {
 fn print_effects(effects: &RestoreEffects) -> io::Result<()> {
     let mut out = io::stdout().lock();
     print_plan(&mut out, &effects.preview.plan)?;
-    for (kind, difference) in [("policies", &effects.policies), ("settings", &effects.settings)] {
-        difference.as_ref().map_or(Ok(()), |difference| print_difference(&mut out, kind, difference))?;
+    for AffectedKind { kind, difference, consequence } in &affected_kinds(effects) {
+        print_difference(&mut out, kind, difference)?;
+        consequence.iter().try_for_each(|consequence| writeln!(out, "  WARNING: {consequence}"))?;
     }
     effects.preview.rotations.as_ref().map_or(Ok(()), |rotations| print_rotations(&mut out, rotations))
+}
+
+/// An older server reports only some kinds, each in a field of its own.
+fn affected_kinds(effects: &RestoreEffects) -> Vec<AffectedKind> {
+    if !effects.kinds.is_empty() {
+        return effects.kinds.clone();
+    }
+    let plan = &effects.preview.plan;
+    let fields = [
+        ("secrets", Some(&plan.secrets)),
+        ("roles", Some(&plan.roles)),
+        ("tokens", Some(&plan.tokens)),
+        ("policies", effects.policies.as_ref()),
+        ("settings", effects.settings.as_ref()),
+    ];
+    let kinds = fields.into_iter().filter_map(|(kind, difference)| {
+        Some(AffectedKind { kind: kind.to_owned(), difference: difference?.clone(), consequence: None })
+    });
+    kinds.collect()
 }
 
 fn print_plan(out: &mut impl Write, plan: &RestorePlan) -> io::Result<()> {
@@ -140,9 +167,6 @@ fn print_plan(out: &mut impl Write, plan: &RestorePlan) -> io::Result<()> {
             None => "not checked",
         };
         writeln!(out, "master key {}, {} versions: {usable}", key.key_id, key.versions)?;
-    }
-    for (kind, difference) in [("secrets", &plan.secrets), ("roles", &plan.roles), ("tokens", &plan.tokens)] {
-        print_difference(out, kind, difference)?;
     }
     Ok(())
 }
@@ -165,7 +189,7 @@ fn print_difference(out: &mut impl Write, kind: &str, difference: &Difference) -
     writeln!(out, "{kind}: {} added, {} changed, {} removed", counts[0], counts[1], counts[2])?;
     for (sign, Names { count, names }) in [('+', added), ('~', changed), ('-', removed)] {
         for name in names.iter().take(NAMES_SHOWN) {
-            writeln!(out, "  {sign} {name}")?;
+            writeln!(out, "  {sign} {}", printable(name))?;
         }
         let shown = names.len().min(NAMES_SHOWN) as u64;
         if *count > shown {

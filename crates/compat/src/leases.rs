@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::engines::{LeaseApi, LeaseRef, Revocation};
+use hyperion_vault_app::engines::{LeaseApi, LeaseRef, Revocation, Revoked};
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde_json::json;
 
@@ -86,19 +88,37 @@ pub(crate) async fn revoke(api: &VaultApi, matched: &RouteMatch, call: &mut Call
 pub(crate) async fn revoke_prefix(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
     let mode = revocation(&Fields::parse(&body)?, call)?;
-    api.engines
-        .host
-        .revoke_prefix(&caller, lease_ref(&call.parameter, matched), mode, &mut call.audit)
-        .await?;
-    Ok(revoked(mode))
+    revoke_within(api, matched, (caller, mode), call).await
 }
 
 pub(crate) async fn revoke_force(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, _) = matched.body(call).await?;
     call.audit.detail("forced");
+    revoke_within(api, matched, (caller, Revocation::Force), call).await
+}
+
+/// Vault's response has no body. `?count=true` asks for one that says what was revoked.
+async fn revoke_within(
+    api: &VaultApi,
+    matched: &RouteMatch,
+    (caller, mode): (Principal, Revocation),
+    call: &mut Call,
+) -> HandlerResult {
+    let is_counted = parse_flag("count", query::value(call.raw_query(), "count").as_deref())?;
+    let status = if mode == Revocation::Queued { 202 } else { 200 };
+    if is_counted {
+        call.audit.set_success_status(status);
+    }
     let prefix = lease_ref(&call.parameter, matched);
-    api.engines.host.revoke_prefix(&caller, prefix, Revocation::Force, &mut call.audit).await?;
-    Ok(Reply::no_content())
+    let Revoked { leases, queued_leases, abandoned_leases, tokens } =
+        api.engines.host.revoke_prefix(&caller, prefix, mode, &mut call.audit).await?;
+    let counts = json!({
+        "abandoned_leases": abandoned_leases,
+        "leases": leases,
+        "queued_leases": queued_leases,
+        "tokens": tokens,
+    });
+    Ok(if is_counted { Reply::json(&counts).with_status(status) } else { revoked(mode) })
 }
 
 /// No lease is ever abandoned, so the overdue ones take the place of Vault's irrevocable ones.

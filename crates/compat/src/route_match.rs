@@ -16,6 +16,24 @@ pub(crate) struct RouteMatch {
     pub endpoint: Endpoint,
 }
 
+impl Endpoint {
+    /// Returns the capabilities that a request needs on its path.
+    pub(crate) fn requirement(&self) -> Requirement {
+        let capability = match self.verb {
+            Verb::Read => Capability::Read,
+            Verb::List => Capability::List,
+            Verb::Write => Capability::Update,
+            Verb::Patch => Capability::Patch,
+            Verb::Delete => Capability::Delete,
+        };
+        match self.access {
+            Access::Upsert => Requirement::CreateOrUpdate,
+            Access::Sudo => Requirement::WithSudo(capability),
+            _ => Requirement::Only(capability),
+        }
+    }
+}
+
 impl RouteMatch {
     /// # Errors
     /// [`RequestError`] if the route needs a capability that the caller lacks.
@@ -34,19 +52,7 @@ impl RouteMatch {
     /// Returns the caller if it has the capability for the request's verb on its path.
     pub(crate) fn authorize(&self, call: &mut Call) -> Result<Principal, RequestError> {
         let caller = call.principal()?;
-        let capability = match self.verb {
-            Verb::Read => Capability::Read,
-            Verb::List => Capability::List,
-            Verb::Write => Capability::Update,
-            Verb::Patch => Capability::Patch,
-            Verb::Delete => Capability::Delete,
-        };
-        let requirement = match self.endpoint.access {
-            Access::Upsert => Requirement::CreateOrUpdate,
-            Access::Sudo => Requirement::WithSudo(capability),
-            _ => Requirement::Only(capability),
-        };
-        requirement.check(&caller.acl, &self.path)?;
+        self.endpoint.requirement().check(&caller.acl, &self.path)?;
         Ok(caller)
     }
 

@@ -15,9 +15,11 @@ mod login_source;
 mod outcome;
 mod overlay;
 pub mod owners;
+mod rehearsal;
 mod row;
 mod rows;
 mod salvage;
+pub mod sealed;
 mod slot;
 pub mod table;
 
@@ -34,7 +36,8 @@ pub use feature_level::{
     ANCHORS_SINCE, CONDITIONS_SINCE, ENGINES_SINCE, FEATURE_LEVEL, FIRST_FEATURE_LEVEL, HISTORY_SINCE,
     IDENTITY_SINCE, KNOWN_TOKENS_SINCE, MOUNTS_SINCE, ORIGINS_SINCE, OWNERS_SINCE,
     PASSWORD_VERIFICATION_SINCE, RECOVERY_SINCE, RESTORE_SINCE, REVOCATIONS_SINCE, REWRAP_SINCE, RULES_SINCE,
-    SERVICE_TOKENS_SINCE, SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel, WATCH_SINCE,
+    SEALED_ROWS_SINCE, SERVICE_TOKENS_SINCE, SETTLED_ROTATION_SINCE, TARGETS_SINCE, UnsupportedLevel,
+    WATCH_SINCE,
 };
 pub use login_source::{
     has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,
@@ -42,6 +45,7 @@ pub use login_source::{
 };
 pub use outcome::{Effect, Outcome, Refusal};
 pub use overlay::{ChangedRow, Overlay, scan_changed};
+pub use rehearsal::Rehearsal;
 pub use row::CorruptRow;
 pub use rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
 pub use salvage::discard_damaged_secrets;

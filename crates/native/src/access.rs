@@ -1,9 +1,11 @@
 //! Handlers for access reviews.
 
 use axum::http::StatusCode;
-use hyperion_vault_api::access::{AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList};
+use hyperion_vault_api::access::{
+    AccessAnswer, AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList,
+};
 use hyperion_vault_app::access_review::{
-    AccessReview, Directory, Finding, Grant, Question, Scope, Subject, SubjectKind,
+    AccessReview, Directory, Finding, Grant, Scope, Subject, SubjectKind,
 };
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::name::RoleName;
@@ -17,14 +19,17 @@ pub(crate) async fn review(review: &AccessReview, call: &mut Call) -> HandlerRes
     let [who, action, name] = call.query(["who", "action", "name"])?;
     let (action, name) = (action.as_deref().unwrap_or("read"), name.unwrap_or_default());
     call.audit.set_name(&name);
-    let question = Question::parse(call.mount().clone(), action, &name, call.reads_without_token())?;
+    let question = review.questions.parse(call.mount(), action, &name, call.reads_without_token())?;
+    let (path, warnings) = (question.path.to_string(), question.warnings.clone());
     let found = match who {
         Some(who) => review.check(permit, &who, question).await?,
         None => review.who_can(permit, question, Scope::Everything).await?,
     };
     let report =
         AccessReport { findings: found.findings.iter().map(finding).collect(), partial: found.is_partial };
-    Ok(respond::json(StatusCode::OK, &report))
+    let mut answer = AccessAnswer::from(report);
+    (answer.path, answer.warnings) = (Some(path), warnings);
+    Ok(respond::json(StatusCode::OK, &answer))
 }
 
 pub(crate) async fn holders(review: &AccessReview, call: &mut Call) -> HandlerResult {
@@ -41,6 +46,12 @@ pub(crate) async fn holders(review: &AccessReview, call: &mut Call) -> HandlerRe
     let grant = grant.map_err(AppError::Invalid)?;
     call.audit.set_name(grant.name());
     Ok(respond::json(StatusCode::OK, &subject_list(&review.holders(permit, &grant).await?)))
+}
+
+pub(crate) async fn groups(review: &AccessReview, call: &mut Call) -> HandlerResult {
+    let mut directory = review.directory(call.admin()?, Scope::Configured).await?;
+    directory.subjects.retain(|subject| subject.kind == SubjectKind::Group);
+    Ok(respond::json(StatusCode::OK, &subject_list(&directory)))
 }
 
 pub(crate) fn subject_list(directory: &Directory) -> SubjectList {

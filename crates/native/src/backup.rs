@@ -6,12 +6,13 @@ use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use futures::stream;
 use hyperion_vault_api::backup::{
-    BACKUP_MEDIA_TYPE, BackupInfo, Difference, KMS_KEY_IDS_HEADER, KmsKeyNeed, Names, RestoreEffects,
-    RestorePlan, RestorePreview, RestoredRotations,
+    AffectedKind, BACKUP_MEDIA_TYPE, BackupInfo, Difference, KMS_KEY_IDS_HEADER, KmsKeyNeed, Names,
+    RestoreEffects, RestorePlan, RestorePreview, RestoredRotations,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::backup::{
-    self, Backups, PAUSE_WARNING, Plan, Preview, RestoreOverrides, RestoreRequest, SHARED_TARGET_WARNING,
+    self, Backups, Kind, PAUSE_WARNING, Plan, Preview, RestoreOverrides, RestoreRequest,
+    SHARED_TARGET_WARNING,
 };
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::Principal;
@@ -87,7 +88,7 @@ fn restore_response(required_keys: Vec<backup::RequiredKmsKey>) -> Response {
 }
 
 fn restore_effects(preview: Preview) -> RestoreEffects {
-    let Preview { mut changes, rotations, is_own, pauses_engines } = preview;
+    let Preview { changes, rotations, is_own, pauses_engines } = preview;
     let mut warnings = Vec::new();
     if rotations.with_target > 0 {
         warnings.push(if is_own { STALE_PASSWORDS_WARNING } else { SHARED_TARGET_WARNING }.to_owned());
@@ -101,14 +102,32 @@ fn restore_effects(preview: Preview) -> RestoreEffects {
         warnings,
     };
     let [policies, settings] =
-        [&mut changes.policies, &mut changes.settings].map(std::mem::take).map(difference);
+        [Kind::Policies, Kind::Settings].map(|kind| combined(&changes, |other| *other == kind));
+    let kinds = changes.kinds.iter().map(affected_kind).collect();
     let mut effects =
         RestoreEffects::from(RestorePreview { plan: restore_plan(changes), rotations: Some(rotations) });
-    (effects.policies, effects.settings) = (Some(policies), Some(settings));
+    (effects.policies, effects.settings, effects.kinds) = (Some(policies), Some(settings), kinds);
     effects
 }
 
+fn affected_kind((kind, changes): (&Kind, &backup::Difference)) -> AffectedKind {
+    let (kind, consequence) = kind.description();
+    let consequence = consequence.filter(|_| changes.removed.count > 0).map(str::to_owned);
+    AffectedKind { kind: kind.to_owned(), difference: difference(changes.clone()), consequence }
+}
+
+fn combined(plan: &Plan, is_included: impl Fn(&Kind) -> bool) -> Difference {
+    let mut all = backup::Difference::default();
+    plan.kinds
+        .iter()
+        .filter(|(kind, _)| is_included(kind))
+        .for_each(|(_, changes)| all.extend(changes.clone()));
+    difference(all)
+}
+
 fn restore_plan(plan: Plan) -> RestorePlan {
+    let secrets = combined(&plan, |kind| matches!(kind, Kind::Secrets | Kind::EngineRows(_)));
+    let [roles, tokens] = [Kind::Roles, Kind::Tokens].map(|kind| combined(&plan, |other| *other == kind));
     let header = plan.header;
     RestorePlan {
         backup: BackupInfo {
@@ -121,9 +140,9 @@ fn restore_plan(plan: Plan) -> RestorePlan {
             tokens: header.counts.tokens,
         },
         kms_keys: plan.kms_keys.into_iter().map(required_key).collect(),
-        secrets: difference(plan.secrets),
-        roles: difference(plan.roles),
-        tokens: difference(plan.tokens),
+        secrets,
+        roles,
+        tokens,
     }
 }
 

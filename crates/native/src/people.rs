@@ -2,12 +2,15 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_api::access::{ChangePasswordRequest, KnownSecretInfo, OffboardingReport, PersonRequest};
+use hyperion_vault_api::offboarding::{
+    CleanUpReport, CleanUpRequest, CleanUpStep, ExposedItem, ExposureReport, Offboarding,
+};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access_review::{AccessReview, Scope, Subject, SubjectKind};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::logins::Logins;
-use hyperion_vault_app::people::{KnownSecret, Offboarded, People};
+use hyperion_vault_app::people::{CleanUp, CleanedUp, Exposure, Item, Offboarded, People, Place, State};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
 use zeroize::Zeroizing;
@@ -37,20 +40,71 @@ async fn set_disabled(people: &People, is_disabled: bool, call: &mut Call) -> Ha
 
 pub(crate) async fn offboard(people: &People, call: &mut Call) -> HandlerResult {
     let (caller, person) = requested(people, call).await?;
-    let Offboarded { name, revoked_tokens, exposure } =
-        people.offboard(&caller, &person, &mut call.audit).await?;
-    let secrets = exposure.secrets.into_iter().map(|KnownSecret { mount, name, at, is_missing }| {
-        KnownSecretInfo { mount, name, last_seen_at: rfc3339(at), missing: is_missing }
-    });
-    let report = OffboardingReport {
-        name,
-        revoked_tokens,
-        secrets: secrets.collect(),
-        remaining_tokens: exposure.tokens,
-        unreachable_nodes: Vec::from_iter(exposure.unreachable),
-        partial: exposure.is_partial,
-    };
+    let done = people.offboard(&caller, &person, &mut call.audit).await?;
+    let mut report = Offboarding::from(summary(&done));
+    (report.ended_shares, report.ended_wrapped_responses) = (done.ended_shares, done.ended_wrapped_responses);
+    (report.queued_leases, report.exposure) = (done.queued_leases, Some(exposure_report(&done.exposure)));
     Ok(respond::json(StatusCode::OK, &report))
+}
+
+pub(crate) async fn clean_up(people: &People, call: &mut Call) -> HandlerResult {
+    let (_, CleanUpRequest { name, keep, confirm, .. }) = call.admin_with().await?;
+    call.audit.set_name(&name);
+    let caller = call.principal()?;
+    let person = people.find(&caller, &name).await?;
+    let request =
+        CleanUp { person: &person, keep: &keep, confirmed: confirm.as_deref(), client: call.client };
+    let CleanedUp { steps, exposure } = people.clean_up(&caller, request, &mut call.audit).await?;
+    let steps = steps.into_iter().map(|(item, result)| {
+        let mut step = CleanUpStep::default();
+        (step.item, step.error) = (exposed_item(&item), result.err().map(|error| error.to_string()));
+        step
+    });
+    let mut report = CleanUpReport::default();
+    (report.name, report.steps, report.exposure) = (person.name, steps.collect(), exposure_report(&exposure));
+    Ok(respond::json(StatusCode::OK, &report))
+}
+
+fn summary(Offboarded { name, revoked_tokens, exposure, .. }: &Offboarded) -> OffboardingReport {
+    let (mut secrets, mut remaining_tokens) = (Vec::new(), Vec::new());
+    for item in exposure.items.iter().filter(|item| !matches!(item.state, State::Superseded | State::Used)) {
+        match item.place.clone() {
+            Place::Secret { mount, name } | Place::Engine { mount, route: name } => {
+                secrets.push(KnownSecretInfo {
+                    mount,
+                    name,
+                    last_seen_at: rfc3339(item.at),
+                    missing: item.state == State::Missing,
+                });
+            }
+            Place::Token(name) => remaining_tokens.push(name),
+            Place::SecretId(_) => {}
+        }
+    }
+    OffboardingReport {
+        name: name.clone(),
+        revoked_tokens: *revoked_tokens,
+        secrets,
+        remaining_tokens,
+        unreachable_nodes: exposure.unreachable.iter().copied().collect(),
+        partial: exposure.is_partial,
+    }
+}
+
+fn exposure_report(exposure: &Exposure) -> ExposureReport {
+    let mut report = ExposureReport::default();
+    (report.items, report.plan) = (exposure.items.iter().map(exposed_item).collect(), exposure.plan());
+    (report.gaps, report.caveats) = (exposure.gaps(), vec![Exposure::CAVEAT.to_owned()]);
+    report
+}
+
+fn exposed_item(item: &Item) -> ExposedItem {
+    let mut wire = ExposedItem::default();
+    (wire.id, wire.kind, wire.keys, wire.last_seen_at) =
+        (item.id(), item.kind.clone(), item.keys.clone(), rfc3339(item.at));
+    [wire.state, wire.step, wire.advice] =
+        [item.state.as_str(), item.step_name(), item.advice].map(str::to_owned);
+    wire
 }
 
 async fn requested(people: &People, call: &mut Call) -> Result<(Principal, Subject), RequestError> {

@@ -121,9 +121,11 @@ impl Call {
             Action::ShareOpen => "sys/wrapping/unwrap",
             Action::MountList | Action::MountRead | Action::MountUpdate => "sys/mounts",
             Action::IdentityRead | Action::IdentityWrite => "identity/group",
-            Action::PersonList | Action::PersonDisable | Action::PersonEnable | Action::PersonOffboard => {
-                "identity/entity"
-            }
+            Action::PersonList
+            | Action::PersonDisable
+            | Action::PersonEnable
+            | Action::PersonOffboard
+            | Action::PersonCleanUp => "identity/entity",
             _ => return None,
         };
         Some(path.to_owned())

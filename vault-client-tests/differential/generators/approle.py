@@ -78,6 +78,7 @@ AREA = Area(
             for kind in ("secret-id", "secret-id-accessor")
             for action in ("lookup", "destroy")
         ),
+        Generator("POST sys/leases/revoke-prefix/{}", ("auth/approle", "auth/approle/login"), weight=0.3),
         Generator("POST auth/approle/login", adjust=_login, weight=8),
         Generator("POST sys/auth/{}/tune", ("approle",), tuning, weight=0.5),
     ],

@@ -6,8 +6,10 @@ use serde_json::json;
 use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read_json, read_list, write};
 use crate::access::{
-    AccessReport, ChangePasswordRequest, OffboardingReport, SetupReport, SetupRequest, ShareInfo, SubjectList,
+    AccessAnswer, AccessReport, ChangePasswordRequest, OffboardingReport, SetupReport, SetupRequest,
+    ShareInfo, SubjectList,
 };
+use crate::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
 
 /// A read that scans the state, and so may exceed the usual timeout.
 fn scan(path: Path) -> ApiRequest {
@@ -28,6 +30,16 @@ impl Client {
         action: &str,
         name: &str,
     ) -> Result<AccessReport, ClientError> {
+        Ok(self.check_access(who, action, name).await?.report)
+    }
+
+    /// Like [`Client::review_access`], and tells how the server understood `name`, which can be any path.
+    pub async fn check_access(
+        &self,
+        who: Option<&str>,
+        action: &str,
+        name: &str,
+    ) -> Result<AccessAnswer, ClientError> {
         let optional = [("who", who), ("mount", self.mount.as_deref())];
         let optional: Vec<_> = optional.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         let path = Path::new("/v1/admin/access").with(&[("action", action), ("name", name)]).with(&optional);
@@ -58,7 +70,18 @@ impl Client {
 
     /// `POST /v1/admin/people/offboard`.
     pub async fn offboard(&self, name: &str) -> Result<OffboardingReport, ClientError> {
+        Ok(self.offboard_in_detail(name).await?.report)
+    }
+
+    /// Like [`Client::offboard`], with all that the person may still know or hold.
+    pub async fn offboard_in_detail(&self, name: &str) -> Result<Offboarding, ClientError> {
         read_json(self.execute(for_person("/offboard", name).allow_long()).await?).await
+    }
+
+    /// `POST /v1/admin/people/clean-up`.
+    pub async fn clean_up_after(&self, request: &CleanUpRequest) -> Result<CleanUpReport, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/admin/people/clean-up"));
+        read_json(self.execute(call.with(write::plain(&json!(request))).allow_long()).await?).await
     }
 
     /// `POST /v1/admin/setup/{provider}`.

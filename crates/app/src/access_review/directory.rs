@@ -164,8 +164,12 @@ impl Collector<'_> {
     fn add_named_tokens(&mut self) -> Result<(), AppError> {
         for token in tokens::all(&**self.view)?.into_iter().filter(|token| token.is_live(self.now)) {
             let Some(token) = self.review.grants.authentic(token)? else { continue };
-            let rights =
-                Rights { roles: vec![token.role], allowed_ips: token.allowed_ips, ..Rights::default() };
+            let rights = Rights {
+                roles: token.permissions.roles,
+                policies: token.permissions.policies,
+                allowed_ips: token.allowed_ips,
+                ..Rights::default()
+            };
             self.subjects.push(Subject::new(SubjectKind::Token, &token.name, rights));
         }
         Ok(())
@@ -207,8 +211,8 @@ impl Collector<'_> {
             }
             other => {
                 let Some(token) = other.token_settings() else { return Ok(()) };
-                let is_interactive = matches!(other, AuthSetting::JwtRole(role) if role.is_interactive);
-                let has_groups = matches!(other, AuthSetting::JwtRole(role) if role.groups_claim.is_some());
+                let is_interactive = other.is_for_people();
+                let has_groups = other.has_groups();
                 let role = LoginRole { token: token.clone(), is_interactive, has_groups };
                 self.login_roles.insert((path.clone(), name.to_string()), role);
                 (SubjectKind::LoginRole, None)
@@ -248,7 +252,8 @@ impl Collector<'_> {
         let id = IdentityId::from_bytes([0; 16]);
         let (accessor, name) =
             (TokenText::parse(&mount.api_accessor()).ok()?, AliasName::parse(name.as_str()).ok()?);
-        let entity = Identity::new(IdentityKind::Entity, id, IdentityName::default(), self.now);
+        let entity =
+            Identity::new(IdentityKind::Entity, id, IdentityName::parse("entity_00000000").ok()?, self.now);
         let entity = Identity { aliases: vec![Alias::new(id, accessor, name, self.now)], ..entity };
         Some(ResolvedEntity { entity, groups: Vec::new() })
     }
@@ -275,7 +280,7 @@ impl Collector<'_> {
         let Some(resolved) = self.resolve(id)? else { return Ok(()) };
         for (path, mount) in &self.mounts {
             let alias = resolved.entity.alias_at(&mount.api_accessor());
-            let is_configured = matches!(mount.method, AuthMethod::UserPass | AuthMethod::AppRole);
+            let is_configured = !mount.method.has_shared_roles();
             let Some(alias) = alias.filter(|_| !is_configured) else { continue };
             let role_name = alias.certificate_role.as_ref().map(AuthName::as_str);
             let role_name = role_name.or(alias.metadata.get("role")).unwrap_or_default();
@@ -311,7 +316,7 @@ impl Collector<'_> {
         Ok(usable(self.reader().resolve(id))?.map(Arc::new))
     }
 
-    fn reader(&self) -> IdentityReader<'_> {
+    pub(super) fn reader(&self) -> IdentityReader<'_> {
         IdentityReader::new(self.view, &self.review.grants)
     }
 }
@@ -344,6 +349,7 @@ fn describe(setting: &AuthSetting) -> String {
                 role.namespaces.join(" or ")
             )
         }
+        AuthSetting::MethodRole(role) => role.summary.clone(),
         AuthSetting::CertificateRole(_) => "client certificate".to_owned(),
         _ => "token role".to_owned(),
     }

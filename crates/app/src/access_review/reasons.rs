@@ -1,22 +1,24 @@
-//! Decides a question for one subject, and explains the decision.
+//! Explains the decision for one subject.
 
 use std::sync::Arc;
 
 use hyperion_vault_core::auth::AuthMethod;
-use hyperion_vault_core::identity::ResolvedEntity;
-use hyperion_vault_core::policy::{Acl, Action, MatchedRule, Role};
-use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Acl, Action, Decision, MatchedRule, Role};
+use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::table::{policies, roles};
 
 use super::subject::{Grant, Rights, Subject, SubjectKind};
 use super::{AccessReview, Finding, Question};
 use crate::error::AppError;
+use crate::roles::mounts_of;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
     Allows,
     Denies,
-    /// A condition of the decision.
+    /// A condition without which the request fails.
+    Depends,
     Note,
     /// Has no effect on the decision.
     Irrelevant,
@@ -28,6 +30,7 @@ impl Verdict {
         match self {
             Verdict::Allows => "allows",
             Verdict::Denies => "denies",
+            Verdict::Depends => "depends",
             Verdict::Note => "note",
             Verdict::Irrelevant => "irrelevant",
         }
@@ -49,60 +52,61 @@ impl Reason {
     }
 }
 
-const TOKENLESS: &str = "any client at an allowed address can read every secret in secret/ without a token (VAULT_READ_AUTH=none)";
-
 pub(super) fn tokenless_reader(question: &Question) -> Option<Finding> {
     let subject = Subject::new(SubjectKind::Tokenless, &"anyone at an allowed address", Rights::default());
-    let reasons = vec![Reason::new(Verdict::Allows, TOKENLESS)];
-    question.is_tokenless().then_some(Finding { subject, is_allowed: true, reasons })
+    let reasons = vec![Reason::new(Verdict::Allows, question.tokenless?)];
+    Some(Finding { subject, is_allowed: true, reasons })
 }
 
 /// A subject that its rules don't allow can still read without its token.
 pub(super) fn with_tokenless(mut finding: Finding, question: &Question) -> Finding {
-    if question.is_tokenless() {
+    if let Some(reason) = question.tokenless {
+        finding.reasons.retain(|reason| reason.verdict != Verdict::Depends);
         finding.is_allowed = true;
-        finding.reasons.push(Reason::new(Verdict::Allows, TOKENLESS));
+        finding.reasons.push(Reason::new(Verdict::Allows, reason));
     }
     finding
 }
 
 impl AccessReview {
-    pub(super) fn allows(&self, subject: &Subject, question: &Question) -> Result<bool, AppError> {
-        Ok(self.allowing(subject, question)?.is_some())
-    }
-
     /// Explains the first rights that allow the operation, or else the configured ones.
     pub(super) fn decide(&self, subject: Subject, question: &Question) -> Result<Finding, AppError> {
         let allowing = self.allowing(&subject, question)?;
-        let mut reasons = Vec::new();
-        if let Some(rights) = allowing.or(subject.rights.first()) {
-            reasons = self.explain(rights, allowing.is_some(), question)?;
-        }
-        let is_jwt = matches!(subject.method, Some((_, AuthMethod::Jwt)));
+        let mut reasons = match (&allowing, subject.rights.first()) {
+            (Some(found), _) if found.needs_values => {
+                self.template_reasons(subject.kind, found.rights, question)?
+            }
+            (Some(found), _) => self.explain(found.rights, true, question)?,
+            (None, Some(rights)) => self.explain(rights, false, question)?,
+            (None, None) => Vec::new(),
+        };
+        let conditions = allowing.iter().flat_map(|found| &found.conditions);
+        reasons.extend(conditions.map(|condition| Reason::new(Verdict::Depends, condition)));
+        let is_jwt = matches!(subject.method, Some((_, AuthMethod::Jwt | AuthMethod::Named(_))));
         if allowing.is_none() && is_jwt && subject.kind != SubjectKind::Group && !subject.is_disabled() {
             let text = "the identity provider may report other groups at the next login";
             reasons.push(Reason::new(Verdict::Note, text));
         }
-        Ok(Finding { is_allowed: allowing.is_some(), subject, reasons })
+        let is_allowed = allowing.is_some();
+        Ok(Finding { subject, is_allowed, reasons })
     }
 
-    fn allowing<'a>(
+    /// Names the policies that allow the operation with some values of their templates.
+    fn template_reasons(
         &self,
-        subject: &'a Subject,
+        kind: SubjectKind,
+        rights: &Rights,
         question: &Question,
-    ) -> Result<Option<&'a Rights>, AppError> {
-        for rights in subject.rights.iter().filter(|rights| !rights.is_disabled()) {
-            if self.acl(rights)?.is_some_and(|acl| allows(&acl, question)) {
-                return Ok(Some(rights));
+    ) -> Result<Vec<Reason>, AppError> {
+        let mut reasons = Vec::new();
+        for grant in rights.grants() {
+            let variants = self.variants(kind, &alone(&grant, rights), question)?;
+            if variants.iter().any(|variant| question.decide(&variant.acl) != Decision::Denied) {
+                let text = format!("{}has templates, and can grant this", source(&grant, rights));
+                reasons.push(Reason { verdict: Verdict::Allows, grant: Some(grant), text });
             }
         }
-        Ok(None)
-    }
-
-    /// Returns `None` if the row of a role or policy was altered.
-    fn acl(&self, rights: &Rights) -> Result<Option<Arc<Acl>>, AppError> {
-        let names = (&rights.policies, rights.roles.as_slice());
-        self.acls.of(names, rights.entity.as_deref(), &self.replica.view(), &self.grants)
+        Ok(reasons)
     }
 
     fn explain(
@@ -120,12 +124,12 @@ impl AccessReview {
                 "one of its roles or policies failed verification",
             )]);
         };
-        let deciding = acl.rules_for(&question.mount, question.operation, &question.name);
+        let deciding = rules_for(&acl, question);
         let mut reasons = Vec::new();
         for grant in rights.grants() {
             let found = match &grant {
                 Grant::Role(name) => match roles::get(&*self.replica.view(), name)? {
-                    Some(role) => role_reasons(&role, is_allowed, question),
+                    Some(role) => self.role_reasons(&role, is_allowed, question)?,
                     None => vec![(Verdict::Irrelevant, "does not exist".to_owned())],
                 },
                 Grant::Policy(name) => {
@@ -139,6 +143,12 @@ impl AccessReview {
                 text: format!("{source}{text}"),
             };
             reasons.extend(found.into_iter().map(reason));
+        }
+        if is_allowed && question.changes_rights() && !acl.is_admin() {
+            reasons.push(Reason::new(
+                Verdict::Note,
+                "only an admin can grant admin rights, or change who has them",
+            ));
         }
         if let Some(accessor) = rights.session {
             reasons.push(Reason::new(
@@ -166,10 +176,10 @@ impl AccessReview {
         if !name.is_default() && policies::get(&*self.replica.view(), name)?.is_none() {
             return Ok(vec![(Verdict::Irrelevant, "does not exist".to_owned())]);
         }
-        let entity = rights.entity.as_deref().map(|resolved| Arc::new(without_policies(resolved)));
-        let alone = Rights { entity, ..Rights::of_grant(&Grant::Policy(name.clone())) };
-        let Some(acl) = self.acl(&alone)? else { return Ok(Vec::new()) };
-        let rules = acl.rules_for(&question.mount, question.operation, &question.name);
+        let Some(acl) = self.acl(&alone(&Grant::Policy(name.clone()), rights))? else {
+            return Ok(Vec::new());
+        };
+        let rules = rules_for(&acl, question);
         if rules.is_empty() && !name.is_default() {
             return Ok(vec![(Verdict::Irrelevant, "has no matching rule".to_owned())]);
         }
@@ -196,50 +206,62 @@ impl AccessReview {
         };
         Ok(rules.into_iter().map(reason).collect())
     }
-}
 
-fn allows(acl: &Arc<Acl>, question: &Question) -> bool {
-    acl.allows_some_request(&question.mount, question.operation, &question.name)
-}
-
-/// Lists the rules of a role that would each allow the operation.
-fn role_reasons(role: &Role, is_allowed: bool, question: &Question) -> Vec<(Verdict, String)> {
-    if role.is_admin {
-        return vec![(Verdict::Allows, "has full access".to_owned())];
-    }
-    let name = question.name.as_str();
-    let covers = |path: &str| path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix));
-    let mut reasons = Vec::new();
-    for rule in role.rules.iter().filter(|rule| covers(rule.path.as_str())) {
-        let alone = Role { rules: vec![rule.clone()], ..role.clone() };
-        if allows(&Arc::new(Acl::compile(&[&alone], &[])), question) {
-            let action = if rule.action == Action::Any { "everything" } else { rule.action.as_str() };
-            let text = format!("grants {action} on {}", rule.path.as_str());
-            reasons.push(match is_allowed {
-                true => (Verdict::Allows, text),
-                false => (Verdict::Irrelevant, format!("{text}, but a policy takes precedence")),
-            });
+    /// Lists the rules of a role that would each allow the operation.
+    fn role_reasons(
+        &self,
+        role: &Role,
+        is_allowed: bool,
+        question: &Question,
+    ) -> Result<Vec<(Verdict, String)>, AppError> {
+        if role.is_admin {
+            return Ok(vec![(Verdict::Allows, "has full access".to_owned())]);
         }
+        let mounts = mounts_of(&role.rules, &self.replica.view(), &self.grants)?;
+        let (empty, mut reasons) = (Role { rules: Vec::new(), ..role.clone() }, Vec::new());
+        for rule in &role.rules {
+            let alone = Role { rules: vec![rule.clone()], ..empty.clone() };
+            if question.decide(&Arc::new(Acl::of_role_alone(&alone, &mounts))) != Decision::Denied {
+                let action = if rule.action == Action::Any { "everything" } else { rule.action.as_str() };
+                let text = format!("grants {action} on {}", rule.path.as_str());
+                reasons.push(match is_allowed {
+                    true => (Verdict::Allows, text),
+                    false => (Verdict::Irrelevant, format!("{text}, but a policy takes precedence")),
+                });
+            }
+        }
+        reasons.extend(reasons.is_empty().then(|| (Verdict::Irrelevant, "has no matching rule".to_owned())));
+        Ok(reasons)
     }
-    reasons.extend(reasons.is_empty().then(|| (Verdict::Irrelevant, "has no matching rule".to_owned())));
-    reasons
 }
 
-/// Names the entity or group that a policy comes from, as the start of a reason's text.
+/// All attempts of a question have the same paths.
+fn rules_for(acl: &Acl, question: &Question) -> Vec<MatchedRule> {
+    question.attempts.first().map(|attempt| acl.rules_for(attempt)).unwrap_or_default()
+}
+
+/// Names the entity or group that a grant comes from, as the start of a reason's text.
 fn source(grant: &Grant, rights: &Rights) -> String {
-    let (Grant::Policy(name), Some(resolved)) = (grant, &rights.entity) else { return String::new() };
-    match resolved.groups.iter().find(|group| group.policies.contains(name)) {
-        _ if rights.policies.contains(name) => String::new(),
+    let is_among = |roles: &[RoleName], policies: &PolicyNames| match grant {
+        Grant::Role(name) => roles.contains(name),
+        Grant::Policy(name) => policies.contains(name),
+    };
+    let Some(resolved) = rights.entity.as_ref().filter(|_| !is_among(&rights.roles, &rights.policies)) else {
+        return String::new();
+    };
+    match resolved.groups.iter().find(|group| is_among(group.roles(), &group.policies)) {
         Some(group) => format!("of the group {} ", group.name),
         None => "of the entity ".to_owned(),
     }
 }
 
-/// Keeps the values that templates refer to.
-fn without_policies(resolved: &ResolvedEntity) -> ResolvedEntity {
-    let mut resolved = resolved.clone();
-    for identity in [&mut resolved.entity].into_iter().chain(&mut resolved.groups) {
-        drop(std::mem::take(&mut identity.policies));
-    }
-    resolved
+/// Returns the rights of one grant, with the values of `rights` that templates refer to.
+fn alone(grant: &Grant, rights: &Rights) -> Rights {
+    let entity = rights.entity.as_deref().cloned().map(|mut resolved| {
+        for identity in [&mut resolved.entity].into_iter().chain(&mut resolved.groups) {
+            (identity.policies, identity.roles) = (PolicyNames::default(), None);
+        }
+        Arc::new(resolved)
+    });
+    Rights { entity, ..Rights::of_grant(grant) }
 }

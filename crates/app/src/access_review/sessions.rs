@@ -1,6 +1,7 @@
 //! Adds the rights of existing service tokens to their holders. They can differ from those of the next login.
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::table::service_tokens;
@@ -74,6 +75,9 @@ impl Collector<'_> {
         {
             return Ok(None);
         }
+        let entity = entity
+            .map(|entity| self.reader().for_token(Arc::unwrap_or_clone(entity), &grant).map(Arc::new))
+            .transpose()?;
         let (roles, policies, allowed_ips) = (grant.roles, grant.policies, grant.allowed_ips);
         let rights = Rights { roles, policies, entity, allowed_ips, session: Some(grant.accessor) };
         Ok(chain.pop().map(|origin| (rights, origin)))

@@ -105,12 +105,14 @@ impl Rights {
         }
     }
 
-    /// Includes the policies of the entity and its groups.
+    /// Includes the roles and policies of the entity and its groups.
     pub(super) fn grants(&self) -> Vec<Grant> {
         let inherited = self.entity.as_deref().map(identity_policies).unwrap_or_default();
         let inherited = inherited.into_iter().filter(|name| !self.policies.contains(name));
         let policies = self.policies.iter().cloned().chain(inherited).map(Grant::Policy);
-        self.roles.iter().cloned().map(Grant::Role).chain(policies).collect()
+        let mut roles = self.entity.as_deref().map(ResolvedEntity::roles).unwrap_or_default();
+        roles.extend(&self.roles);
+        roles.into_iter().cloned().map(Grant::Role).chain(policies).collect()
     }
 
     pub(super) fn is_equivalent(&self, other: &Rights) -> bool {

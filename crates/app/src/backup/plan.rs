@@ -1,47 +1,43 @@
-//! Computes the changes that a restore would make by comparing the sorted backup records with the current state.
+//! Finds what a restore would change, by applying its commands to a [`Rehearsal`] and comparing the result with the
+//! current state. Secrets are too large for that, and a restore simply replaces them, so they are compared as they are read.
 
-mod engines;
+mod kind;
+mod secrets;
+mod tables;
 
-use std::borrow::Cow;
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 
-use hyperion_vault_core::auth::AuthKind;
-use hyperion_vault_core::mount::MountId;
-use hyperion_vault_core::policy::{Principal, Role};
-use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::state::command::{BeginRestore, StageRecords, SwitchRestore};
 use hyperion_vault_core::state::content::ContentRecord;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
-use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{auth_settings, kv_mounts, policies, roles, secrets, tokens};
-use hyperion_vault_core::state::{AccessRecord, StateFault};
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::restore::RestoreId;
+use hyperion_vault_core::state::{AccessRecord, Command, Outcome, Rehearsal};
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_core::token::Token;
 
-use self::engines::{BackupMounts, RowDiff};
-use super::RestoreRequest;
-use super::check::{CheckedBackup, RequiredKmsKey};
-use super::format::{FormatError, Header, Verified, read_all};
+pub use kind::Kind;
+
+use self::secrets::SecretComparison;
+use self::tables::TableComparison;
+use super::check::{CheckedBackup, RequiredKmsKey, refused};
+use super::engines::disable_displaced_mounts;
+use super::format::{BackupReader, FormatError, Header};
+use super::restore::is_restored;
+use super::{BackupDependencies, RestoreRequest};
 use crate::error::AppError;
-use crate::ports::View;
 
 /// Maximum names listed per kind of change. Further names are only counted.
 pub const PLAN_NAMES_MAX: usize = 10_000;
-/// Page size for scanning the current state.
-const PAGE_RECORDS: usize = 256;
+/// Limits the encoded records that a preview holds in memory.
+const REHEARSED_BYTES_MAX: usize = 256 << 20;
 
 /// The changes that a restore would make.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub header: Header,
     pub kms_keys: Vec<RequiredKmsKey>,
-    /// Includes the rows of secrets engines.
-    pub secrets: Difference,
-    pub roles: Difference,
-    /// Excludes the caller's token, which is kept, and tokens that stay revoked.
-    pub tokens: Difference,
-    pub policies: Difference,
-    /// Auth method and mount settings, identified by their Vault API paths.
-    pub settings: Difference,
+    /// Has the kinds in [`Kind::BASIC`], and every other kind that changes.
+    pub kinds: BTreeMap<Kind, Difference>,
 }
 
 /// The changes to records of one kind.
@@ -62,7 +58,7 @@ pub struct Names {
 }
 
 impl Difference {
-    fn extend(&mut self, other: Difference) {
+    pub fn extend(&mut self, other: Difference) {
         self.added.extend(other.added);
         self.changed.extend(other.changed);
         self.removed.extend(other.removed);
@@ -84,308 +80,138 @@ impl Names {
     }
 }
 
+impl Difference {
+    fn note<T>(&mut self, name: &str, pair: (Option<&T>, Option<&T>), is_same: impl FnOnce(&T, &T) -> bool) {
+        match pair {
+            (None, Some(_)) => self.added.add(name),
+            (Some(_), None) => self.removed.add(name),
+            (Some(old), Some(new)) if !is_same(old, new) => self.changed.add(name),
+            (Some(_), Some(_)) | (None, None) => {}
+        }
+    }
+}
+
+/// # Errors
+/// The refusal that the restore itself would get.
 pub(super) async fn plan(
     checked: CheckedBackup,
     kms_keys: Vec<RequiredKmsKey>,
-    (view, now): (View, Timestamp),
+    dependencies: BackupDependencies,
     request: RestoreRequest,
     caller: Principal,
 ) -> Result<Plan, AppError> {
-    let compared = tokio::task::spawn_blocking(move || {
-        let mut comparison = Comparison::new(&view, RowDiff::new(&*view, now)?, &request, &caller);
-        let input = checked.file.reader().map_err(FormatError::Io)?;
-        let read = read_all(input, |_, record| comparison.observe(record))?;
-        Ok::<_, CompareError>((read, comparison.finish()?))
+    let planning = tokio::task::spawn_blocking(move || {
+        let mut kinds = compute(&checked, &dependencies, &request, &caller)?;
+        kinds.retain(|kind, difference| Kind::BASIC.contains(kind) || *difference != Difference::default());
+        Ok(Plan { header: checked.verified.header, kms_keys, kinds })
     });
-    let (Verified { header, .. }, [secrets, roles, tokens, policies, settings]) =
-        compared.await.map_err(AppError::internal)?.map_err(CompareError::into_failure)?;
-    Ok(Plan { header, kms_keys, secrets, roles, tokens, policies, settings })
+    planning.await.map_err(AppError::internal)?
 }
 
-enum CompareError {
-    Format(FormatError),
-    State(StateFault),
-}
-
-impl CompareError {
-    fn into_failure(self) -> AppError {
-        match self {
-            CompareError::Format(error) => super::check::refused(error),
-            CompareError::State(fault) => fault.into(),
+fn compute(
+    checked: &CheckedBackup,
+    dependencies: &BackupDependencies,
+    request: &RestoreRequest,
+    caller: &Principal,
+) -> Result<BTreeMap<Kind, Difference>, AppError> {
+    let view = dependencies.replica.view();
+    let now = dependencies.replica.now(&view)?;
+    let (id, prefix) = (RestoreId::default(), request.prefix.as_deref());
+    let mut run = DryRun { rows: Rehearsal::over(&*view)?, now, chunks: 0, bytes: 0 };
+    run.apply(&Command::BeginRestore(BeginRestore {
+        id,
+        prefix: request.prefix.clone(),
+        revive_tokens: request.revive_tokens,
+    }))?;
+    let mut secrets = SecretComparison::new(&*view);
+    let input = checked.file.reader().map_err(FormatError::Io);
+    let mut reader = input.and_then(BackupReader::begin).map_err(refused)?;
+    while let Some(record) = reader.next_record().map_err(refused)? {
+        if is_restored(&record, request) {
+            let mut record = checked.keys.open_record(record);
+            dependencies.grants.keys()?.adopt(&mut record, &checked.keys)?;
+            checked.retention.restart(&mut record, &*view)?;
+            route(record, prefix.is_some(), &mut secrets, &mut run)?;
         }
     }
-}
-
-impl From<FormatError> for CompareError {
-    fn from(error: FormatError) -> CompareError {
-        CompareError::Format(error)
+    reader.verified().map_err(refused)?;
+    if prefix.is_none() {
+        let displaced = disable_displaced_mounts(&run.rows, now, &dependencies.grants)?;
+        displaced.into_iter().try_for_each(|record| run.stage(record))?;
     }
-}
+    run.apply(&Command::SwitchRestore(SwitchRestore { id, chunks: run.chunks, caller: caller.fingerprint }))?;
 
-impl From<StateFault> for CompareError {
-    fn from(fault: StateFault) -> CompareError {
-        CompareError::State(fault)
+    let (after, mut kinds) =
+        (run.rows.restored(), BTreeMap::from(Kind::BASIC.map(|kind| (kind, Difference::default()))));
+    kinds.extend(secrets.finish(prefix.unwrap_or_default(), &after)?);
+    if prefix.is_none() {
+        let is_own =
+            meta::cluster(&*view)?.is_some_and(|cluster| cluster.id == checked.verified.header.cluster_id);
+        let engines = &dependencies.engines;
+        TableComparison { before: &*view, after: &after, now, is_own, engines, kinds: &mut kinds }.run()?;
     }
+    Ok(kinds)
 }
 
-/// Accumulates the differences between the backup and the current state.
-struct Comparison<'a> {
-    request: &'a RestoreRequest,
-    caller: &'a Principal,
-    secrets: RecordDiff<'a, Secret>,
-    roles: RecordDiff<'a, Role>,
-    tokens: RecordDiff<'a, Token>,
-    policies: RecordDiff<'a, StoredPolicy>,
-    settings: RecordDiff<'a, StoredSetting>,
-    engine_rows: RowDiff<'a>,
-    view: &'a View,
-    mounts: BackupMounts,
-}
-
-impl<'a> Comparison<'a> {
-    fn new(
-        view: &'a View,
-        engine_rows: RowDiff<'a>,
-        request: &'a RestoreRequest,
-        caller: &'a Principal,
-    ) -> Comparison<'a> {
-        let rows = &**view;
-        let prefix = request.prefix.as_deref().unwrap_or_default();
-        let lasting: Vec<_> = engine_rows.lasting.keys().copied().collect();
-        Comparison {
-            engine_rows,
-            request,
-            caller,
-            view,
-            mounts: BackupMounts::new(),
-            secrets: RecordDiff::new(move |last: Option<&Secret>| {
-                secrets::page_visible(rows, prefix, last.map(|last| &last.name), PAGE_RECORDS)
-            })
-            .keeping(|secret| secret.name.is_engine_key()),
-            roles: RecordDiff::new(move |last: Option<&Role>| {
-                roles::page(rows, last.map(|last| &last.name), PAGE_RECORDS)
-            })
-            .keeping(|role| caller.role.as_ref() == Some(&role.name)),
-            tokens: RecordDiff::new(move |last: Option<&Token>| {
-                tokens::page(rows, last.map(|last| &last.name), PAGE_RECORDS)
-            })
-            .keeping(|token| token.name == caller.token),
-            policies: RecordDiff::new(move |last: Option<&StoredPolicy>| {
-                policies::page(rows, last.map(|last| &last.name), PAGE_RECORDS)
-            }),
-            settings: RecordDiff::new(move |last: Option<&StoredSetting>| {
-                auth_settings::page_all(rows, last, PAGE_RECORDS)
-            })
-            .keeping(move |stored| stored.kv_mount().is_some_and(|mount| lasting.contains(&mount.id))),
+/// A new kind of record needs an arm here, and a comparison in `tables.rs`.
+fn route(
+    record: ContentRecord,
+    has_prefix: bool,
+    secrets: &mut SecretComparison<'_>,
+    run: &mut DryRun<'_>,
+) -> Result<(), AppError> {
+    let is_rehearsed = match &record {
+        // The switch looks for the keys of engine mounts, and limits the number of secrets under a prefix.
+        ContentRecord::Secret(secret) => {
+            secrets.observe(secret)?;
+            has_prefix || secret.name.is_engine_key()
         }
-    }
-
-    fn observe(&mut self, record: ContentRecord) -> Result<(), CompareError> {
-        let everything = self.request.prefix.is_none();
-        let revive = self.request.revive_tokens;
-        match record {
-            ContentRecord::Secret(secret) if secret.name.is_engine_key() => {}
-            ContentRecord::EngineRow(row) if everything => self.engine_rows.observe(&row, &self.mounts)?,
-            // Skip soft-deleted secrets, whose names may have been reused.
-            ContentRecord::Secret(secret) if secret.hidden.is_none() && self.request.covers(&secret) => {
-                self.secrets.observe(&*secret, |current| *current == *secret)?;
-            }
-            ContentRecord::Role(role) if everything => {
-                self.roles.observe(&role, |current| current.mac_input() == role.mac_input())?;
-            }
-            ContentRecord::Token(token) if everything && token.name != self.caller.token => {
-                self.tokens.observe(&token, |current| is_unchanged(current, &token, revive))?;
-            }
-            ContentRecord::Access(record) if everything => match *record {
-                AccessRecord::Policy(policy) => {
-                    self.policies.observe(&policy, |current| current.mac_input() == policy.mac_input())?;
-                }
-                AccessRecord::AuthSetting(setting) => {
-                    self.mounts.extend(setting.kv_mount().map(|mount| (mount.id, mount.clone())));
-                    self.settings.observe(&setting, |current| current.setting == setting.setting)?;
-                }
-                // These records have no user-visible name.
-                AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) => {}
-                // The preview does not compare entities and groups.
-                AccessRecord::Identity(_) => {}
-            },
-            _ => {}
+        ContentRecord::History(history) => {
+            secrets.settle(Some(history))?;
+            false
         }
-        Ok(())
-    }
-
-    /// Returns the differences in secrets, roles, tokens, policies and settings, in that order.
-    fn finish(mut self) -> Result<[Difference; 5], CompareError> {
-        let mut secrets = self.secrets.finish()?;
-        if self.request.prefix.is_none() {
-            secrets.extend(self.engine_rows.finish(&self.mounts)?);
-        }
-        let Difference { added, changed, removed } = &mut secrets;
-        for name in [added, changed, removed].into_iter().flat_map(|names| &mut names.names) {
-            *name = with_mount_path(name, &self.mounts, self.view)?;
-        }
-        if self.request.prefix.is_some() {
-            let [roles, tokens, policies, settings] = Default::default();
-            return Ok([secrets, roles, tokens, policies, settings]);
-        }
-        let (roles, tokens) = (self.roles.finish()?, self.tokens.finish()?);
-        let mut settings = self.settings.finish()?;
-        for path in self.engine_rows.displaced(&self.mounts) {
-            settings.removed.add(&format!("sys/mounts/{path}"));
-        }
-        Ok([secrets, roles, tokens, self.policies.finish()?, settings])
-    }
+        // A secret's record and history describe its versions.
+        ContentRecord::Version(_) => false,
+        ContentRecord::Role(_)
+        | ContentRecord::Token(_)
+        | ContentRecord::Bootstrap(_)
+        | ContentRecord::EngineRow(_) => true,
+        ContentRecord::Access(access) => match **access {
+            AccessRecord::Policy(_)
+            | AccessRecord::AuthSetting(_)
+            | AccessRecord::SecretId(_)
+            | AccessRecord::ServiceToken(_)
+            | AccessRecord::Identity(_) => true,
+        },
+    };
+    if is_rehearsed { run.stage(record) } else { Ok(()) }
 }
 
-/// Formats a qualified name as `MOUNT:NAME`, or as `NAME` in the built-in mount.
-fn with_mount_path(qualified: &str, backed_up: &BackupMounts, view: &View) -> Result<String, StateFault> {
-    let (prefix, name) = MountId::split_name(qualified);
-    Ok(match MountId::from_name_prefix(prefix) {
-        None => name.to_owned(),
-        Some(MountId::Kv(id)) if let Some(mount) = backed_up.get(&id) => format!("{}:{name}", mount.path),
-        Some(id) => format!("{}:{name}", kv_mounts::label(&**view, id)?),
-    })
+struct DryRun<'a> {
+    rows: Rehearsal<'a>,
+    now: Timestamp,
+    chunks: u64,
+    bytes: usize,
 }
 
-/// Returns whether the restore leaves the token unchanged.
-fn is_unchanged(current: &Token, source: &Token, revive: bool) -> bool {
-    let stays_revoked = current.revoked_at.is_some() && !revive;
-    current.mac_input() == source.mac_input()
-        && (stays_revoked || current.revoked_at.is_some() == source.revoked_at.is_some())
-}
-
-trait Named {
-    fn name(&self) -> Cow<'_, str>;
-
-    /// The key by which records of this kind are sorted.
-    fn sort_key(&self) -> Cow<'_, [u8]> {
-        match self.name() {
-            Cow::Borrowed(name) => Cow::Borrowed(name.as_bytes()),
-            Cow::Owned(name) => Cow::Owned(name.into_bytes()),
-        }
-    }
-}
-
-/// [`Comparison::finish`] replaces the mount IDs with paths.
-impl Named for Secret {
-    fn name(&self) -> Cow<'_, str> {
-        self.name.as_qualified().into()
-    }
-}
-
-impl Named for Role {
-    fn name(&self) -> Cow<'_, str> {
-        self.name.as_str().into()
-    }
-}
-
-impl Named for Token {
-    fn name(&self) -> Cow<'_, str> {
-        self.name.as_str().into()
-    }
-}
-
-impl Named for StoredPolicy {
-    fn name(&self) -> Cow<'_, str> {
-        self.name.as_str().into()
-    }
-}
-
-impl Named for StoredSetting {
-    fn name(&self) -> Cow<'_, str> {
-        let (mount, name) = (self.mount.as_str(), self.name.as_str());
-        let path = match self.setting.kind() {
-            AuthKind::Mount => format!("auth/{mount}"),
-            AuthKind::TokenRole => format!("auth/token/roles/{name}"),
-            AuthKind::JwtConfig | AuthKind::KubernetesConfig | AuthKind::CertificateConfig => {
-                format!("auth/{mount}/config")
-            }
-            AuthKind::AppRole | AuthKind::JwtRole | AuthKind::KubernetesRole => {
-                format!("auth/{mount}/role/{name}")
-            }
-            AuthKind::User => format!("auth/{mount}/users/{name}"),
-            AuthKind::CertificateRole => format!("auth/{mount}/certs/{name}"),
-            AuthKind::Group => format!("auth/{mount}/group/{name}"),
-            AuthKind::Crl => format!("auth/{mount}/crls/{name}"),
-            AuthKind::KvMount => {
-                format!("sys/mounts/{}", self.kv_mount().map_or(name, |kv| kv.path.as_str()))
-            }
-            AuthKind::Quotas => "sys/quotas".to_owned(),
-            AuthKind::SecretsMount => format!("{mount}/config"),
-        };
-        path.into()
-    }
-
-    fn sort_key(&self) -> Cow<'_, [u8]> {
-        StoredSetting::sort_key(self).into()
-    }
-}
-
-type PageAfter<'a, T> = Box<dyn Fn(Option<&T>) -> Result<Vec<T>, StateFault> + 'a>;
-
-/// Compares the current records of one kind with those in the backup, in sort order.
-struct RecordDiff<'a, T> {
-    page: PageAfter<'a, T>,
-    waiting: VecDeque<T>,
-    last: Option<T>,
-    /// Selects the records that are never reported as removed.
-    is_kept: Box<dyn Fn(&T) -> bool + 'a>,
-    difference: Difference,
-}
-
-impl<'a, T: Named + Clone> RecordDiff<'a, T> {
-    fn new(page: impl Fn(Option<&T>) -> Result<Vec<T>, StateFault> + 'a) -> RecordDiff<'a, T> {
-        let (waiting, difference) = (VecDeque::new(), Difference::default());
-        RecordDiff { page: Box::new(page), waiting, last: None, is_kept: Box::new(|_| false), difference }
-    }
-
-    fn keeping(self, is_kept: impl Fn(&T) -> bool + 'a) -> RecordDiff<'a, T> {
-        RecordDiff { is_kept: Box::new(is_kept), ..self }
-    }
-
-    /// Compares the next backup record. `is_same` is called with the current record of the same name, if any.
-    fn observe(&mut self, source: &T, is_same: impl FnOnce(&T) -> bool) -> Result<(), StateFault> {
-        let sort_key = source.sort_key();
-        while let Some(current) = self.next_up_to(&sort_key)? {
-            if current.sort_key() == sort_key {
-                if !is_same(&current) {
-                    self.difference.changed.add(&source.name());
-                }
-                return Ok(());
-            }
-            self.remove(&current);
-        }
-        self.difference.added.add(&source.name());
-        Ok(())
-    }
-
-    /// Reports all remaining current records as removed.
-    fn finish(mut self) -> Result<Difference, StateFault> {
-        while self.fill()? {
-            for current in std::mem::take(&mut self.waiting) {
-                self.remove(&current);
-            }
-        }
-        Ok(self.difference)
-    }
-
-    fn remove(&mut self, current: &T) {
-        if !(self.is_kept)(current) {
-            self.difference.removed.add(&current.name());
+impl DryRun<'_> {
+    fn apply(&mut self, command: &Command) -> Result<(), AppError> {
+        match self.rows.apply(command, self.now)? {
+            Outcome::Applied(_) => Ok(()),
+            Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }
 
-    fn next_up_to(&mut self, sort_key: &[u8]) -> Result<Option<T>, StateFault> {
-        self.fill()?;
-        Ok(self.waiting.pop_front_if(|current| *current.sort_key() <= *sort_key))
-    }
-
-    /// Refills the buffer if it is empty, and returns whether any records remain.
-    fn fill(&mut self) -> Result<bool, StateFault> {
-        if self.waiting.is_empty() {
-            self.waiting = (self.page)(self.last.as_ref())?.into();
-            self.last = self.waiting.back().cloned().or(self.last.take());
+    fn stage(&mut self, record: ContentRecord) -> Result<(), AppError> {
+        self.bytes += record.encode()?.len();
+        if self.bytes > REHEARSED_BYTES_MAX {
+            return Err(AppError::Invalid(format!(
+                "cannot preview a backup with more than {} MiB of access records and engine data; restore it without a preview",
+                REHEARSED_BYTES_MAX >> 20
+            )));
         }
-        Ok(!self.waiting.is_empty())
+        let staged = StageRecords { id: RestoreId::default(), chunk: self.chunks, records: vec![record] };
+        self.chunks += 1;
+        self.apply(&Command::StageRecords(staged))
     }
 }

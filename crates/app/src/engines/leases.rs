@@ -10,6 +10,7 @@
 
 mod issue;
 mod lifetime;
+mod prefix;
 mod record;
 mod renew;
 mod revoke;
@@ -21,7 +22,7 @@ use hyperion_vault_core::state::table::leases;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 pub(super) use issue::{BegunLease, PENDING_MAX};
-pub use revoke::Revocation;
+pub use revoke::{Revocation, Revoked};
 pub use status::LeaseStatus;
 
 use self::record::StoredLease;

@@ -217,6 +217,9 @@ impl KvMounts {
         if from.path() == to.as_str() {
             return Err(Refusal::MountPathTaken(to.to_string()).into());
         }
+        // Offboarding follows the move by this record.
+        audit.set_mount(from.additional_path());
+        audit.set_name(to.as_str());
         let relocate = |mount: &mut KvMount| {
             mount.moved_from = Some(std::mem::replace(&mut mount.path, to.clone()));
             Ok(())

@@ -1,210 +1,172 @@
-//! Searches the audit logs of all nodes for what a person may still know or hold.
+//! What a person may still know or hold, and what can be done about each item.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use hyperion_vault_audit::{Action, Outcome, PAGE_RECORDS_MAX, Query, Record};
-use hyperion_vault_core::mount::BUILT_IN_MOUNT;
-use hyperion_vault_core::name::TokenName;
-use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::service_token::Accessor;
-use hyperion_vault_core::state::service_token_live;
-use hyperion_vault_core::state::table::{secrets, tokens};
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::policy::{Principal, SecretPermit};
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::People;
-use crate::audit_trails::Cursor;
+use super::evidence::Evidence;
+use crate::engines::EngineMount;
 use crate::error::AppError;
+use crate::revision;
 
-/// Each page has up to 1,000 matching records, or covers at least 16 MiB of each log.
-const PAGES_MAX: usize = 10_000;
 /// A change is audited before it is applied, and by another clock.
-const WRITE_DELAY_MAX: Seconds = Seconds::new(60);
-/// The actions that disclose a value to the caller, or take one from them.
-const DISCLOSURES: [Action; 6] = [
-    Action::SecretRead,
-    Action::SecretBatchRead,
-    Action::SecretCreate,
-    Action::SecretUpdate,
-    Action::SecretPatch,
-    Action::SecretRotate,
-];
+pub(super) const WRITE_DELAY_MAX: Seconds = Seconds::new(60);
 
-/// A secret whose value the person has seen.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KnownSecret {
-    pub mount: String,
-    pub name: String,
-    /// When they last read or wrote it.
-    pub at: Timestamp,
-    /// Whether it has since been moved or deleted. The value may still be in use.
-    pub is_missing: bool,
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// What they saw or created is still in use.
+    Current,
+    /// The vault cannot tell whether it is.
+    Unverified,
+    /// It has since been deleted, but may still be in use elsewhere.
+    Missing,
+    /// It was replaced, but is still accepted.
+    Superseded,
+    /// They obtained results from it, but not the secret itself.
+    Used,
 }
 
-#[derive(Debug, Clone, Default)]
+impl State {
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            State::Current => "current",
+            State::Unverified => "unverified",
+            State::Missing => "missing",
+            State::Superseded => "superseded",
+            State::Used => "used",
+        }
+    }
+}
+
+/// What a clean-up does with an item.
+#[derive(Debug, Clone)]
+pub(super) enum Step {
+    Revoke(Box<Command>),
+    RotateSecret(SecretPermit),
+    /// A write to this path below the mount.
+    RotateInEngine(EngineMount, String),
+    Manual,
+    Keep,
+    None,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Place {
+    Secret {
+        mount: String,
+        name: String,
+    },
+    /// `route` is the path below the mount.
+    Engine {
+        mount: String,
+        route: String,
+    },
+    /// A name or an accessor.
+    Token(String),
+    SecretId(String),
+}
+
+#[derive(Debug, Clone)]
+pub struct Item {
+    pub place: Place,
+    /// For people, such as `named token`.
+    pub kind: String,
+    /// The keys of a map that have, or may have, a value that the person saw.
+    pub keys: Vec<String>,
+    /// When they last read, wrote or created it.
+    pub at: Timestamp,
+    pub state: State,
+    pub advice: &'static str,
+    pub(super) step: Step,
+}
+
+impl Item {
+    #[must_use]
+    pub fn id(&self) -> String {
+        match &self.place {
+            Place::Secret { mount, name } | Place::Engine { mount, route: name } => {
+                format!("/{mount}/{name}")
+            }
+            Place::Token(name) => format!("token:{name}"),
+            Place::SecretId(accessor) => format!("secret-id:{accessor}"),
+        }
+    }
+
+    #[must_use]
+    pub fn step_name(&self) -> &'static str {
+        match self.step {
+            Step::Revoke(_) => "revoke",
+            Step::RotateSecret(_) | Step::RotateInEngine(..) => "rotate",
+            Step::Manual => "manual",
+            Step::Keep => "keep",
+            Step::None => "none",
+        }
+    }
+
+    /// Whether a clean-up revokes or rotates it.
+    #[must_use]
+    pub fn is_planned(&self) -> bool {
+        !matches!(self.step, Step::Manual | Step::Keep | Step::None)
+    }
+}
+
+#[derive(Debug, Clone)]
 pub struct Exposure {
-    /// Those that have no newer version, sorted by mount and name.
-    pub secrets: Vec<KnownSecret>,
-    /// The names and accessors of tokens that the person created and that are still valid.
-    pub tokens: Vec<String>,
+    /// Sorted by place.
+    pub items: Vec<Item>,
     /// The nodes whose audit logs could not be searched.
     pub unreachable: BTreeSet<u64>,
     /// Whether the search ended before the start of the logs.
     pub is_partial: bool,
 }
 
-/// The disclosures of one secret.
-#[derive(Clone, Copy)]
-struct Disclosed {
-    first: Timestamp,
-    last: Timestamp,
-    /// When the name last had a known version.
-    known_at: Timestamp,
-    lowest: u64,
-    /// The highest version. A record without one stands for any.
-    version: u64,
+impl Exposure {
+    /// What no search can find.
+    pub const CAVEAT: &str = "the list covers the person's logins as far back as the audit logs reach, and no reads without a \
+        token or with service credentials";
+
+    /// Identifies the planned steps, if there are any.
+    #[must_use]
+    pub fn plan(&self) -> Option<String> {
+        let ids: Vec<_> = self.items.iter().filter(|item| item.is_planned()).map(Item::id).collect();
+        (!ids.is_empty()).then(|| revision::of(ids.join("\n").as_bytes()))
+    }
+
+    /// Says why the list is incomplete.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        let nodes =
+            self.unreachable.iter().map(|node| format!("node {node} did not respond; try again later"));
+        nodes.chain(self.is_partial.then(|| "the audit logs are too long to search".to_owned())).collect()
+    }
 }
 
-/// The disclosures by mount and name.
-#[derive(Default)]
-struct Seen(BTreeMap<(String, String), Disclosed>);
-
 impl People {
+    /// Compares the evidence with the current state. The items in `keep` get no step.
     pub(super) async fn exposure(
         &self,
         caller: &Principal,
-        actors: Vec<String>,
+        evidence: &Evidence,
+        keep: &[String],
+        audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
-        let (mut exposure, mut seen, mut issued) = (Exposure::default(), Seen::default(), BTreeSet::new());
-        let actions: Vec<_> = DISCLOSURES.into_iter().chain([Action::TokenIssue]).collect();
-        for actor in actors {
-            let visit = |record: Record| match record.action {
-                Action::TokenIssue => issued.extend(record.name),
-                _ => seen.note(record),
-            };
-            self.search(caller, (Some(actor), actions.clone()), &mut exposure, visit).await?;
+        let mut items = self.known_secrets(caller, evidence).await?;
+        items.extend(self.engine_items(caller, evidence, audit).await?);
+        items.extend(self.created_tokens(caller, evidence)?);
+        items.extend(self.created_secret_ids(evidence).await?);
+        // An item that was disclosed in several ways is listed once, in its worst state.
+        items.sort_by(|one, other| {
+            (&one.place, one.state, other.at).cmp(&(&other.place, other.state, one.at))
+        });
+        items.dedup_by(|later, first| later.place == first.place);
+        for item in items.iter_mut().filter(|item| keep.contains(&item.id())) {
+            item.step = Step::Keep;
         }
-        let mut moves = Vec::new();
-        let actions = vec![Action::SecretMove, Action::SecretCopy];
-        self.search(caller, (None, actions), &mut exposure, |record| moves.push(record)).await?;
-        moves.sort_by_key(|record| (record.time, record.seq));
-        moves.iter().for_each(|record| seen.follow(record));
-        for ((mount, name), Disclosed { last: at, known_at, version, .. }) in seen.0 {
-            let Some(is_missing) = self.is_missing(&mount, &name, (known_at, version))? else { continue };
-            exposure.secrets.push(KnownSecret { mount, name, at, is_missing });
-        }
-        for name in issued {
-            exposure.tokens.extend(self.is_live_token(&name)?.then_some(name));
-        }
-        Ok(exposure)
-    }
-
-    /// Visits the records of successful requests, and notes in `exposure` if some are missing.
-    async fn search(
-        &self,
-        caller: &Principal,
-        (actor, actions): (Option<String>, Vec<Action>),
-        exposure: &mut Exposure,
-        mut visit: impl FnMut(Record),
-    ) -> Result<(), AppError> {
-        let outcomes = vec![Outcome::Ok];
-        let query = Query { actor, actions, outcomes, limit: PAGE_RECORDS_MAX, ..Query::default() };
-        let mut next = Some(Cursor::default());
-        for _ in 0..PAGES_MAX {
-            let Some(cursor) = next else { break };
-            let found = self.audit_trails.search(caller.authorize_admin()?, &query, &cursor).await?;
-            exposure.unreachable.extend(found.unreachable);
-            found.records.into_iter().for_each(&mut visit);
-            next = found.next;
-        }
-        exposure.is_partial |= next.is_some();
-        Ok(())
-    }
-
-    /// Returns `None` if the secret has a version that is newer than the one seen.
-    fn is_missing(
-        &self,
-        mount: &str,
-        name: &str,
-        (at, version): (Timestamp, u64),
-    ) -> Result<Option<bool>, AppError> {
-        let name = self.kv_mounts.at(mount)?.and_then(|mount| mount.name(name).ok());
-        let secret = name.map(|name| secrets::get(&*self.replica.view(), &name)).transpose()?.flatten();
-        Ok(match secret {
-            // Another secret now has the name.
-            Some(secret) if secret.created_at > at.plus(WRITE_DELAY_MAX) => Some(true),
-            Some(secret) => (secret.current.get() <= version).then_some(false),
-            None => Some(true),
-        })
-    }
-
-    fn is_live_token(&self, name: &str) -> Result<bool, AppError> {
-        let view = self.replica.view();
-        let now = self.replica.now(&view)?;
-        let named = TokenName::parse(name).ok().map(|name| tokens::get(&*view, &name)).transpose()?.flatten();
-        let service =
-            Accessor::parse(name).map(|accessor| service_token_live(&*view, &accessor, now)).transpose()?;
-        Ok(named.is_some_and(|token| token.is_live(now)) || service.flatten().is_some())
-    }
-}
-
-impl Seen {
-    fn note(&mut self, record: Record) {
-        let mount = record.mount.unwrap_or_else(|| BUILT_IN_MOUNT.to_owned());
-        // A batch has no version for a secret that it didn't return, and its own name is that of a folder.
-        let single =
-            record.name.filter(|_| record.secrets.is_empty() && record.action != Action::SecretBatchRead);
-        let single = single.map(|name| (name, record.version.unwrap_or(u64::MAX)));
-        let batch = record.secrets.into_iter().filter_map(|secret| Some((secret.name, secret.version?)));
-        for (name, version) in single.into_iter().chain(batch) {
-            self.add(
-                (mount.clone(), name),
-                Disclosed {
-                    first: record.time,
-                    last: record.time,
-                    known_at: record.time,
-                    lowest: version,
-                    version,
-                },
-            );
-        }
-    }
-
-    fn add(&mut self, secret: (String, String), new: Disclosed) {
-        let all = self.0.entry(secret).or_insert(new);
-        *all = Disclosed {
-            first: all.first.min(new.first),
-            last: all.last.max(new.last),
-            known_at: all.known_at.max(new.known_at),
-            lowest: all.lowest.min(new.lowest),
-            version: all.version.max(new.version),
-        };
-    }
-
-    /// Both sides of a copy made `at` have `version`, so a later read of one side also discloses the other.
-    fn share(&mut self, version: u64, at: Timestamp, (read, other): ((String, String), (String, String))) {
-        let known = self
-            .0
-            .get(&read)
-            .filter(|known| known.last > at && (known.lowest..=known.version).contains(&version));
-        if let Some(&known) = known {
-            self.add(other, Disclosed { first: at, known_at: at, lowest: version, version, ..known });
-        }
-    }
-
-    /// A move or copy takes the known versions to another name.
-    fn follow(&mut self, record: &Record) {
-        let [from, to] = record.secrets.as_slice() else { return };
-        let key =
-            |name: &str| (record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT).to_owned(), name.to_owned());
-        if let Some(version) = record.version.filter(|_| record.action == Action::SecretCopy) {
-            self.share(version, record.time, (key(&from.name), key(&to.name)));
-            self.share(version, record.time, (key(&to.name), key(&from.name)));
-        }
-        let known = self.0.get(&key(&from.name)).filter(|known| known.first <= record.time);
-        let Some(&known) = known else { return };
-        if record.action == Action::SecretMove && known.last <= record.time {
-            self.0.remove(&key(&from.name));
-        }
-        self.add(key(&to.name), Disclosed { known_at: record.time, ..known });
+        Ok(Exposure { items, unreachable: evidence.unreachable.clone(), is_partial: evidence.is_partial })
     }
 }

@@ -162,10 +162,10 @@ fn merge(target: &str, patch: &str, merged: &mut Vec<u8>) -> Result<(), serde_js
 
 /// The entries of a JSON object, with unparsed values.
 #[derive(Default)]
-struct Entries<'a>(Vec<(Zeroizing<String>, &'a RawValue)>);
+pub(super) struct Entries<'a>(Vec<(Zeroizing<String>, &'a RawValue)>);
 
 impl<'a> Entries<'a> {
-    fn iter(&self) -> impl Iterator<Item = (&str, &'a RawValue)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &'a RawValue)> {
         self.0.iter().map(|(key, value)| (key.as_str(), *value))
     }
 }

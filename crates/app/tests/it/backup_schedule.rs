@@ -38,6 +38,7 @@ impl IdleVault {
             keys: Arc::clone(&env.kms) as Arc<dyn KeyProvider>,
             entropy: Arc::new(TestEntropy),
             spool_dir: dir.path().to_owned(),
+            engines: Vec::new(),
         });
         let schedule = Schedule { interval: DAY, keep };
         let worker = ScheduledBackup {

@@ -35,12 +35,13 @@ enum AccessCommand {
     People(People),
 }
 
-/// Explain whether someone may do something with a secret.
+/// Explain whether someone may do something with a secret or any other path.
 ///
-/// Exits with 0 if they may, and with 4 if not. If several subjects have the name, all must be allowed.
+/// Exits with 0 if they may, also under a condition, and with 4 if not. If several subjects have the name, all must be allowed.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault access check ada read shop/db
+  hyperion-vault access check ada read /database/creds/app
   hyperion-vault access check login-role:github/shop update shop/db")]
 struct Check {
     /// Person, machine, login role, group, token, accessor, role or policy. KIND:NAME selects one kind
@@ -49,7 +50,7 @@ struct Check {
     question: Question,
 }
 
-/// List everyone who may do something with a secret.
+/// List everyone who may do something with a secret or any other path.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault access who-can read shop/db")]
@@ -63,7 +64,7 @@ struct Question {
     /// The operation
     #[arg(value_parser = PossibleValuesParser::new(ACTIONS.map(|(name, _)| name)))]
     action: String,
-    /// Secret name. The secret need not exist
+    /// Secret name, or a full path such as /payroll/key or /sys/mounts. It need not exist
     name: String,
     #[command(flatten)]
     format: Format,
@@ -119,8 +120,10 @@ pub(super) fn run(args: &AccessArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn review(client: &Client, who: Option<&str>, question: &Question) -> anyhow::Result<ExitCode> {
-    let report = client.review_access(who, &question.action, &question.name).await.map_err(with_hint)?;
-    output::print(&question.format, &report, |report| match who {
+    let answer = client.check_access(who, &question.action, &question.name).await.map_err(with_hint)?;
+    answer.warnings.iter().for_each(|warning| warn(warning));
+    let report = &answer.report;
+    output::print(&question.format, &answer, |_| match who {
         Some(_) => report.findings.iter().map(explanation).collect::<Vec<_>>().join("\n"),
         None => table(["NAME", "KIND", "REASON"], report.findings.iter().map(row)),
     })?;
@@ -131,8 +134,14 @@ async fn review(client: &Client, who: Option<&str>, question: &Question) -> anyh
     Ok(if is_allowed { ExitCode::SUCCESS } else { ExitCode::from(DENIED) })
 }
 
-fn explanation(AccessFinding { subject, allowed, reasons }: &AccessFinding) -> String {
-    let head = format!("{}: {} {}", if *allowed { "yes" } else { "no" }, subject.kind, subject.name);
+fn explanation(finding: &AccessFinding) -> String {
+    let AccessFinding { subject, allowed, reasons } = finding;
+    let answer = match (allowed, finding.is_conditional()) {
+        (true, true) => "depends",
+        (true, false) => "yes",
+        (false, _) => "no",
+    };
+    let head = format!("{answer}: {} {}", subject.kind, subject.name);
     let none = reasons.is_empty().then(|| "  no role or policy has a matching rule".to_owned());
     let lines =
         [head].into_iter().chain(reasons.iter().map(|reason| format!("  {}", reason.text))).chain(none);

@@ -76,11 +76,12 @@ struct RenewLease {
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault lease revoke database/creds/app/2f6a614c
-  hyperion-vault lease revoke database/creds/app --prefix --yes")]
+  hyperion-vault lease revoke database/creds/app --prefix --yes
+  hyperion-vault lease revoke auth/approle --prefix")]
 struct RevokeLease {
     /// Lease ID, or a prefix with --prefix
     id: String,
-    /// Revoke all leases below the path, after confirmation
+    /// Revoke all leases below the path, or all tokens below auth/METHOD, after confirmation
     #[arg(long)]
     prefix: bool,
     /// Remove the leases even if revocation fails, which leaves their accounts in the database
@@ -144,13 +145,31 @@ async fn revoke(admin: &Admin, args: &RevokeLease) -> anyhow::Result<()> {
         admin.revoke_lease(id).await?;
         return say(&format!("revoked lease {id}"));
     }
+    let is_auth = id.trim_start_matches('/').split('/').next() == Some("auth");
     let consequence = match force {
+        _ if is_auth => {
+            "These are the tokens issued there, with their child tokens and leases, and may include yours."
+        }
         true => "Accounts that cannot be removed now stay in the database, and you must drop them yourself.",
         false => "Their accounts are removed, and their connections are closed.",
     };
     confirmation.require(&format!("All leases below {id} will be revoked. {consequence}"), id)?;
-    admin.revoke_leases(id, *force).await?;
-    say(&format!("revoked the leases below {id}"))
+    let Some(revoked) = admin.revoke_leases(id, *force).await? else {
+        return say(&format!("the server accepted the request, but does not say what it revoked below {id}"));
+    };
+    let counted = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    let done = if is_auth { counted(revoked.tokens, "token") } else { counted(revoked.leases, "lease") };
+    say(&format!("revoked {done} below {id}"))?;
+    if revoked.queued_leases > 0 {
+        say(&format!(
+            "queued {} for revocation; see `lease status`",
+            counted(revoked.queued_leases, "lease")
+        ))?;
+    }
+    if revoked.abandoned_leases > 0 {
+        say(&format!("removed {} whose credentials may remain", counted(revoked.abandoned_leases, "lease")))?;
+    }
+    Ok(())
 }
 
 async fn status(admin: &Admin, format: &Format) -> anyhow::Result<ExitCode> {
@@ -159,7 +178,11 @@ async fn status(admin: &Admin, format: &Format) -> anyhow::Result<ExitCode> {
     let [leases, revocations, rotations, overdue_secs] =
         ["lease_count", "overdue_revocations", "overdue_deadlines", "overdue_seconds"]
             .map(|name| count(&status, name));
-    let state = if is_paused { "paused after a restore; see `lease resume --help`" } else { "running" };
+    let state = if is_paused {
+        "paused after a restore or by VAULT_ROTATION_ENABLED; see `lease resume --help`"
+    } else {
+        "running"
+    };
     let mut rows = vec![
         ("leases".to_owned(), leases.to_string()),
         ("revocation".to_owned(), state.to_owned()),

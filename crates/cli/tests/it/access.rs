@@ -1,12 +1,16 @@
 //! Access reviews, people, guided setup and shares, through the native API.
 
+mod any_path;
+mod offboarding;
 mod people;
 mod review;
+mod revocation;
 mod setup;
 
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server};
 use crate::vault::{Vault, expect};
 
 /// Valid answers for the Kubernetes setup, which contacts nobody.
@@ -24,6 +28,44 @@ async fn post(vault: &Vault, path: &str, body: Value) -> Value {
     let (status, text) = (response.status(), response.text().await.unwrap());
     assert!(status.is_success(), "{path}: {status} {text}");
     serde_json::from_str(&text).unwrap_or_default()
+}
+
+async fn with_userpass() -> Vault {
+    let vault = start();
+    post(&vault, "sys/auth/userpass", json!({"type": "userpass"})).await;
+    vault
+}
+
+async fn post_as(vault: &Vault, token: &str, path: &str, body: Value, status: u16) -> Value {
+    expect(vault.request(Method::POST, &format!("/v1/{path}")).bearer_auth(token).json(&body), status).await
+}
+
+/// Mounts `db`, with the dynamic roles `app` and `other`.
+async fn mount_database(vault: &Vault, server: &Server) {
+    post(vault, "sys/mounts/db", json!({"type": "database"})).await;
+    let connection = json!({
+        "plugin_name": "postgresql-database-plugin",
+        "connection_url": format!("postgresql://{}/postgres?sslmode=disable", server.host()),
+        "username": SUPERUSER,
+        "password": SUPERUSER_PASSWORD,
+        "allowed_roles": "*",
+    });
+    post(vault, "db/config/pg", connection).await;
+    let create = r#"CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'"#;
+    for role in ["app", "other"] {
+        post(vault, &format!("db/roles/{role}"), json!({"db_name": "pg", "creation_statements": create}))
+            .await;
+    }
+}
+
+/// Whether the account in a response of the database engine can log in.
+fn logs_in(server: &Server, issued: &Value) -> bool {
+    let field = |name: &str| issued["data"][name].as_str().unwrap();
+    server.can_log_in(field("username"), field("password"))
+}
+
+async fn get_as(vault: &Vault, token: &str, path: &str) -> Value {
+    expect(vault.request(Method::GET, &format!("/v1/{path}")).bearer_auth(token), 200).await
 }
 
 async fn get(vault: &Vault, path: &str) -> Value {

@@ -74,6 +74,7 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
                         | Endpoint::DisablePerson
                         | Endpoint::EnablePerson
                         | Endpoint::OffboardPerson
+                        | Endpoint::CleanUpAfter
                 )
         }
         408 | 413 | 415 => takes_body,

@@ -1,41 +1,38 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    Access, AccessCheck, AccessResult, Answer, Field, Grants, Holders, IssueToken, IssuedToken, Listing,
-    LoginRow, Reason, Role, RoleRow, Rule, Tab, TokenRow,
+    Access, AccessCheck, AccessResult, Answer, Field, Grants, Holders, Input, InputKind, IssueToken,
+    IssuedToken, Link, LinkStyle, Reason, Role, Row, Rule, Tab, Table,
 };
 
-use super::admin::{link, table};
-use super::{DAY, HOUR, MINUTE, Sample, Text, ago, ahead, frame, plain, readers_frame, sample, strings};
+use super::admin::{confirmed, link, panel, table};
+use super::{DAY, Sample, Text, frame, plain, readers_frame, sample, strings};
 
 const LONG: &str = "fulfilment-release-automation-for-all-carriers-in-the-eu-central-region-and-beyond";
 
 pub(super) fn samples(text: Text) -> Vec<Sample> {
     let result =
         |is_listing, answers, notes| Some(AccessResult { is_listing, answers, notes: strings(text, notes) });
-    let people = || access(text, Listing::Table(table(text)));
+    let permissions = || access(text, Tab::Permissions, vec![roles(text)]);
     vec![
         sample(
             "06-access",
-            Access {
-                result: result(false, vec![answer(text, false)], &[]),
-                ..access(text, Listing::Tokens(tokens(text, 9)))
-            },
+            Access { result: result(false, vec![answer(text, false)], &[]), ..permissions() },
         ),
-        sample("06-access-40-tokens", access(text, Listing::Tokens(tokens(text, 40)))),
+        sample("06-access-40-tokens", access(text, Tab::Machines, vec![tokens(text, 40)])),
         sample(
-            "06-access-people",
-            Access { result: result(false, vec![answer(text, true)], &[]), ..people() },
+            "06-access-allowed",
+            Access { result: result(false, vec![answer(text, true)], &[]), ..permissions() },
         ),
         sample(
             "06-access-who-can",
             Access {
                 result: result(true, vec![answer(text, true); 3], &["12 more are not shown."]),
                 is_partial: true,
-                ..people()
+                ..permissions()
             },
         ),
-        sample("06-access-roles", access(text, Listing::Roles(roles(text)))),
-        sample("06-access-logins", access(text, Listing::Logins(logins(text)))),
+        sample("06-access-roles", permissions()),
+        sample("06-access-people", access(text, Tab::People, vec![table(text)])),
         sample("06-role", role(text)),
         sample(
             "06-role-new",
@@ -75,7 +72,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
     ]
 }
 
-fn access(text: Text, listing: Listing) -> Access {
+fn access(text: Text, tab: Tab, tables: Vec<Table>) -> Access {
     Access {
         frame: frame(text),
         check: AccessCheck {
@@ -86,14 +83,10 @@ fn access(text: Text, listing: Listing) -> Access {
             subjects: strings(text, &["orders-service", "ci/deploy"]),
         },
         result: None,
-        listing,
-        tabs: vec![
-            Tab { code: "people", label: "People", count: Some(14) },
-            Tab { code: "mounts", label: "Mounts", count: None },
-        ],
-        tab: "people",
+        tab,
+        tables,
+        panels: vec![panel(text)],
         is_partial: false,
-        after: Some(text("webhook-dispatcher")),
     }
 }
 
@@ -107,6 +100,7 @@ fn answer(text: Text, is_allowed: bool) -> Answer {
         subject: link(text, "userpass/external-auditor", "/ui/person?name=userpass/external-auditor"),
         kind: "person",
         is_allowed,
+        is_conditional: false,
         reasons: vec![
             reason(
                 if is_allowed { "check" } else { "cross" },
@@ -119,64 +113,41 @@ fn answer(text: Text, is_allowed: bool) -> Answer {
     }
 }
 
-fn tokens(text: Text, count: usize) -> Vec<TokenRow> {
-    let names = [
-        "backup-nightly",
-        "ci-deploy",
-        LONG,
-        "grafana-metrics",
-        "legacy-import",
-        "orders-api",
-        "payments-api",
-        "terraform",
-        "webhook-dispatcher",
-    ];
-    let token = |(name, number): (&str, u64)| TokenRow {
-        name: text(name),
-        role: text("orders-service"),
-        used_at: (number != 3).then(|| ago((number % 9).pow(3) * 9 * HOUR + MINUTE)),
-        expires_at: (number != 4).then(|| ahead((number % 9 * 23 + 2) * DAY)),
-        from: strings(
-            text,
-            ["10.7.4.0/24", "10.7.5.0/24", "10.9.0.3", "10.9.0.4"]
-                .get(..number as usize % 5)
-                .unwrap_or_default(),
-        ),
-        may_revoke: true,
-        is_last_admin: number == 0,
-    };
-    names.into_iter().cycle().take(count).zip(0..).map(token).collect()
+fn grant(text: Text, kind: &'static str, name: &str) -> Link {
+    link(text, name, "/ui/roles/shop").styled(LinkStyle::Grant(kind))
 }
 
-fn logins(text: Text) -> Vec<LoginRow> {
-    let login = |holder: &str, grants: &[&str], creation_path: &str, expires_at| LoginRow {
-        accessor: text("7f3a0d5c9e1b48a2b6d4f0813c5e7a92"),
-        actor: text(holder),
-        holder: text(holder),
-        grants: grants.iter().map(|name| link(text, name, "/ui/roles/shop")).collect(),
-        creation_path: text(creation_path),
-        created_at: ago(4 * MINUTE),
-        expires_at,
+fn tokens(text: Text, count: usize) -> Table {
+    let row = |name| Row {
+        cells: vec![
+            vec![
+                link(text, name, "/ui/access?token=t"),
+                Link::plain(text("service")).styled(LinkStyle::Badge),
+            ],
+            vec![grant(text, "role", "orders-service"), grant(text, "policy", name)],
+            vec![Link::plain(text("used 3 days ago"))],
+            vec![Link::plain(text("in 2 days")).styled(LinkStyle::Warning)],
+        ],
+        action: Some(confirmed(text)),
     };
-    vec![
-        login("bootstrap-admin", &["admin"], "ui/sign-in", Some(ahead(7 * HOUR))),
-        login("github/repo:org/shop:ref:main", &["shop", "default", LONG], "auth/github/login", None),
-    ]
+    let names = ["backup-nightly", "ci-deploy", LONG, "github/repo:org/shop:ref:main"];
+    Table {
+        title: "Tokens",
+        columns: &["Name or holder", "Roles and policies", "Activity", "Expiry", "Revoke"],
+        rows: names.into_iter().cycle().take(count).map(row).collect(),
+        ..table(text)
+    }
 }
 
-fn roles(text: Text) -> Vec<RoleRow> {
-    let role = |name: &str, description: &str, is_admin, holders| RoleRow {
-        name: text(name),
-        description: text(description),
-        is_admin,
-        rules: 3,
-        holders,
-    };
-    vec![
-        role("admin", "", true, 2),
-        role("orders-service", "Read access for the orders service", false, 14),
-        role(LONG, "", false, 0),
-    ]
+fn roles(text: Text) -> Table {
+    let rule = Link::plain(text("read:/payroll/*")).styled(LinkStyle::Code);
+    let row = |name| Row { cells: vec![vec![grant(text, "role", name)], vec![rule.clone()]], action: None };
+    Table {
+        title: "Roles and policies",
+        columns: &["Name", "Rules"],
+        rows: ["payroll", LONG].map(row).into(),
+        ..table(text)
+    }
 }
 
 fn role(text: Text) -> Role {
@@ -186,7 +157,7 @@ fn role(text: Text) -> Role {
         frame: frame(text),
         existing: Some(text("orders-service")),
         problem: None,
-        warning: None,
+        warnings: strings(text, &["The rule read:/old/* grants nothing."]),
         name: Field::new(text("orders-service")),
         description: Field::new(text("Read access for the orders service")),
         grants: Grants::Rules(vec![
@@ -205,12 +176,20 @@ fn role(text: Text) -> Role {
 }
 
 fn token(text: Text, issued: Option<IssuedToken>) -> IssueToken {
+    let choices = |key, label, names: &[&str]| Input {
+        key,
+        label,
+        hint: "",
+        kind: InputKind::Choices(strings(text, names)),
+        field: Field::new(text("backup")),
+        seen: String::new(),
+    };
     IssueToken {
         frame: frame(text),
         problem: None,
         name: Field::with_error(text("backup-nightly"), text("A token with this name already exists.")),
-        role: Field::new(text("backup")),
-        roles: strings(text, &["admin", "backup", "orders-service"]),
+        roles: choices("role", "Roles", &["admin", "backup", "orders-service"]),
+        policies: choices("policy", "Policies", &[LONG]),
         lifetime: Seconds::new(90 * DAY),
         from: Field::new(text("10.9.0.3")),
         issued,

@@ -1,15 +1,11 @@
 //! Revokes leases in three steps: commit the intent, invalidate the credential, remove the row.
 
-use std::time::Duration;
-
 use futures::future::join_all;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::policy::{Capability, Principal, Requirement};
+use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::ReserveUse;
-use hyperion_vault_core::state::table::leases;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{TRANSACTION_BYTES_MAX, Transaction};
-use tokio::time::Instant;
 
 use super::record::{LeaseState, StoredLease};
 use super::{LeaseRef, UPDATE};
@@ -20,16 +16,11 @@ use crate::error::AppError;
 
 /// How often a change to a lease is attempted while others change it too.
 pub(super) const CONFLICTS_MAX: usize = 8;
-const BATCH_LEASES: usize = 64;
 /// Leaves room in a transaction for the IDs and records of a batch.
 const BATCH_DATA_BYTES_MAX: usize = TRANSACTION_BYTES_MAX / 2;
 const CONCURRENT_REVOCATIONS: usize = 4;
 /// How long the worker leaves a lease to the request that is revoking it.
 const WORKER_DELAY: Seconds = Seconds::new(5);
-/// After this time, a request leaves the remaining leases of a prefix to the worker.
-const PREFIX_WAIT_MAX: Duration = Duration::from_secs(45);
-const PAUSED: &str = "the revocation is queued, but revocations are paused after a restore; an administrator can \
-    resume them at sys/leases/resume";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Revocation {
@@ -39,6 +30,19 @@ pub enum Revocation {
     Queued,
     /// Removes the lease even if its credential cannot be revoked.
     Force,
+}
+
+/// What a revocation did.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Revoked {
+    /// Leases whose credentials are now invalid.
+    pub leases: usize,
+    /// Leases that the worker will revoke.
+    pub queued_leases: usize,
+    /// Leases that were removed by force, and whose credentials may remain.
+    pub abandoned_leases: usize,
+    /// Includes the descendants of the selected tokens.
+    pub tokens: usize,
 }
 
 impl Engines {
@@ -51,46 +55,11 @@ impl Engines {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         if mode == Revocation::Force {
-            return self.revoke_prefix(caller, lease, mode, audit).await;
+            return self.revoke_prefix(caller, lease, mode, audit).await.map(drop);
         }
         let id = lease.authorize(caller, "revoke", UPDATE)?;
         let Some(mount) = self.mount_of_lease(id, audit)? else { return Ok(()) };
-        MountHost::open(self, &mount, None, audit).await?.revoke(&[id], mode).await
-    }
-
-    /// Revokes the lease with this ID, or all leases below this folder. After a failure, the rest are queued.
-    pub async fn revoke_prefix(
-        &self,
-        caller: &Principal,
-        prefix: LeaseRef<'_>,
-        mut mode: Revocation,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        let operation = if mode == Revocation::Force { "revoke-force" } else { "revoke-prefix" };
-        let prefix = LeaseRef { is_in_path: true, ..prefix };
-        let prefix = prefix.authorize(caller, operation, Requirement::WithSudo(Capability::Update))?;
-        if let Some(mount) = self.mount_of_lease(prefix, audit)? {
-            return MountHost::open(self, &mount, None, audit).await?.revoke(&[prefix], mode).await;
-        }
-        let (folder, started) = (format!("{prefix}/"), Instant::now());
-        let (mut after, mut outcome) = (None::<String>, Ok(()));
-        loop {
-            let page = leases::page(&*self.replica.view(), &folder, after.as_deref(), BATCH_LEASES)?;
-            let Some((_, mount)) = page.first() else { return outcome };
-            let ids: Vec<&str> =
-                page.iter().take_while(|(_, other)| other == mount).map(|(id, _)| &**id).collect();
-            if mode != Revocation::Queued && started.elapsed() > PREFIX_WAIT_MAX {
-                let message = "too many leases for one request; the rest are revoked in the background";
-                (mode, outcome) = (Revocation::Queued, Err(AppError::unavailable(message, "timeout")));
-            }
-            let host = MountHost::open(self, &self.mount(mount)?, None, audit).await?;
-            match host.revoke(&ids, mode).await {
-                Ok(()) => {}
-                Err(error) if mode == Revocation::Queued || error.is_unavailability() => return Err(error),
-                Err(error) => (mode, outcome) = (Revocation::Queued, Err(error)),
-            }
-            after = ids.last().map(|id| (*id).to_owned());
-        }
+        MountHost::open(self, &mount, None, audit).await?.revoke(&[id], mode).await.map(drop)
     }
 }
 
@@ -111,15 +80,24 @@ impl MountHost<'_> {
         Ok(has_waited || leases.iter().all(|lease| lease.record.setup_ends_at.is_none()))
     }
 
-    async fn revoke(&self, ids: &[&str], mode: Revocation) -> Result<(), AppError> {
+    /// Returns what became of those of the leases that existed.
+    pub(super) async fn revoke(&self, ids: &[&str], mode: Revocation) -> Result<Revoked, AppError> {
         let delay = if mode == Revocation::Queued { Seconds::ZERO } else { WORKER_DELAY };
         let leases = self.commit_intent(ids, self.engines.now()?.plus(delay), |_| true).await?;
-        match mode {
-            Revocation::Queued => Ok(()),
-            // The cluster that the backup came from may still hand out these credentials.
-            Revocation::Sync if self.engines.is_paused()? => Err(AppError::Conflict(PAUSED.to_owned())),
-            Revocation::Force if self.engines.is_paused()? => self.remove(leases.iter().collect()).await,
-            Revocation::Sync | Revocation::Force => self.finish_revocation(&leases, mode, false).await,
+        let count = leases.len();
+        match (mode, self.engines.pause()?) {
+            (Revocation::Queued, _) => Ok(Revoked { queued_leases: count, ..Revoked::default() }),
+            // The cluster that this one is a copy of may still hand out these credentials.
+            (Revocation::Sync, Some(pause)) => {
+                Err(pause.refusal("the revocation is queued, but revocations"))
+            }
+            (Revocation::Force, Some(_)) => {
+                self.remove(leases.iter().collect()).await?;
+                Ok(Revoked { abandoned_leases: count, ..Revoked::default() })
+            }
+            (Revocation::Sync | Revocation::Force, None) => {
+                self.finish_revocation(&leases, mode, false).await
+            }
         }
     }
 
@@ -162,7 +140,8 @@ impl MountHost<'_> {
         leases: &[StoredLease],
         mode: Revocation,
         has_waited: bool,
-    ) -> Result<(), AppError> {
+    ) -> Result<Revoked, AppError> {
+        let mut revoked = Revoked::default();
         let (started_at, mut finished, mut outcome) = (self.engines.now()?, Vec::new(), Ok(()));
         let may_appear = |lease: &StoredLease| {
             lease.record.setup_ends_at.is_some_and(|end| !has_waited || end > started_at)
@@ -181,10 +160,11 @@ impl MountHost<'_> {
                             "removing a lease whose credential may remain: {error}"
                         );
                         finished.push(lease);
+                        revoked.abandoned_leases += 1;
                     }
                     Err(error) => outcome = Err(self.app_error(error)),
                     // The credential may yet be created, so the worker revokes it again later.
-                    Ok(()) if mode != Revocation::Force && may_appear(lease) => {}
+                    Ok(()) if mode != Revocation::Force && may_appear(lease) => revoked.queued_leases += 1,
                     Ok(()) => finished.push(lease),
                 }
             }
@@ -192,7 +172,8 @@ impl MountHost<'_> {
                 break;
             }
         }
-        self.remove(finished).await.and(outcome)
+        revoked.leases = finished.len() - revoked.abandoned_leases;
+        self.remove(finished).await.and(outcome).map(|()| revoked)
     }
 
     /// Removes the rows that have not changed since their revocation began.

@@ -3,18 +3,8 @@
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{get, log_in, post, put_secret, start, status, texts, user};
-use crate::vault::{Vault, expect};
-
-async fn with_userpass() -> Vault {
-    let vault = start();
-    post(&vault, "sys/auth/userpass", json!({"type": "userpass"})).await;
-    vault
-}
-
-async fn post_as(vault: &Vault, token: &str, path: &str, body: Value, status: u16) -> Value {
-    expect(vault.request(Method::POST, &format!("/v1/{path}")).bearer_auth(token).json(&body), status).await
-}
+use super::{get, log_in, post, post_as, put_secret, status, texts, user, with_userpass};
+use crate::vault::expect;
 
 #[tokio::test]
 async fn offboarding_revokes_tokens_and_lists_unchanged_secrets() {

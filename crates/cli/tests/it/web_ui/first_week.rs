@@ -113,8 +113,9 @@ async fn first_week() {
     }
     browser.click("userpass/grace");
     browser.confirm("Offboard", "Secrets to change");
-    browser.click("shop/db");
-    rotate(&mut browser);
+    browser.wait_for_text("/secret/shop/db");
+    assert_accessible(&mut browser);
+    browser.confirm("Revoke and rotate", "Steps taken");
     assert!(!database.can_log_in("app", known.as_str().unwrap()));
     assert_eq!(
         post_json(&vault, "/v1/auth/userpass/login/grace", json!({"password": "her own"})).await.0,

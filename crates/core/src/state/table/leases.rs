@@ -147,6 +147,11 @@ pub fn is_valid_owner(rows: &dyn Rows, owner: &TokenFingerprint, now: Timestamp)
         || requested_recent_restore(rows, chain, now)?)
 }
 
+/// Returns the number of a token's unreleased leases.
+pub fn count_owned(rows: &dyn Rows, owner: &TokenFingerprint) -> Result<usize, StateFault> {
+    Ok(owned_by(rows, owner, usize::try_from(count(rows)?).unwrap_or(usize::MAX))?.len())
+}
+
 fn owned_by(rows: &dyn Rows, owner: &TokenFingerprint, limit: usize) -> Result<Vec<OwnedLease>, StateFault> {
     records(rows, &key(Tag::LeaseOwners, &[owner.as_bytes()]), &[], limit)
 }

@@ -1,6 +1,6 @@
 //! The access check: whether one subject can do something and why, or else everyone who can.
 
-use hyperion_vault_app::access_review::{Finding, Findings, Question, Scope, Verdict};
+use hyperion_vault_app::access_review::{Finding, Findings, Scope, Verdict};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::replica::request::{self, Basis};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -25,7 +25,7 @@ pub(super) async fn run(
         return Ok(None);
     }
     let is_listing = check.subject.is_empty();
-    let Findings { findings, is_partial } = match review(ui, user, check, is_tokenless).await {
+    let (Findings { findings, is_partial }, warnings) = match review(ui, user, check, is_tokenless).await {
         Ok(found) => found,
         Err(error @ (AppError::NotFound(_) | AppError::Invalid(_))) => {
             return Ok(Some(AccessResult {
@@ -45,35 +45,43 @@ pub(super) async fn run(
             .then(|| "This node cannot reach the leader, so the answer may be out of date.".to_owned()),
     ];
     let answers = findings.into_iter().take(ANSWERS_MAX).map(|finding| answer(user, finding)).collect();
-    Ok(Some(AccessResult { is_listing, answers, notes: notes.into_iter().flatten().collect() }))
+    Ok(Some(AccessResult {
+        is_listing,
+        answers,
+        notes: warnings
+            .iter()
+            .map(|warning| format!("Note: {warning}."))
+            .chain(notes.into_iter().flatten())
+            .collect(),
+    }))
 }
 
+/// Returns the findings, and the warnings about the question.
 async fn review(
     ui: &WebUi,
     user: &User,
     check: &AccessCheck,
     is_tokenless: bool,
-) -> Result<Findings, AppError> {
+) -> Result<(Findings, Vec<String>), AppError> {
     let mount = ui.kv_mounts.at(if check.mount.is_empty() { BUILT_IN_MOUNT } else { &check.mount })?;
     let action = if check.action.is_empty() { "read" } else { &check.action };
-    let question = Question::parse(
-        mount.ok_or(AppError::NotFound("no such mount"))?,
-        action,
-        &check.path,
-        is_tokenless,
-    )?;
-    match check.subject.as_str() {
-        "" => ui.access_review.who_can(user.admin()?, question, Scope::Everything).await,
-        who => ui.access_review.check(user.admin()?, who, question).await,
-    }
+    let (permit, mount) = (user.admin()?, mount.ok_or(AppError::NotFound("no such mount"))?);
+    let question = ui.access_review.questions.parse(&mount, action, &check.path, is_tokenless)?;
+    let warnings = question.warnings.clone();
+    let findings = match check.subject.as_str() {
+        "" => ui.access_review.who_can(permit, question, Scope::Everything).await?,
+        who => ui.access_review.check(permit, who, question).await?,
+    };
+    Ok((findings, warnings))
 }
 
 fn answer(user: &User, Finding { subject, is_allowed, reasons }: Finding) -> Answer {
+    let is_conditional = reasons.iter().any(|reason| reason.verdict == Verdict::Depends);
     let reasons = reasons.into_iter().map(|reason| Reason {
         icon: match reason.verdict {
             Verdict::Allows => "check",
             Verdict::Denies => "cross",
-            Verdict::Note => "warn",
+            Verdict::Depends | Verdict::Note => "warn",
             Verdict::Irrelevant => "",
         },
         text: if reason.grant.is_some() { format!("{}.", reason.text) } else { sentence(&reason.text) },
@@ -87,6 +95,7 @@ fn answer(user: &User, Finding { subject, is_allowed, reasons }: Finding) -> Ans
         subject: links::subject(user, &subject),
         kind: subject.kind.as_str(),
         is_allowed,
+        is_conditional,
         reasons: reasons.collect(),
     }
 }

@@ -33,3 +33,28 @@ fn reports_partial_and_ineffective_results() {
         assert!(stderr.contains("(not shown)") && !stderr.contains("hunter2"), "{stderr}");
     }
 }
+
+#[test]
+fn reports_conditions_counts_and_steps() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    cli.create_policy("own", &[("sys/policies/acl/{{identity.entity.name}}", "read")]);
+    cli.expect("access check policy:own read /sys/policies/acl/ada", 0, "depends: policy own");
+    cli.expect("access check policy:own read sys/mounts", 4, "sys/mounts is taken to mean /sys/mounts");
+
+    cli.piped("user create ada --role admin", "password", 0, "created");
+    let token = cli.piped("write auth/userpass/login/ada password=- --field token", "password", 0, "");
+    let ada = Cli { token: token.trim().to_owned(), ..cli.clone() };
+    let left = Cli { token: ada.ok("write auth/token/create-orphan ttl=1h --field token"), ..cli.clone() };
+    cli.ok("backup before.backup");
+    cli.expect("restore before.backup --dry-run", 0, "service tokens: 0 added, 0 changed, 1 removed");
+    cli.expect("lease revoke auth/userpass --prefix --yes", 0, "revoked 1 token below auth/userpass");
+    cli.expect("lease revoke nowhere --prefix --yes", 0, "revoked 0 leases below nowhere");
+
+    cli.expect("user offboard ada --yes", 0, "user clean-up userpass/ada");
+    cli.expect("user clean-up ada --dry-run", 0, "revoke [1]");
+    cli.expect("user clean-up ada", 1, "confirmation required");
+    left.ok("read auth/token/lookup-self");
+    cli.expect("user clean-up ada --yes", 0, "revoked token:");
+    left.expect("read auth/token/lookup-self", 4, "");
+}

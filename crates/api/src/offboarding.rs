@@ -1,0 +1,97 @@
+//! Wire types for what a person leaves behind, and for cleaning it up.
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::OffboardingReport;
+
+/// The whole result of `POST /v1/admin/people/offboard`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Offboarding {
+    #[serde(flatten)]
+    pub report: OffboardingReport,
+    #[serde(default)]
+    pub ended_shares: u64,
+    #[serde(default)]
+    pub ended_wrapped_responses: u64,
+    /// The leases of the revoked tokens. Their credentials are revoked in the background.
+    #[serde(default)]
+    pub queued_leases: u64,
+    /// `null` from older servers.
+    pub exposure: Option<ExposureReport>,
+}
+
+impl From<OffboardingReport> for Offboarding {
+    fn from(report: OffboardingReport) -> Offboarding {
+        Offboarding { report, ended_shares: 0, ended_wrapped_responses: 0, queued_leases: 0, exposure: None }
+    }
+}
+
+/// What a person may still know or hold.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExposureReport {
+    pub items: Vec<ExposedItem>,
+    /// Identifies the items to revoke or rotate. Send it as `confirm` to do that. `null` if there are none.
+    pub plan: Option<String>,
+    /// Why the list is incomplete, such as a node that did not respond.
+    pub gaps: Vec<String>,
+    /// What the audit logs cannot show.
+    pub caveats: Vec<String>,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExposedItem {
+    /// A full path, `token:NAME`, `token:ACCESSOR` or `secret-id:ACCESSOR`.
+    pub id: String,
+    /// For people, such as `secret` or `transit key`.
+    pub kind: String,
+    /// The keys of a map that have, or may have, a value that the person saw.
+    pub keys: Vec<String>,
+    pub last_seen_at: String,
+    /// `current`, `unverified`, `superseded`, `missing` or `used`.
+    pub state: String,
+    /// `revoke` or `rotate` if the vault can do that, and otherwise `manual`, `keep` or `none`.
+    pub step: String,
+    pub advice: String,
+}
+
+/// `POST /v1/admin/people/clean-up`.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[serde(deny_unknown_fields)]
+pub struct CleanUpRequest {
+    /// `METHOD/NAME`, or a name that only one person has.
+    pub name: String,
+    /// The IDs of items to leave alone.
+    #[serde(default)]
+    pub keep: Vec<String>,
+    /// The `plan` of a preview. Without it, the request is a preview and changes nothing.
+    pub confirm: Option<String>,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CleanUpReport {
+    pub name: String,
+    /// Empty in a preview.
+    pub steps: Vec<CleanUpStep>,
+    /// The state after the steps.
+    pub exposure: ExposureReport,
+}
+
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CleanUpStep {
+    /// The item before the step.
+    pub item: ExposedItem,
+    /// `null` if the step succeeded.
+    pub error: Option<String>,
+}

@@ -1,0 +1,56 @@
+//! The kinds of things that a restore can change.
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Secrets,
+    Roles,
+    /// Named tokens.
+    Tokens,
+    Policies,
+    /// Auth method and mount settings, by their Vault API paths.
+    Settings,
+    DeletedSecrets,
+    /// The rows of one table of a secrets engine, under the label that it declares.
+    EngineRows(String),
+    ServiceTokens,
+    SecretIds,
+    Leases,
+    Cubbyholes,
+    Entities,
+    Groups,
+    /// The marks on disabled entities.
+    Suspensions,
+}
+
+impl Kind {
+    /// The kinds that a plan lists even if they don't change.
+    pub const BASIC: [Kind; 5] = [Kind::Secrets, Kind::Roles, Kind::Tokens, Kind::Policies, Kind::Settings];
+
+    /// Returns a plural noun, and what a removal means unless that is obvious.
+    #[must_use]
+    pub fn description(&self) -> (&str, Option<&'static str>) {
+        match self {
+            Kind::Secrets => ("secrets", None),
+            Kind::Roles => ("roles", None),
+            Kind::Tokens => ("tokens", None),
+            Kind::Policies => ("policies", None),
+            Kind::Settings => ("settings", None),
+            Kind::DeletedSecrets => ("deleted secrets", Some("these can no longer be undeleted")),
+            Kind::EngineRows(label) => (label, None),
+            Kind::ServiceTokens => {
+                ("service tokens", Some("their clients must log in again, or need new tokens"))
+            }
+            Kind::SecretIds => ("secret IDs", Some("their clients cannot log in until they get new ones")),
+            Kind::Leases => (
+                "leases",
+                Some("their accounts or other credentials are revoked, because their tokens or mounts end"),
+            ),
+            Kind::Cubbyholes => ("cubbyholes", Some("their secrets are deleted, because their tokens end")),
+            Kind::Entities => ("entities", None),
+            Kind::Groups => ("groups", None),
+            Kind::Suspensions => {
+                ("suspensions", Some("these people or machines are no longer disabled; offboard them again"))
+            }
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds what secrets engines disclosed to a person, from the declarations of their routes.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{Disclosure, Engine, Exposure, Field, Route, Verb};
+
+use super::People;
+use super::evidence::Evidence;
+use super::exposure::{Item, Place, State, Step};
+use crate::error::AppError;
+
+const USED: &str = "They obtained results from it, but not its secret.";
+const MISSING: &str = "It is no longer in the vault. Make sure that its secret no longer works.";
+const UNNAMED: &str = "The audit record may not name the item, so it can be any of its kind in this mount.";
+
+struct Sighting<'a> {
+    engine: &'a dyn Engine,
+    route: &'static Route,
+    mount: &'a str,
+    name: &'a str,
+    at: Timestamp,
+}
+
+impl People {
+    pub(super) async fn engine_items(
+        &self,
+        caller: &Principal,
+        evidence: &Evidence,
+        audit: &mut AuditContext,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut latest = BTreeMap::new();
+        for ((mount, action, name), span) in &evidence.engine_items {
+            for at in span {
+                let time = latest.entry((evidence.current_path(mount, *at), action, name)).or_insert(at.0);
+                *time = at.0.max(*time);
+            }
+        }
+        let mut items = Vec::new();
+        for ((mount, action, name), at) in latest {
+            let Some((engine, route)) = self.disclosing_route(action) else { continue };
+            let sighting = Sighting { engine, route, mount: mount.trim_matches('/'), name, at };
+            items.extend(self.engine_item(caller, &sighting, audit).await?);
+        }
+        Ok(items)
+    }
+
+    fn disclosing_route(&self, action: &str) -> Option<(&dyn Engine, &'static Route)> {
+        self.engines.all().iter().find_map(|engine| {
+            let routes =
+                engine.routes().iter().filter(|route| route.action == action && route.disclosure.is_some());
+            Some((&**engine, routes.max_by_key(|route| route.resource.is_some())?))
+        })
+    }
+
+    async fn engine_item(
+        &self,
+        caller: &Principal,
+        seen: &Sighting<'_>,
+        audit: &mut AuditContext,
+    ) -> Result<Option<Item>, AppError> {
+        let remedy = match seen.route.disclosure {
+            Some(Disclosure::Lasting(remedy) | Disclosure::Supplied(remedy)) => remedy,
+            Some(Disclosure::Transient) => return Ok(Some(seen.item(State::Used, Step::None, USED))),
+            // A lease ends with the person's token.
+            Some(Disclosure::Leased) | None => return Ok(None),
+        };
+        let Some(mount) =
+            self.engines.mounted_at(seen.mount)?.filter(|mount| mount.kind == seen.engine.kind())
+        else {
+            return Ok(Some(seen.item(State::Missing, Step::Manual, MISSING)));
+        };
+        let Some(resource) = seen.route.resource.filter(|_| !seen.name.is_empty()) else {
+            return Ok(Some(seen.item(State::Unverified, Step::Manual, UNNAMED)));
+        };
+        // Earlier releases recorded the first path parameter, even if another one was the name.
+        let may_be_misnamed =
+            seen.route.path_fields().first().is_some_and(|field| field.name != Field::NAME.name);
+        Ok(Some(match self.engines.exposure(&mount, (resource, seen.name), seen.at, audit).await {
+            Ok(Exposure::Ended) => return Ok(None),
+            Ok(Exposure::Current) => {
+                let path = remedy
+                    .rotation_path(seen.name)
+                    .filter(|path| self.engines.allows(caller, &mount, Verb::Write, path));
+                seen.item(
+                    State::Current,
+                    path.map_or(Step::Manual, |path| Step::RotateInEngine(mount, path)),
+                    remedy.advice,
+                )
+            }
+            Ok(Exposure::Superseded) => seen.item(State::Superseded, Step::Manual, remedy.advice),
+            Ok(Exposure::Missing) if may_be_misnamed => seen.item(State::Unverified, Step::Manual, UNNAMED),
+            Ok(Exposure::Missing) => seen.item(State::Missing, Step::Manual, MISSING),
+            Err(error) => {
+                tracing::warn!(
+                    detail = error.detail(),
+                    "offboarding cannot examine an engine's item: {error}"
+                );
+                seen.item(State::Unverified, Step::Manual, remedy.advice)
+            }
+        }))
+    }
+}
+
+impl Sighting<'_> {
+    /// Names the item by the route that reads its settings, whichever route disclosed it.
+    fn item(&self, state: State, step: Step, advice: &'static str) -> Item {
+        let resource = self.route.resource;
+        let shows_item = |route: &&Route| {
+            route.verb == Verb::Read
+                && resource.is_some()
+                && route.resource == resource
+                && route.disclosure.is_none()
+                && route.path_fields().len() == 1
+        };
+        let route = self.engine.routes().iter().find(shows_item).unwrap_or(self.route);
+        let is_known = |field: &Field| field.name == Field::NAME.name && !self.name.is_empty();
+        let route = route.path(|field| if is_known(field) { self.name } else { "*" }.to_owned());
+        let kind =
+            format!("{} {}", self.engine.kind(), resource.map_or("item", |resource| resource.singular));
+        Item {
+            place: Place::Engine { mount: self.mount.to_owned(), route },
+            kind,
+            keys: Vec::new(),
+            at: self.at,
+            state,
+            advice,
+            step,
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Hashes the values of a version, so that offboarding can tell which of them have changed without keeping any.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_core::policy::{Operation, SecretPermit};
+use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_core::state::table::{secrets, versions};
+use hyperion_vault_crypto::SecretPayload;
+use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+use super::Secrets;
+use super::map::Entries;
+use crate::error::AppError;
+
+/// The hash of each value, after its top-level key in a map. A weak value can be guessed from its hash, so these must
+/// not leave the request.
+pub(crate) type Digests = BTreeSet<(Option<String>, [u8; 32])>;
+
+impl Secrets {
+    /// Returns `None` if the version is no longer stored. A soft-deleted one still is.
+    pub(crate) async fn digests(
+        &self,
+        permit: &SecretPermit,
+        number: VersionNumber,
+    ) -> Result<Option<Digests>, AppError> {
+        let (view, name) = (self.replica.view(), permit.name_for(Operation::Read)?);
+        let Some((secret, version)) = secrets::get(&*view, name)?.zip(versions::get(&*view, name, number)?)
+        else {
+            return Ok(None);
+        };
+        Ok(Some(match &self.sealing.open(&secret, number, &version.sealed).await? {
+            SecretPayload::Opaque(value) | SecretPayload::UserPass { password: value, .. } => {
+                Digests::from([(None, Sha256::digest(value.expose()).into())])
+            }
+            SecretPayload::Map(json) => {
+                of_map(json.expose()).map_err(|_| AppError::internal("invalid stored map"))?
+            }
+        }))
+    }
+}
+
+/// Hashes the strings and numbers at any depth. Empty strings, booleans and `null` are no secrets.
+fn of_map(json: &[u8]) -> Result<Digests, serde_json::Error> {
+    let mut digests = Digests::new();
+    for (key, value) in serde_json::from_slice::<Entries<'_>>(json)?.iter() {
+        let mut waiting = vec![value];
+        while let Some(text) = waiting.pop().map(RawValue::get) {
+            let mut add =
+                |bytes: &[u8]| digests.extend([(Some(key.to_owned()), Sha256::digest(bytes).into())]);
+            match text.as_bytes() {
+                b"\"\"" | b"true" | b"false" | b"null" => {}
+                [b'{', ..] => {
+                    waiting.extend(serde_json::from_str::<Entries<'_>>(text)?.iter().map(|(_, inner)| inner))
+                }
+                [b'[', ..] => waiting.extend(serde_json::from_str::<Vec<&RawValue>>(text)?),
+                [b'"', ..] => add(Zeroizing::new(serde_json::from_str::<String>(text)?).as_bytes()),
+                number => add(number),
+            }
+        }
+    }
+    Ok(digests)
+}

@@ -1,0 +1,243 @@
+//! Offboarding reports every disclosure, and a clean-up does what its preview says.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{
+    get, get_as, log_in, logs_in, mount_database, post, post_as, status, texts, user, with_userpass,
+};
+use crate::engines::{audit_records, send, wait_until};
+use crate::postgres_server::Server;
+use crate::vault::{ADMIN, Vault, expect};
+
+const CLEAN_UP: &str = "admin/people/clean-up";
+
+async fn with_ada() -> (Vault, String) {
+    let vault = with_userpass().await;
+    let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
+    (vault, ada)
+}
+
+async fn offboard(vault: &Vault) -> Value {
+    post(vault, "admin/people/offboard", json!({"name": "userpass/ada"})).await
+}
+
+/// Returns `ID STATE STEP KEYS…` for each item.
+fn items(report: &Value) -> Vec<String> {
+    let line = |item: &Value| {
+        let fields = ["id", "state", "step"].map(|field| item[field].as_str().unwrap());
+        [&fields[..], &texts(&item["keys"], "")].concat().join(" ")
+    };
+    report["exposure"]["items"].as_array().unwrap().iter().map(line).collect()
+}
+
+async fn put_map(vault: &Vault, name: &str, data: Value) {
+    post(vault, &format!("secret/data/{name}"), json!({"data": data})).await;
+}
+
+/// Regression test: any new version removed a secret from the report, even if it kept values that the person knew.
+#[tokio::test]
+async fn compares_values_key_by_key() {
+    let (vault, ada) = with_ada().await;
+    let first = json!({"a": "1", "b": "2", "nested": {"x": "3", "y": "4"}, "flag": true});
+    for name in ["partly", "wholly", "reverted", "patched", "destroyed"] {
+        put_map(&vault, name, first.clone()).await;
+    }
+    for name in ["partly", "wholly", "reverted", "destroyed"] {
+        get_as(&vault, &ada, &format!("secret/data/{name}")).await;
+    }
+    let patch = vault.request(Method::PATCH, "/v1/secret/data/patched").bearer_auth(&ada);
+    expect(
+        patch.header("content-type", "application/merge-patch+json").body(r#"{"data":{"b":"hers"}}"#),
+        200,
+    )
+    .await;
+    put_map(&vault, "partly", json!({"a": "new", "renamed": "2", "nested": {"x": "new", "y": "4"}})).await;
+    for name in ["wholly", "reverted", "destroyed"] {
+        put_map(&vault, name, json!({"a": "new", "b": "new", "flag": true})).await;
+    }
+    put_map(&vault, "reverted", first).await;
+    put_map(&vault, "destroyed", json!({"a": "newer", "b": "new"})).await;
+    post(&vault, "secret/destroy/destroyed", json!({"versions": [1]})).await;
+
+    let expected = [
+        "/secret/destroyed unverified manual b",
+        "/secret/partly current manual nested renamed",
+        "/secret/patched current manual b",
+        "/secret/reverted current manual a b nested",
+    ];
+    assert_eq!(items(&offboard(&vault).await), expected);
+
+    // An admin who may not read a map learns neither its keys nor which of them are unchanged.
+    let rules = [("sys/hyperion-vault", "update sudo")];
+    let limited = crate::engines::token_with(&vault, "manager", &rules).await;
+    let preview = post_as(&vault, &limited, CLEAN_UP, json!({"name": "ada"}), 200).await;
+    assert!(items(&preview).contains(&"/secret/partly unverified manual".to_owned()), "{preview}");
+}
+
+#[tokio::test]
+async fn follows_moved_mounts_and_moves_between_mounts() {
+    let (vault, ada) = with_ada().await;
+    post(&vault, "sys/mounts/kv", json!({"type": "kv-v2"})).await;
+    for name in ["stays", "leaves"] {
+        post_as(&vault, &ada, &format!("kv/data/{name}"), json!({"data": {"a": name}}), 200).await;
+    }
+    post(&vault, "secrets/leaves/move?mount=kv", json!({"to": "/secret/arrived"})).await;
+    post(&vault, "sys/remount", json!({"from": "kv", "to": "team/kv"})).await;
+    assert_eq!(
+        items(&offboard(&vault).await),
+        ["/secret/arrived current manual a", "/team/kv/stays current manual a"]
+    );
+}
+
+/// Regression test: wrapped responses, and shares made through a second alias, could still be opened.
+#[tokio::test]
+async fn ends_shares_and_wrapped_responses_of_every_alias() {
+    let (vault, ada) = with_ada().await;
+    post(&vault, "sys/auth/staff", json!({"type": "userpass"})).await;
+    post(&vault, "auth/staff/users/lovelace", json!({"password": "first"})).await;
+    let entity = get_as(&vault, &ada, "auth/token/lookup-self").await["data"]["entity_id"].take();
+    let accessor = get(&vault, "sys/auth").await["data"]["staff/"]["accessor"].take();
+    post(
+        &vault,
+        "identity/entity-alias",
+        json!({"name": "lovelace", "canonical_id": entity, "mount_accessor": accessor}),
+    )
+    .await;
+    let second = log_in(&vault, "staff/login/lovelace", json!({"password": "first"})).await;
+    let child = crate::engines::create_token(&vault, &ada, json!({})).await;
+    let (grace, mut made) = (user(&vault, "grace", json!({})).await, Vec::new());
+    for token in [&ada, &second, &child, &grace] {
+        let share = post_as(&vault, token, "shares", json!({"value": "v"}), 201).await;
+        let wrap = vault
+            .request(Method::POST, "/v1/sys/wrapping/wrap")
+            .bearer_auth(token)
+            .header("x-vault-wrap-ttl", "1h");
+        made.push((*token == grace, share, expect(wrap.json(&json!({"a": "b"})), 200).await));
+    }
+
+    let report = offboard(&vault).await;
+    assert_eq!([&report["ended_shares"], &report["ended_wrapped_responses"]], [3, 3]);
+    for (survives, share, wrapped) in made {
+        let (opened, unwrapped) = if survives { (200, 200) } else { (404, 400) };
+        post_as(&vault, ADMIN, "shares/open", json!({"code": share["code"]}), opened).await;
+        post_as(
+            &vault,
+            ADMIN,
+            "sys/wrapping/unwrap",
+            json!({"token": wrapped["wrap_info"]["token"]}),
+            unwrapped,
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn clean_up_revokes_exactly_the_previewed_credentials() {
+    let (vault, ada) = with_ada().await;
+    post(&vault, "sys/auth/approle", json!({"type": "approle"})).await;
+    post(&vault, "auth/approle/role/ci", json!({})).await;
+    let role_id = get(&vault, "auth/approle/role/ci/role-id").await["data"]["role_id"].take();
+    let secret_id = async |token| {
+        post_as(&vault, token, "auth/approle/role/ci/secret-id", json!({}), 200).await["data"].take()
+    };
+    let (hers, others) = (secret_id(ada.as_str()).await, secret_id(ADMIN).await);
+    let issue = async |token: &str, name: &str| {
+        let issued = post_as(&vault, token, "tokens", json!({"name": name, "role": "admin"}), 201).await;
+        issued["token"].as_str().unwrap().to_owned()
+    };
+    let (doomed, kept, own) =
+        (issue(&ada, "doomed").await, issue(&ada, "kept").await, issue(&ada, "own").await);
+    issue(&ada, "reused").await;
+    send(&vault, ADMIN, "DELETE tokens/reused", Value::Null, 204).await;
+    let reused = issue(ADMIN, "reused").await;
+
+    let request = |confirm: &Value| json!({"name": "ada", "keep": ["token:kept"], "confirm": confirm});
+    let preview = post_as(&vault, &own, CLEAN_UP, request(&Value::Null), 200).await;
+    let id = format!("secret-id:{} current revoke", hers["secret_id_accessor"].as_str().unwrap());
+    assert_eq!(
+        items(&preview),
+        ["token:doomed current revoke", "token:kept current keep", "token:own current manual", &id]
+    );
+    let plan = &preview["exposure"]["plan"];
+    post_as(&vault, &own, CLEAN_UP, request(plan), 409).await;
+    let other_plan = offboard(&vault).await["exposure"]["plan"].take();
+    post_as(&vault, &own, CLEAN_UP, request(&other_plan), 409).await;
+    post_as(&vault, &own, CLEAN_UP, json!({"name": "ada", "keep": ["kept"]}), 400).await;
+    assert_eq!(status(&vault, &doomed, "tokens").await, 200);
+
+    let done = post_as(&vault, &own, CLEAN_UP, request(plan), 200).await;
+    assert_eq!(items(&done), ["token:kept current keep", "token:own current manual"]);
+    for (token, expected) in [(&doomed, 401), (&kept, 200), (&own, 200), (&reused, 200)] {
+        assert_eq!(status(&vault, token, "tokens").await, expected);
+    }
+    for (id, expected) in [(hers, 400), (others, 200)] {
+        post_as(
+            &vault,
+            "",
+            "auth/approle/login",
+            json!({"role_id": role_id, "secret_id": id["secret_id"]}),
+            expected,
+        )
+        .await;
+    }
+    let record = audit_records(&vault, "token.revoke").await.pop().unwrap();
+    assert_eq!([&record["actor"], &record["name"], &record["detail"]], ["own", "doomed", "offboarding"]);
+}
+
+/// Regression test: the report had "no secret to change" for someone who knew a static password and a Transit key.
+#[tokio::test]
+async fn clean_up_rotates_what_engines_disclosed() {
+    let (server, (vault, ada)) = (Server::start(), with_ada().await);
+    mount_database(&vault, &server).await;
+    for name in ["billing", "broken"] {
+        server.sql(&format!("CREATE ROLE {name} LOGIN"));
+        post(
+            &vault,
+            &format!("db/static-roles/{name}"),
+            json!({"db_name": "pg", "username": name, "rotation_period": "1h"}),
+        )
+        .await;
+    }
+    post(&vault, "sys/mounts/transit", json!({"type": "transit"})).await;
+    for name in ["exported", "used", "untouched"] {
+        post(&vault, &format!("transit/keys/{name}"), json!({"exportable": true})).await;
+    }
+    post(&vault, "secrets", json!({"name": "auto", "kind": "automatic", "rotation_interval_secs": 3_600, "grace_period_secs": 600})).await;
+    let read = async |path| get_as(&vault, &ada, path).await;
+    let (fixed, leased, auto) =
+        (read("db/static-creds/billing").await, read("db/creds/app").await, read("secrets/auto").await);
+    read("db/static-creds/broken").await;
+    read("transit/export/encryption-key/exported").await;
+    post_as(&vault, &ada, "transit/datakey/plaintext/used", json!({}), 200).await;
+
+    let report = offboard(&vault).await;
+    let expected = [
+        "/secret/auto current rotate",
+        "/db/static-roles/billing current rotate",
+        "/db/static-roles/broken current rotate",
+        "/transit/keys/exported current rotate",
+        "/transit/keys/used used none",
+    ];
+    assert_eq!((items(&report), &report["queued_leases"]), (expected.map(str::to_owned).to_vec(), &json!(1)));
+    wait_until("her lease is revoked", async || !logs_in(&server, &leased)).await;
+    assert!(logs_in(&server, &fixed));
+
+    server.sql("DROP ROLE broken");
+    let done = post(&vault, CLEAN_UP, json!({"name": "ada", "confirm": report["exposure"]["plan"]})).await;
+    let failed: Vec<_> =
+        done["steps"].as_array().unwrap().iter().map(|step| step["error"].is_string()).collect();
+    assert_eq!(failed, [false, false, true, false], "{done}");
+    assert_eq!(
+        items(&done),
+        [
+            "/secret/auto superseded none",
+            expected[2],
+            "/transit/keys/exported superseded manual",
+            expected[4]
+        ]
+    );
+    assert!(!logs_in(&server, &fixed) && logs_in(&server, &get(&vault, "db/static-creds/billing").await));
+    assert_ne!(get(&vault, "secrets/auto").await["value"], auto["value"]);
+    assert_eq!(get(&vault, "transit/keys/exported").await["data"]["latest_version"], 2);
+}

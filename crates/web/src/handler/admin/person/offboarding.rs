@@ -1,0 +1,143 @@
+//! What a person still knows or holds, and the clean-up that revokes and rotates it.
+
+use hyperion_vault_app::access_review::Subject;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::people::{CleanUp, CleanedUp, Exposure, Item, Offboarded, Place, State};
+use hyperion_vault_pipeline::Call;
+
+use crate::display::pluralize;
+use crate::failure::sentence;
+use crate::form::Form;
+use crate::frontend::WebUi;
+use crate::response::secret_url;
+use crate::session::User;
+use crate::view::{AdminPage, Block, Confirmed, Input, InputKind, Link, LinkStyle, Row, Table};
+
+pub(super) fn report(page: &mut AdminPage, done: &Offboarded) {
+    page.blocks.push(Block::Text(format!(
+        "{} is disabled. Revoked: {}, {} and {}. Queued for revocation: {}.",
+        done.name,
+        pluralize(done.revoked_tokens, "token"),
+        pluralize(done.ended_shares, "share"),
+        pluralize(done.ended_wrapped_responses, "wrapped response"),
+        pluralize(done.queued_leases, "lease"),
+    )));
+    list(page, &done.exposure);
+    offer_clean_up(page, &done.exposure, &[]);
+}
+
+/// The value of the button `clean_up` is the previewed plan, followed by the kept items on lines of their own.
+pub(super) async fn clean_up(
+    ui: &WebUi,
+    user: &User,
+    (person, form): (&Subject, &Form),
+    page: &mut AdminPage,
+    call: &mut Call,
+) -> Result<(), AppError> {
+    let mut lines = form.button("clean_up").unwrap_or_default().lines();
+    let confirmed = lines.next();
+    let keep: Vec<_> = lines.chain(form.all("keep")).map(str::to_owned).collect();
+    let request = CleanUp { person, keep: &keep, confirmed, client: call.client };
+    let CleanedUp { steps, exposure } = ui.people.clean_up(&user.principal, request, &mut call.audit).await?;
+    let rows = steps.iter().map(|(item, result)| {
+        let result = match result {
+            Ok(()) => Link::plain(format!("{}d", item.step_name())).styled(LinkStyle::Badge),
+            Err(error) => Link::plain(format!("Failed: {error}")).styled(LinkStyle::Warning),
+        };
+        Row { cells: vec![vec![link(item)], vec![Link::plain(&item.kind)], vec![result]], action: None }
+    });
+    if !steps.is_empty() {
+        let columns = &["Item", "Kind", "Result"];
+        page.blocks.push(Block::Table(Table {
+            title: "Steps taken",
+            columns,
+            rows: rows.collect(),
+            ..Table::default()
+        }));
+    }
+    list(page, &exposure);
+    if person.is_disabled() {
+        offer_clean_up(page, &exposure, &keep);
+    }
+    Ok(())
+}
+
+fn list(page: &mut AdminPage, exposure: &Exposure) {
+    page.blocks.extend(
+        exposure.gaps().iter().map(|gap| Block::Warning(format!("The list is incomplete, because {gap}."))),
+    );
+    let [mut secrets, mut credentials, mut harmless] = [Vec::new(), Vec::new(), Vec::new()];
+    for item in &exposure.items {
+        let rows = match item.place {
+            Place::Token(_) | Place::SecretId(_) => &mut credentials,
+            Place::Secret { .. } | Place::Engine { .. } if item.step_name() == "none" => &mut harmless,
+            Place::Secret { .. } | Place::Engine { .. } => &mut secrets,
+        };
+        let kind =
+            if item.keys.is_empty() { item.kind.clone() } else { format!("keys: {}", item.keys.join(", ")) };
+        let step = Link::plain(item.step_name()).styled(LinkStyle::Badge);
+        let seen = Link::plain(page.frame.at(&item.at));
+        let cells = [
+            link(item),
+            Link::plain(kind),
+            seen,
+            Link::plain(item.state.as_str()),
+            step,
+            Link::plain(item.advice),
+        ];
+        rows.push(Row { cells: cells.map(|cell| vec![cell]).into(), action: None });
+    }
+    for (title, rows, empty) in [
+        ("Secrets to change", secrets, "The audit logs show no secret that still has a value that they saw."),
+        ("Credentials that they created", credentials, "The audit logs show none that is still valid."),
+        ("No change needed", harmless, ""),
+    ] {
+        if !rows.is_empty() || !empty.is_empty() {
+            let columns = &["Item", "What", "Last seen", "State", "Step", "Advice"];
+            page.blocks.push(Block::Table(Table { title, columns, rows, empty, links: Vec::new() }));
+        }
+    }
+    page.blocks.push(Block::Text(sentence(Exposure::CAVEAT)));
+}
+
+fn offer_clean_up(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
+    let count = |step, noun| {
+        pluralize(exposure.items.iter().filter(|item| item.step_name() == step).count() as u64, noun)
+    };
+    page.actions.extend(exposure.plan().map(|plan| {
+        Confirmed {
+            label: "Revoke and rotate",
+            name: "clean_up",
+            value: [&[plan], keep].concat().join("\n"),
+            question: format!(
+                "Revoke {} and rotate {}?",
+                count("revoke", "credential"),
+                count("rotate", "secret")
+            ),
+            consequence:
+                "Services that use them need the new ones. Items marked manual or keep stay as they are."
+                    .to_owned(),
+        }
+    }));
+    let offered = exposure.items.iter().filter(|item| item.is_planned() || keep.contains(&item.id()));
+    let offered: Vec<_> = offered.map(Item::id).collect();
+    if !offered.is_empty() {
+        let input = Input::new(InputKind::Choices(offered), "keep", "Leave alone", &keep.join("\n"));
+        page.add_form(
+            "Exceptions",
+            vec![input.hint("Update the list before you revoke and rotate.")],
+            ("preview", "Update the list"),
+        );
+    }
+}
+
+fn link(item: &Item) -> Link {
+    match &item.place {
+        Place::Secret { mount, name } if item.state != State::Missing => {
+            Link::new(item.id(), secret_url(mount, name))
+        }
+        Place::Secret { .. } | Place::Engine { .. } | Place::Token(_) | Place::SecretId(_) => {
+            Link::plain(item.id())
+        }
+    }
+}
