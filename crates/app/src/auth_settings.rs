@@ -35,6 +35,10 @@ impl AuthSettings {
         AuthSettings { replica, grants }
     }
 
+    pub(crate) fn replica(&self) -> &Replica {
+        &self.replica
+    }
+
     /// # Errors
     /// [`AppError::Internal`] if the row was tampered with.
     pub(crate) fn get(

@@ -19,12 +19,14 @@ use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::state::table::{bootstraps, meta, revocations, rewrap, roles, secrets, tokens};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Refusal, StateFault};
 use hyperion_vault_core::token::TokenFingerprint;
+use hyperion_vault_core::wrap::WrapEpoch;
 use hyperion_vault_kms::{KeyProvider, KmsError};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
 use crate::error::AppError;
 use crate::grants::{GrantVerifier, generate_integrity_key, unwrap_integrity_key};
+use crate::key_replacement::begin_sealing;
 use crate::ports::View;
 use crate::recovery::admin_recovery_file;
 use crate::replica::{ChangeError, Replica};
@@ -49,6 +51,8 @@ pub struct ClusterBootstrap {
     pub admin_recovery_file: PathBuf,
     /// Whether the master key is generated at each start, and so cannot decrypt data from earlier runs.
     pub ephemeral_master_key: bool,
+    /// Whether automatic rewrapping is on, so that the vault may ask the KMS for its rotations.
+    pub tracks_rotations: bool,
 }
 
 /// An initialization failure. The messages are shown to operators.
@@ -59,10 +63,15 @@ pub enum BootstrapError {
     #[error("failed to unwrap the cluster's integrity key: {0}")]
     KeyUnwrap(KmsError),
     #[error(
-        "failed to unwrap the cluster's integrity key: the master key was randomly generated at startup; set \
-         VAULT_LOCAL_MASTER_KEY and start with an empty data directory"
+        "master key {key_id} is missing, and the stored data needs it: {advice}. Only if that key was randomly \
+         generated at an earlier start, set VAULT_LOCAL_MASTER_KEY and start with an empty data directory"
     )]
-    EphemeralMasterKey,
+    EphemeralMasterKey { key_id: String, advice: &'static str },
+    #[error(
+        "failed to unwrap the cluster's integrity key: {error}. Check whether master key {key_id} was recreated, differs \
+         between nodes or lacks a retired version. {advice}"
+    )]
+    OtherMasterKey { key_id: String, error: KmsError, advice: String },
     #[error(
         "cannot verify roles and tokens: the cluster's integrity key is missing although the vault contains data; \
          the data directory was altered or predates integrity keys"
@@ -96,6 +105,7 @@ impl From<StateFault> for BootstrapError {
 impl ClusterBootstrap {
     /// Retries until initialization succeeds. Other nodes or the KMS may take hours to become available.
     pub async fn run_until_done(self) {
+        self.replica.use_keys(&self.grants);
         let (throttle, mut failures) = (LogThrottle::default(), 0_u32);
         loop {
             while self.replica.check_can_initialize().is_err() {
@@ -121,6 +131,7 @@ impl ClusterBootstrap {
     }
 
     async fn run_steps(&self) -> Result<(), BootstrapError> {
+        self.replica.use_keys(&self.grants);
         let is_new = meta::cluster(&*self.replica.view())?.is_none();
         let cluster_id = self.cluster_id().await?;
         let wrapped = self.integrity_key(&cluster_id).await?;
@@ -129,8 +140,16 @@ impl ClusterBootstrap {
             self.replica.wait_for_level(FEATURE_LEVEL).await?;
         }
         self.replica.mark_initialized();
+        let ring = wrapped.ring.clone();
         let opened = unwrap_integrity_key(&*self.keys, wrapped, &cluster_id).await;
-        self.grants.open(opened.map_err(|error| self.unwrap_error(error))?);
+        self.grants.open_ring(
+            opened.map_err(|error| self.unwrap_error(error))?,
+            ring.as_ref(),
+            &*self.replica.view(),
+        )?;
+        if let Err(error) = begin_sealing(&self.replica, &self.grants).await {
+            tracing::warn!(detail = error.detail(), "encryption of stored rows will begin later: {error}");
+        }
         self.apply_admin_recovery().await?;
         if let Some(fingerprint) = self.bootstrap_token {
             self.install_bootstrap_token(fingerprint).await?;
@@ -181,8 +200,20 @@ impl ClusterBootstrap {
     }
 
     fn unwrap_error(&self, error: KmsError) -> BootstrapError {
+        let view = self.replica.view();
+        let (Ok(Some(stored)), Ok(advice)) =
+            (meta::integrity_key(&*view), crate::stored_keys::rescue_advice(&*view))
+        else {
+            return BootstrapError::KeyUnwrap(error);
+        };
+        let (kind, key_id) = (hyperion_vault_kms::ProviderKind::of(&stored.kms_key_id), stored.kms_key_id);
         match error {
-            KmsError::Misconfigured { .. } if self.ephemeral_master_key => BootstrapError::EphemeralMasterKey,
+            KmsError::Misconfigured { .. } if self.ephemeral_master_key => {
+                BootstrapError::EphemeralMasterKey { key_id, advice: kind.setup_advice() }
+            }
+            KmsError::Misconfigured { .. } | KmsError::Tampered { .. } if kind.has_reusable_ids() => {
+                BootstrapError::OtherMasterKey { key_id, error, advice }
+            }
             other => BootstrapError::KeyUnwrap(other),
         }
     }
@@ -227,7 +258,15 @@ impl ClusterBootstrap {
 
     async fn install_integrity_key(&self, cluster_id: &[u8; 16]) -> Result<(), BootstrapError> {
         // Read the epoch before generating the key, because a later epoch could be newer than the wrapping.
-        let known = rewrap::get(&*self.replica.view())?.map(|rewrap| rewrap.target);
+        let mut known = rewrap::get(&*self.replica.view())?.map(|rewrap| rewrap.target);
+        // Otherwise the first keys of a new vault would count as older than its baseline.
+        if known.is_none() && self.tracks_rotations {
+            let current = self.keys.current_key().await.map_err(BootstrapError::KeyGeneration)?;
+            known = Some(WrapEpoch {
+                kms_key_id: current.key_id,
+                rotation_at: current.rotated_at.unwrap_or_default(),
+            });
+        }
         let generated = generate_integrity_key(&*self.keys, known, cluster_id).await;
         let key = generated.map_err(BootstrapError::KeyGeneration)?;
         let command = Command::InstallIntegrityKey(InstallIntegrityKey { key });

@@ -6,25 +6,30 @@
 //!
 //! This does not detect a deleted row, or a rollback to an older row that was once valid.
 
+mod adopt;
+mod follow;
 mod key;
+mod key_set;
 mod mark;
 mod signed_row;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
 
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 
 pub(crate) use key::{generate_integrity_key, unwrap_integrity_key};
+pub(crate) use key_set::{KeySet, Phase};
 pub(crate) use mark::TOKEN_BYTES;
 pub(crate) use signed_row::SignedRow;
 
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
 use crate::error::AppError;
-use crate::ports::View;
+use crate::ports::{Consensus, View};
+use crate::replica::request;
 
 /// The error shown to clients until tokens can be verified.
 const NOT_READY: &str = "KMS unavailable: roles and tokens cannot be verified yet";
@@ -32,7 +37,9 @@ const NOT_READY: &str = "KMS unavailable: roles and tokens cannot be verified ye
 /// Signs and verifies grants on this node. Unavailable until it receives the integrity key.
 #[derive(Default)]
 pub struct GrantVerifier {
-    key: OnceLock<IntegrityKey>,
+    keys: RwLock<Option<Arc<KeySet>>>,
+    /// Tells a row under a new key from an altered one.
+    consensus: OnceLock<Weak<dyn Consensus>>,
     ready: AtomicBool,
     /// The most recent initialization error.
     fault: Mutex<Option<String>>,
@@ -54,6 +61,8 @@ pub enum AlteredRow {
     Identity(String),
     /// Identified by mount, table and key.
     Engine(String),
+    /// Identified by the name of its secret.
+    Target(String),
 }
 
 impl AlteredRow {
@@ -66,6 +75,7 @@ impl AlteredRow {
             | AlteredRow::ServiceToken(name)
             | AlteredRow::Identity(name)
             | AlteredRow::Engine(name)
+            | AlteredRow::Target(name)
             | AlteredRow::AuthSetting(name) => name,
         }
     }
@@ -80,6 +90,7 @@ impl AlteredRow {
             AlteredRow::ServiceToken(_) => "altered service token row",
             AlteredRow::AuthSetting(_) => "altered auth setting row",
             AlteredRow::Identity(_) => "altered identity row",
+            AlteredRow::Target(_) => "altered rotation target",
             AlteredRow::Engine(_) => "altered engine row",
         }
     }
@@ -88,7 +99,11 @@ impl AlteredRow {
 impl GrantVerifier {
     /// Installs the integrity key. Later calls have no effect.
     pub fn open(&self, key: IntegrityKey) {
-        self.key.get_or_init(|| key);
+        self.install(Arc::new(KeySet::without_ring(Arc::new(key))));
+    }
+
+    pub(crate) fn attach(&self, consensus: &Arc<dyn Consensus>) {
+        self.consensus.get_or_init(|| Arc::downgrade(consensus));
     }
 
     /// Starts accepting tokens.
@@ -124,12 +139,12 @@ impl GrantVerifier {
     /// # Errors
     /// [`AppError::Unavailable`] until the integrity key is installed.
     pub fn mac(&self, mac_input: &[u8]) -> Result<GrantMac, AppError> {
-        Ok(self.key()?.mac(mac_input))
+        Ok(self.signing_key()?.mac(mac_input))
     }
 
     /// Calls [`IntegrityKey::derive_code`]. Fails until the integrity key is installed.
     pub(crate) fn derive_code(&self, context: &[u8]) -> Result<OneTimeCode, AppError> {
-        Ok(self.key()?.derive_code(context))
+        Ok(self.signing_key()?.derive_code(context))
     }
 
     /// Marks random bytes as a token that this vault issued.
@@ -137,13 +152,13 @@ impl GrantVerifier {
     /// # Errors
     /// [`AppError::Unavailable`] before the integrity key is open.
     pub(crate) fn mark(&self, token: &mut [u8; TOKEN_BYTES]) -> Result<(), AppError> {
-        mark::mark(self.key()?, token);
+        mark::mark(&*self.key()?, token);
         Ok(())
     }
 
     /// Returns whether this vault issued the token, even if it has since expired or been revoked.
     pub(crate) fn is_marked(&self, token: &[u8; TOKEN_BYTES]) -> bool {
-        self.key.get().is_some_and(|key| mark::is_marked(key, token))
+        self.installed().is_some_and(|keys| keys.all().any(|key| mark::is_marked(key, token)))
     }
 
     /// Verifies a row's MAC, and raises an alarm if it is wrong.
@@ -151,8 +166,9 @@ impl GrantVerifier {
     /// # Errors
     /// [`AppError::Unavailable`] before the integrity key is open.
     pub(crate) fn is_authentic(&self, row: &impl SignedRow) -> Result<bool, AppError> {
-        let is_authentic = row.is_authentic(self.key()?);
+        let is_authentic = row.is_authentic(&*self.keys()?);
         if !is_authentic {
+            self.check_current()?;
             self.alarm(&row.label());
         }
         Ok(is_authentic)
@@ -185,8 +201,8 @@ impl GrantVerifier {
         view: &View,
         engine_rows: Vec<AlteredRow>,
     ) -> Result<Vec<AlteredRow>, AppError> {
-        let altered =
-            signed_row::altered_rows(self.key()?, &**view).map(|signed| [signed, engine_rows].concat());
+        let altered = signed_row::altered_rows(&*self.keys_for(&**view)?, &**view)
+            .map(|signed| [signed, engine_rows].concat());
         self.altered.store(altered.as_ref().map_or(1, |rows| rows.len() as u64), Ordering::Relaxed);
         Ok(altered?)
     }
@@ -198,8 +214,23 @@ impl GrantVerifier {
     }
 
     /// Fails until the integrity key is installed.
-    pub(crate) fn key(&self) -> Result<&IntegrityKey, AppError> {
-        self.key.get().ok_or_else(|| self.not_ready())
+    pub(crate) fn key(&self) -> Result<Arc<IntegrityKey>, AppError> {
+        Ok(Arc::clone(&self.keys()?.current))
+    }
+
+    /// Like [`GrantVerifier::key`], and makes the request's commands fail once that key is retired.
+    fn signing_key(&self) -> Result<Arc<IntegrityKey>, AppError> {
+        let keys = self.keys()?;
+        request::note_signing(keys.generation());
+        Ok(Arc::clone(&keys.current))
+    }
+
+    pub(crate) fn keys(&self) -> Result<Arc<KeySet>, AppError> {
+        self.installed().ok_or_else(|| self.not_ready())
+    }
+
+    pub(crate) fn installed(&self) -> Option<Arc<KeySet>> {
+        self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn not_ready(&self) -> AppError {

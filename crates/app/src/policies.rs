@@ -18,6 +18,8 @@ use crate::{revision, tokenless_reads};
 
 /// Page size for scanning policies.
 const PAGE_POLICIES: usize = 1_000;
+/// The feature level from which every member can parse `subscribe`.
+const EVENT_RULES_SINCE: u32 = 14;
 const CHANGED: &str = "someone else has changed or deleted the policy since you opened it";
 
 pub struct Policies {
@@ -54,6 +56,18 @@ impl Policies {
         self.text(&self.replica.view(), &permit.target().name)
     }
 
+    /// Returns whether the policy allows slashes in the values of its templates.
+    pub fn allows_slashes(&self, permit: &Permit<call::ReadPolicy>) -> Result<bool, AppError> {
+        self.stored_slashes(&permit.target().name)
+    }
+
+    /// False for an altered row, so that a write can replace it.
+    fn stored_slashes(&self, name: &PolicyName) -> Result<bool, AppError> {
+        let stored =
+            policies::get(&*self.replica.view(), name)?.filter(|stored| stored.allows_slashes == Some(true));
+        stored.map_or(Ok(false), |stored| self.grants.is_authentic(&stored))
+    }
+
     fn text(&self, view: &View, name: &PolicyName) -> Result<Option<String>, AppError> {
         if name.is_root() {
             return Ok(Some(String::new()));
@@ -64,7 +78,7 @@ impl Policies {
     }
 
     /// Creates or replaces a policy. The change applies to existing tokens immediately. Logs a warning if this node
-    /// serves `reads_without_token`, which bypass policies.
+    /// serves `reads_without_token`, which bypass policies. Without `allows_slashes`, that setting is unchanged.
     ///
     /// # Errors
     /// [`AppError::Invalid`] with the line number if the policy is invalid or unsupported, or if a new policy's
@@ -73,10 +87,14 @@ impl Policies {
         &self,
         permit: &Permit<call::WritePolicy>,
         (text, expected): (&str, Option<&str>),
+        allows_slashes: Option<bool>,
         reads_without_token: bool,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
+        if policy.mentions_events() {
+            self.replica.require_level(EVENT_RULES_SINCE).await?;
+        }
         if policy.needs_identity_level() {
             self.replica.require_level(IDENTITY_SINCE).await?;
         }
@@ -85,7 +103,13 @@ impl Policies {
             let message = "policy name must not start or end with `/`, or have an empty, `.` or `..` segment";
             return Err(AppError::Invalid(message.to_owned()));
         }
-        let mut put = PutPolicy { name, text: policy.text().to_owned(), mac: GrantMac::from_bytes([0; 32]) };
+        let mut put = PutPolicy {
+            sealed: None,
+            allows_slashes: allows_slashes.map_or_else(|| self.stored_slashes(&name), Ok)?.then_some(true),
+            name,
+            text: policy.text().to_owned(),
+            mac: GrantMac::from_bytes([0; 32]),
+        };
         put.mac = self.grants.mac(&put.mac_input())?;
         let check = |view: &View| {
             let current = self.text(view, &permit.target().name)?.map(|text| revision::of(text.as_bytes()));

@@ -42,6 +42,9 @@ impl Readiness {
         self.replica.check_ready()?;
         self.replica.check_disk_space()?;
         self.audit_log.health().map_err(|error| error.to_string())?;
-        self.grants.ensure_ready().map_err(|error| error.to_string())
+        self.grants
+            .ensure_ready()
+            .and_then(|()| self.grants.check_current())
+            .map_err(|error| error.to_string())
     }
 }

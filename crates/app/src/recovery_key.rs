@@ -8,7 +8,7 @@ use std::sync::Arc;
 use hyperion_vault_core::state::table::{meta, wraps};
 use hyperion_vault_core::state::{RECOVERY_SINCE, Rows, StateFault};
 use hyperion_vault_core::wrap::{RecipientsId, RecoveryCopy};
-use hyperion_vault_crypto::{DataKey, EncryptionContext, recipients_id, recovery_plaintext};
+use hyperion_vault_crypto::{DataKey, EncryptionContext, IntegrityKey, recipients_id, recovery_plaintext};
 use hyperion_vault_kms::Recipients;
 
 use crate::error::AppError;
@@ -42,8 +42,12 @@ impl RecoveryKeys {
 
     /// Returns `None` until the integrity key is unwrapped.
     pub(crate) fn id(&self) -> Option<RecipientsId> {
+        Some(self.id_under(&*self.grants.key().ok()?))
+    }
+
+    fn id_under(&self, integrity_key: &IntegrityKey) -> RecipientsId {
         let canonical = self.recipients.public_keys().collect::<Vec<_>>().join(",");
-        Some(recipients_id(&canonical, self.grants.key().ok()?))
+        recipients_id(&canonical, integrity_key)
     }
 
     /// Whether copies can be made and every member can store them.
@@ -52,9 +56,27 @@ impl RecoveryKeys {
     }
 
     pub(crate) fn copy(&self, key: &DataKey, context: &EncryptionContext) -> Result<RecoveryCopy, AppError> {
-        let encrypted = self.recipients.encrypt(&recovery_plaintext(key, context, self.grants.key()?));
+        self.copy_under(&*self.grants.key()?, key, context)
+    }
+
+    /// The copy of an integrity key authenticates itself, so that of a replaced key never counts as current.
+    pub(crate) fn copy_integrity_key(
+        &self,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<RecoveryCopy, AppError> {
+        self.copy_under(&IntegrityKey::from_data_key(key), key, context)
+    }
+
+    fn copy_under(
+        &self,
+        integrity_key: &IntegrityKey,
+        key: &DataKey,
+        context: &EncryptionContext,
+    ) -> Result<RecoveryCopy, AppError> {
+        let encrypted = self.recipients.encrypt(&recovery_plaintext(key, context, integrity_key));
         let copy =
-            self.id().zip(encrypted).map(|(recipients, encrypted)| RecoveryCopy { recipients, encrypted });
+            encrypted.map(|encrypted| RecoveryCopy { recipients: self.id_under(integrity_key), encrypted });
         copy.ok_or_else(|| AppError::internal("failed to encrypt a data key to the recovery recipients"))
     }
 }

@@ -1,6 +1,7 @@
 //! This node's replica of the state. All reads and changes by use cases go through it.
 
 pub mod request;
+mod sealed;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, OnceLock};
@@ -20,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::request::Basis;
 use crate::error::AppError;
+use crate::grants::GrantVerifier;
 use crate::ports::{Consensus, ProposeError, View};
 
 /// Number of lock stripes for secret names. A collision only causes a wait.
@@ -42,6 +44,7 @@ pub struct Replica {
     /// Incremented by changes that may make scheduled work due earlier.
     schedule_changes: watch::Sender<u64>,
     prepared: OnceLock<()>,
+    grants: OnceLock<Arc<GrantVerifier>>,
     conditions_supported: OnceLock<()>,
 }
 
@@ -112,6 +115,7 @@ impl Replica {
             grants_lock: Mutex::new(()),
             schedule_changes: watch::Sender::new(0),
             prepared: OnceLock::new(),
+            grants: OnceLock::new(),
             conditions_supported: OnceLock::new(),
         }
     }
@@ -119,13 +123,14 @@ impl Replica {
     /// The state as of the latest applied command.
     #[must_use]
     pub fn view(&self) -> View {
-        self.consensus.view()
+        self.with_keys(self.consensus.view())
     }
 
     /// Returns the current view and its applied index.
     #[must_use]
     pub fn view_at(&self) -> (View, u64) {
-        self.consensus.view_at()
+        let (view, index) = self.consensus.view_at();
+        (self.with_keys(view), index)
     }
 
     #[must_use]
@@ -190,6 +195,12 @@ impl Replica {
     #[must_use]
     pub fn is_single_node(&self) -> bool {
         self.consensus.is_single_node()
+    }
+
+    /// See [`Consensus::compaction`].
+    #[must_use]
+    pub fn compaction(&self) -> crate::ports::CompactionStatus {
+        self.consensus.compaction()
     }
 
     /// See [`Consensus::lineage`].
@@ -334,7 +345,7 @@ impl Replica {
         self.propose(command).await
     }
 
-    async fn propose(&self, command: Command) -> Result<Outcome, AppError> {
+    async fn propose_sealed(&self, command: Command) -> Result<Outcome, AppError> {
         let limit = request::wait_left();
         if limit.is_zero() {
             return Err(ProposeError::NoLeader.into());

@@ -11,10 +11,10 @@ pub(crate) struct WeakView(Weak<dyn Rows + Send + Sync>);
 
 impl WeakView {
     pub(crate) fn of(view: &View) -> WeakView {
-        WeakView(Arc::downgrade(view))
+        WeakView(Arc::downgrade(view.without_keys().unwrap_or(view)))
     }
 
     pub(crate) fn is(&self, view: &View) -> bool {
-        std::ptr::addr_eq(self.0.as_ptr(), Arc::as_ptr(view))
+        std::ptr::addr_eq(self.0.as_ptr(), Arc::as_ptr(view.without_keys().unwrap_or(view)))
     }
 }

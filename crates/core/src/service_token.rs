@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use minicbor::{Decode, Encode};
 
 use crate::auth::AuthName;
+use crate::auth::GuardedBytes;
 use crate::grant::{self, GrantMac};
 use crate::identity::IdentityId;
 use crate::limits::{
@@ -183,6 +184,12 @@ pub struct TokenGrant {
     /// The entity that logged in. Children inherit it, and orphans don't.
     #[n(22)]
     pub entity: Option<IdentityId>,
+    /// `Some(true)` if clients of the Vault API see a batch token. It is stored, and ends, like any other.
+    #[n(25)]
+    pub batch: Option<bool>,
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata and groups.
+    #[n(26)]
+    pub sealed: Option<GuardedBytes>,
 }
 
 impl TokenGrant {
@@ -218,8 +225,20 @@ impl TokenGrant {
             token_role: None,
             groups: None,
             unmapped_groups: None,
+            batch: None,
+            sealed: None,
             entity: None,
         }
+    }
+
+    #[must_use]
+    pub fn into_batch(self) -> TokenGrant {
+        TokenGrant { batch: Some(true), is_renewable: false, period: None, ..self }
+    }
+
+    #[must_use]
+    pub fn is_batch(&self) -> bool {
+        self.batch == Some(true)
     }
 
     /// Returns the MAC input for the token.
@@ -240,9 +259,9 @@ impl TokenGrant {
         shortest.map(|ttl| self.created_at.plus(ttl))
     }
 
-    /// Whether the token is eligible for backups, which omit login tokens and use-limited tokens.
+    /// Whether the token is eligible for backups, which omit login, batch and use-limited tokens.
     pub(crate) fn is_backup_eligible(&self) -> bool {
-        !self.is_login && self.uses_max.is_none()
+        !self.is_login && !self.is_batch() && self.uses_max.is_none()
     }
 
     /// Whether the encoded grant exceeds [`SERVICE_TOKEN_BYTES_MAX`].

@@ -1,14 +1,17 @@
 //! Database rotation targets. A target is validated at the API boundary and stored with its secret. It contains names
 //! and addresses but no credentials.
 
+mod account;
 mod host;
 mod identifier;
 mod level;
 
 use minicbor::{Decode, Encode};
 
+pub use self::account::DatabaseAccount;
 pub use self::host::{DatabaseHost, HostError};
 pub use self::identifier::{DatabaseIdentifier, IdentifierError};
+use crate::auth::GuardedBytes;
 use crate::limits::TARGET_HOSTS_MAX;
 use crate::name::{NameError, SecretName};
 
@@ -32,6 +35,9 @@ pub struct Target {
     pub login_secret: Option<SecretName>,
     #[n(5)]
     pub ssl_mode: SslMode,
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the whole target.
+    #[n(6)]
+    pub sealed: Option<GuardedBytes>,
 }
 
 /// How the password is changed.
@@ -196,6 +202,7 @@ impl Target {
     pub fn parse(text: &TargetText<'_>) -> Result<Target, TargetError> {
         let kind = TargetKind::parse(text.kind).ok_or(TargetError::Kind)?;
         Ok(Target {
+            sealed: None,
             kind,
             hosts: parse_hosts(text.hosts, kind)?,
             database: identifier("database", text.database.unwrap_or(kind.default_database()))?,

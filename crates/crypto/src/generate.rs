@@ -43,19 +43,28 @@ pub fn generate_with_required<'r>(
     alphabet: &[u8],
     required: impl IntoIterator<Item = &'r str>,
     length: usize,
-    mut fill: impl FnMut(&mut [u8]),
+    fill: impl FnMut(&mut [u8]),
 ) -> Plaintext {
-    let mut value = Zeroizing::new(Vec::with_capacity(length));
-    for set in required {
-        value.extend_from_slice(generate_from_alphabet(set.as_bytes(), 1, &mut fill).expose());
-    }
-    let free = length.saturating_sub(value.len());
-    value.extend_from_slice(generate_from_alphabet(alphabet, free, &mut fill).expose());
+    let required: Vec<Vec<char>> = required.into_iter().map(|set| set.chars().collect()).collect();
+    let alphabet: Vec<char> = alphabet.iter().copied().map(char::from).collect();
+    let sets = required.iter().chain(std::iter::repeat(&alphabet)).take(length);
+    Plaintext::from(generate_from_sets(sets.map(Vec::as_slice), fill).as_bytes())
+}
+
+/// Draws one character from each set, and shuffles them.
+#[must_use]
+pub fn generate_from_sets<'s>(
+    sets: impl IntoIterator<Item = &'s [char]>,
+    mut fill: impl FnMut(&mut [u8]),
+) -> Zeroizing<String> {
+    let mut sets: Vec<_> = sets.into_iter().collect();
     // Fisher-Yates shuffle.
-    for last in (1..value.len()).rev() {
-        value.swap(last, random_below(last + 1, &mut fill));
+    for last in (1..sets.len()).rev() {
+        sets.swap(last, random_below(last + 1, &mut fill));
     }
-    Plaintext::from(value.as_slice())
+    let mut value = Zeroizing::new(String::with_capacity(sets.len() * char::MAX.len_utf8()));
+    value.extend(sets.iter().filter_map(|set| set.get(random_below(set.len(), &mut fill))));
+    value
 }
 
 /// Returns a uniformly distributed number in `0..limit`. `limit` must not exceed 65,536.
@@ -111,7 +120,9 @@ mod tests {
     /// Regression test: some passwords lacked a required digit or special character.
     #[test]
     fn required_characters_appear_at_random_positions() {
-        let mut fill = counting();
+        // A prime period, so that successive values start at every offset.
+        let mut cycle = (0..251).cycle();
+        let mut fill = |bytes: &mut [u8]| bytes.fill_with(|| cycle.next().unwrap_or_default());
         let mut positions = std::collections::BTreeSet::new();
         for _ in 0..500 {
             let value = generate_with_required(b"abcdefgh0123456789!", ["0123456789", "!"], 8, &mut fill);

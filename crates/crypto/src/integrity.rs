@@ -1,4 +1,4 @@
-//! The integrity key, which authenticates stored roles and tokens.
+//! The integrity key, which authenticates stored roles and tokens and encrypts the sensitive fields of records.
 
 use hkdf::Hkdf;
 use hmac::{Hmac, KeyInit, Mac};
@@ -6,14 +6,22 @@ use hyperion_vault_core::grant::GrantMac;
 use sha2::Sha256;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
+use crate::cipher::NONCE_BYTES;
 use crate::data_key::DataKey;
+use crate::envelope::{OpenError, SealError};
 use crate::key_bytes::{KEY_BYTES, KeyBytes};
 use crate::one_time::OneTimeCode;
+use crate::row_key::RowKey;
 
 /// HKDF label for deriving the MAC key.
 const MAC_KEY_LABEL: &[u8] = b"hyperion-vault integrity key: grants, v1";
 /// Domain separator for deriving sealing keys. No encoded grant starts with this prefix.
 const SEALING_LABEL: &[u8] = b"hyperion-vault sealing, v1\0";
+
+/// Domain separators for sealed records: their key, their nonces and the hashes that index them.
+const RECORD_KEY_LABEL: &[u8] = b"hyperion-vault record key, v1\0";
+const RECORD_NONCE_LABEL: &[u8] = b"hyperion-vault record nonce, v1\0";
+const RECORD_INDEX_LABEL: &[u8] = b"hyperion-vault record index, v1\0";
 
 /// Computes and verifies MACs for a cluster's roles and tokens. Uses HMAC-SHA256 (RFC 2104) with a key derived from a
 /// data key by HKDF-SHA256. Zeroized on drop.
@@ -47,10 +55,51 @@ impl IntegrityKey {
     /// `context` yields a different key.
     #[must_use]
     pub fn derive_code(&self, context: &[u8]) -> OneTimeCode {
-        let derived: [u8; KEY_BYTES] =
-            self.hmac(&[SEALING_LABEL, context].concat()).finalize().into_bytes().into();
-        let derived = Zeroizing::new(derived);
+        let derived = self.derive(SEALING_LABEL, &[context]);
         OneTimeCode::init_with(|code| code.copy_from_slice(derived.as_slice()))
+    }
+
+    /// Recreates a key from [`IntegrityKey::expose`].
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8; KEY_BYTES]) -> IntegrityKey {
+        IntegrityKey(KeyBytes::init_with(|key| key.copy_from_slice(bytes)))
+    }
+
+    /// Returns the raw key, for encryption under its successor. Any copy must be zeroized after use.
+    #[must_use]
+    pub fn expose(&self) -> &[u8; KEY_BYTES] {
+        self.0.expose()
+    }
+
+    /// Encrypts the sensitive fields of a record in the format of [`RowKey`].
+    ///
+    /// The nonce is a MAC of the arguments, as in the SIV construction. This reveals only whether a record has the same
+    /// content as before, and lets a conversion recognize the rows that are done.
+    pub fn seal_record(&self, context: &[u8], fields: &[u8]) -> Result<Vec<u8>, SealError> {
+        let mac = self.derive(RECORD_NONCE_LABEL, &[&(context.len() as u64).to_be_bytes(), context, fields]);
+        let nonce = mac.first_chunk::<NONCE_BYTES>().ok_or(SealError)?;
+        self.record_key().ok_or(SealError)?.seal(*nonce, context, fields)
+    }
+
+    /// Authenticates and decrypts the output of [`IntegrityKey::seal_record`].
+    pub fn open_record(&self, context: &[u8], sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
+        self.record_key().ok_or(OpenError::Refused)?.open(context, sealed)
+    }
+
+    /// Returns the hash by which an encrypted value is looked up.
+    #[must_use]
+    pub fn index_hash(&self, value: &[u8]) -> [u8; 32] {
+        *self.derive(RECORD_INDEX_LABEL, &[value])
+    }
+
+    fn record_key(&self) -> Option<RowKey> {
+        RowKey::from_bytes(self.derive(RECORD_KEY_LABEL, &[]).as_slice())
+    }
+
+    fn derive(&self, label: &[u8], parts: &[&[u8]]) -> Zeroizing<[u8; KEY_BYTES]> {
+        let mut hmac = self.hmac(label);
+        parts.iter().for_each(|part| hmac.update(part));
+        Zeroizing::new(hmac.finalize().into_bytes().into())
     }
 
     #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]

@@ -36,7 +36,10 @@ pub use data_key::DataKey;
 pub use encryption_context::EncryptionContext;
 pub use envelope::{ENVELOPE_FORMAT, OpenError, SealError, Sealed, open, seal};
 pub use es512::is_valid_es512;
-pub use generate::{GENERATED_RANDOM_BYTES, generate_from_alphabet, generate_with_required, generated_value};
+pub use generate::{
+    GENERATED_RANDOM_BYTES, generate_from_alphabet, generate_from_sets, generate_with_required,
+    generated_value,
+};
 pub use integrity::IntegrityKey;
 pub use key_bytes::KEY_BYTES;
 pub use one_time::{ONE_TIME_FORMAT, OneTimeCode};

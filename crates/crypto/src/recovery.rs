@@ -58,7 +58,13 @@ impl RecoveredKey {
     /// Returns the key if the copy was made for `context` by the cluster that has `integrity_key`.
     #[must_use]
     pub fn authenticate(self, context: &EncryptionContext, integrity_key: &IntegrityKey) -> Option<DataKey> {
-        integrity_key.verify(&mac_input(context), &self.mac).then_some(self.key)
+        self.is_authentic(context, integrity_key).then_some(self.key)
+    }
+
+    /// Whether [`RecoveredKey::authenticate`] would succeed.
+    #[must_use]
+    pub fn is_authentic(&self, context: &EncryptionContext, integrity_key: &IntegrityKey) -> bool {
+        integrity_key.verify(&mac_input(context), &self.mac)
     }
 
     /// Like [`RecoveredKey::authenticate`], for the copy of the integrity key itself.

@@ -1,7 +1,8 @@
 //! Binds idempotency keys to a token and a request.
 
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::state::table::receipts::IdempotencyKey;
+use hyperion_vault_core::state::table::receipts::{self, IdempotencyKey};
+use hyperion_vault_crypto::IntegrityKey;
 use zeroize::Zeroizing;
 
 use super::Authenticator;
@@ -26,14 +27,26 @@ impl Authenticator {
         if !self.replica.supports_conditions()? {
             return Ok(None);
         }
-        let id = self.mac_of_parts(caller.fingerprint.as_bytes(), &[key])?;
-        Ok(Some(IdempotencyKey { id, request: self.mac_of_parts(&id, request)? }))
+        let derive = |integrity_key: &IntegrityKey| {
+            let id = mac_of_parts(integrity_key, caller.fingerprint.as_bytes(), &[key]);
+            IdempotencyKey { id, request: mac_of_parts(integrity_key, &id, request) }
+        };
+        let view = self.replica.view();
+        let (keys, now) = (self.grants.keys_for(&*view)?, self.replica.now(&view)?);
+        // The first attempt may have been made before the integrity key was replaced.
+        for earlier in keys.earlier.iter().filter(|_| now < keys.since.plus(receipts::KEPT_FOR)) {
+            let stored = derive(earlier);
+            if receipts::get(&*view, &stored, now)?.is_some() {
+                return Ok(Some(stored));
+            }
+        }
+        Ok(Some(derive(&keys.current)))
     }
+}
 
-    fn mac_of_parts(&self, owner: &[u8; 32], parts: &[&[u8]]) -> Result<[u8; 32], AppError> {
-        let lengths: Vec<_> = parts.iter().map(|part| (part.len() as u64).to_be_bytes()).collect();
-        let mut framed = vec![LABEL, owner.as_slice()];
-        framed.extend(lengths.iter().zip(parts).flat_map(|(length, part)| [length.as_slice(), *part]));
-        Ok(*self.grants.mac(&Zeroizing::new(framed.concat()))?.as_bytes())
-    }
+fn mac_of_parts(key: &IntegrityKey, owner: &[u8; 32], parts: &[&[u8]]) -> [u8; 32] {
+    let lengths: Vec<_> = parts.iter().map(|part| (part.len() as u64).to_be_bytes()).collect();
+    let mut framed = vec![LABEL, owner.as_slice()];
+    framed.extend(lengths.iter().zip(parts).flat_map(|(length, part)| [length.as_slice(), *part]));
+    *key.mac(&Zeroizing::new(framed.concat())).as_bytes()
 }

@@ -13,7 +13,8 @@
 //! `sha256` covers all bytes before `,"sha256"` and detects corruption. `mac` authenticates the SHA-256 of all bytes
 //! before `,"mac"` with the cluster's integrity key, so forging it requires KMS access.
 //!
-//! Format 2 adds `recovery` to the header's `integrity_key`. A backup without it is written as format 1.
+//! Format 2 adds `recovery` to the header's `integrity_key`. Format 3 adds `ring`, and has sealed records. A backup
+//! is written in the oldest format that can hold it.
 
 mod lines;
 mod order;
@@ -29,7 +30,7 @@ pub use reader::{BackupReader, Verified, read_all};
 pub use writer::BackupWriter;
 
 /// The newest format that this version reads and writes.
-pub const BACKUP_FORMAT: u32 = 2;
+pub const BACKUP_FORMAT: u32 = 3;
 /// Maximum line length: the largest record that can be staged, in base64, plus its JSON wrapper.
 pub const LINE_BYTES_MAX: usize = COMMAND_BYTES_MAX.div_ceil(3) * 4 + 16 * 1024;
 /// Maximum master keys listed in the trailer. Further keys are counted together under an empty ID.

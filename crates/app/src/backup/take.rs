@@ -8,12 +8,12 @@ use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{StateFault, content};
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_crypto::IntegrityKey;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::format::{BackupWriter, Counts, Header};
 use super::{BackupName, Backups, not_initialized};
 use crate::error::AppError;
-use crate::grants::GrantVerifier;
 use crate::ports::View;
 
 /// Size of each chunk sent to the client.
@@ -33,7 +33,8 @@ pub(crate) struct BackupSnapshot {
     header: Header,
     /// Cluster time of the snapshot. The header holds the time of the last change, which may be much older.
     taken_at: Timestamp,
-    grants: Arc<GrantVerifier>,
+    /// The key in the header, even if it is replaced while the backup is written.
+    key: Arc<IntegrityKey>,
     _slot: OwnedSemaphorePermit,
 }
 
@@ -67,17 +68,12 @@ impl Backups {
         self.dependencies.grants.ensure_ready()?;
         let (view, log_index) = self.dependencies.replica.view_at();
         let (header, taken_at) = (header(&view, log_index)?, self.dependencies.replica.now(&view)?);
-        Ok(BackupSnapshot {
-            view,
-            header,
-            taken_at,
-            grants: Arc::clone(&self.dependencies.grants),
-            _slot: slot,
-        })
+        let key = Arc::clone(&self.dependencies.grants.keys_for(&*view)?.current);
+        Ok(BackupSnapshot { view, header, taken_at, key, _slot: slot })
     }
 }
 
-fn header(view: &View, log_index: u64) -> Result<Header, AppError> {
+pub(super) fn header(view: &View, log_index: u64) -> Result<Header, AppError> {
     let cluster = meta::cluster(&**view)?.ok_or_else(not_initialized)?;
     let integrity_key = meta::integrity_key(&**view)?.ok_or_else(not_initialized)?;
     let meta::Counts { secrets, versions, roles, tokens } = meta::counts(&**view)?;
@@ -100,18 +96,18 @@ impl BackupSnapshot {
     pub(crate) fn write(self, out: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::begin(out, &self.header)?;
         content::walk(&*self.view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
-        writer.finish(|bytes| self.grants.mac(bytes).map_err(io::Error::other))?;
+        writer.finish(|bytes| Ok(self.key.mac(bytes)))?;
         Ok(())
     }
 }
 
-enum WalkError {
+pub(super) enum WalkError {
     State(StateFault),
     Io(io::Error),
 }
 
 impl WalkError {
-    fn into_io(self) -> io::Error {
+    pub(super) fn into_io(self) -> io::Error {
         match self {
             WalkError::State(fault) => io::Error::other(fault),
             WalkError::Io(error) => error,

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use hyperion_vault_core::state::sealed::RowKeys;
 use hyperion_vault_core::state::{RawRow, Rows, StorageFault};
 
 use crate::ports::View;
@@ -75,6 +76,10 @@ impl Recorder {
 }
 
 impl Rows for Recorder {
+    fn row_keys(&self) -> Option<&dyn RowKeys> {
+        self.view.row_keys()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         let result = self.view.get(key);
         self.record(&result, |found| Read::Get { key: key.to_vec(), found });

@@ -4,6 +4,7 @@
 
 mod commit;
 mod keys;
+mod mount_key;
 mod recent_reads;
 mod rows;
 mod scan;
@@ -19,6 +20,7 @@ use hyperion_vault_core::state::{Command, ENGINES_SINCE};
 use hyperion_vault_engine::{OnRestore, Table};
 
 pub use commit::{CommitError, LeaseChange, LeaseStep};
+pub(crate) use mount_key::{MountKey, MountPhase};
 pub use rows::{LeaseRow, MountRows};
 
 use crate::error::AppError;
@@ -32,7 +34,7 @@ pub const LEASES: Table =
 
 pub struct EngineStore {
     replica: Arc<Replica>,
-    sealing: Arc<Sealing>,
+    pub(super) sealing: Arc<Sealing>,
     entropy: Arc<dyn Entropy>,
     keys: keys::RecentKeys,
 }
@@ -57,7 +59,9 @@ impl EngineStore {
     ) -> Result<(), AppError> {
         let (id, mount) = mounts.new_engine_mount(permit, kind, settings)?;
         self.replica.require_level(ENGINES_SINCE).await?;
-        let key = self.generate_key(&id).await?;
+        let key =
+            MountKey::create(&self.replica.view(), &self.sealing, &id, mount_key::random_key(&*self.entropy))
+                .await?;
         self.replica
             .change(Command::Engine(EngineCommand::Enable(Box::new(EnableEngine { mount, key }))), audit)
             .await?;

@@ -14,6 +14,7 @@ pub(crate) async fn generate_integrity_key(
     let generated = keys.generate_data_key(&EncryptionContext::for_integrity_key(cluster_id)).await?.wrapped;
     let known = known.filter(|known| known.kms_key_id == generated.key_id);
     Ok(WrappedIntegrityKey {
+        ring: None,
         kms_key_id: generated.key_id,
         wrapped: generated.bytes,
         wrapped_rotation_at: known.and_then(|known| known.rotation_at),

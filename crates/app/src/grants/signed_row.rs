@@ -6,19 +6,20 @@ use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
-use hyperion_vault_core::state::table::{identities, roles, secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::table::{
+    identities, roles, rotation_due, secret_ids, secrets, service_tokens, tokens,
+};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::token::Token;
-use hyperion_vault_crypto::IntegrityKey;
 
-use super::AlteredRow;
+use super::{AlteredRow, KeySet};
 
 const PAGE_ROWS: usize = 1_000;
 
 /// A row that carries a MAC under the cluster's integrity key.
 pub(crate) trait SignedRow: Sized {
     /// A row that can't be encoded is not authentic.
-    fn is_authentic(&self, key: &IntegrityKey) -> bool;
+    fn is_authentic(&self, key: &KeySet) -> bool;
     /// Identifies the row in alarms.
     fn label(&self) -> AlteredRow;
     /// Reads the next rows of the table after `last`.
@@ -26,7 +27,7 @@ pub(crate) trait SignedRow: Sized {
 }
 
 /// Scans every table of signed rows.
-pub(super) fn altered_rows(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
+pub(super) fn altered_rows(key: &KeySet, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
     let tables = [
         scan::<Role>(key, rows)?,
         scan::<Token>(key, rows)?,
@@ -35,11 +36,26 @@ pub(super) fn altered_rows(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<Al
         scan::<StoredSetting>(key, rows)?,
         scan::<StoredIdentity>(key, rows)?,
         scan::<AppRoleSecretId>(key, rows)?,
+        altered_targets(rows)?,
     ];
     Ok(tables.concat())
 }
 
-fn scan<R: SignedRow>(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
+/// Covers the secrets that are scheduled for rotation. Damaged rows are left to the storage's own checks.
+fn altered_targets(rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
+    let (mut altered, mut page) = (Vec::new(), rotation_due::page(rows, None, PAGE_ROWS)?);
+    while !page.is_empty() {
+        for secret in page.iter().filter_map(|due| secrets::get(rows, &due.name).ok().flatten()) {
+            if secret.target.is_some_and(|target| target.is_unreadable()) {
+                altered.push(AlteredRow::Target(secret.name.to_string()));
+            }
+        }
+        page = rotation_due::page(rows, page.last(), PAGE_ROWS)?;
+    }
+    Ok(altered)
+}
+
+fn scan<R: SignedRow>(key: &KeySet, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
     let mut altered = Vec::new();
     let mut page = R::page(rows, None)?;
     while !page.is_empty() {
@@ -50,7 +66,7 @@ fn scan<R: SignedRow>(key: &IntegrityKey, rows: &dyn Rows) -> Result<Vec<Altered
 }
 
 impl SignedRow for Role {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         if self.is_built_in() {
             // The built-in role has no MAC, so its row must equal the definition.
             return Role::built_in(self.created_at).as_ref() == Some(self);
@@ -68,7 +84,7 @@ impl SignedRow for Role {
 }
 
 impl SignedRow for Token {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         // Revocation removes the MAC.
         match self.mac {
             Some(mac) => self.revoked_at.is_none() && key.verify(&self.mac_input(), &mac),
@@ -86,7 +102,7 @@ impl SignedRow for Token {
 }
 
 impl SignedRow for StoredPolicy {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         key.verify(&self.mac_input(), &self.mac)
     }
 
@@ -100,7 +116,7 @@ impl SignedRow for StoredPolicy {
 }
 
 impl SignedRow for ServiceToken {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         self.grant.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 
@@ -114,7 +130,7 @@ impl SignedRow for ServiceToken {
 }
 
 impl SignedRow for StoredSetting {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         self.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 
@@ -128,7 +144,7 @@ impl SignedRow for StoredSetting {
 }
 
 impl SignedRow for StoredIdentity {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         self.identity.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 
@@ -142,7 +158,7 @@ impl SignedRow for StoredIdentity {
 }
 
 impl SignedRow for AppRoleSecretId {
-    fn is_authentic(&self, key: &IntegrityKey) -> bool {
+    fn is_authentic(&self, key: &KeySet) -> bool {
         self.grant.mac_input().is_ok_and(|bytes| key.verify(&bytes, &self.mac))
     }
 

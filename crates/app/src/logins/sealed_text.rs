@@ -1,14 +1,14 @@
 //! Encrypts credentials for external services, such as the Kubernetes reviewer token, under a key derived from the
 //! cluster's integrity key.
 
-use hyperion_vault_core::auth::{AuthName, AuthSetting, GuardedBytes};
+use hyperion_vault_core::auth::{AuthName, GuardedBytes};
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
 use hyperion_vault_crypto::{IntegrityKey, NONCE_BYTES, OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
 
 use super::Logins;
 use crate::error::AppError;
-use crate::grants::GrantVerifier;
+use crate::grants::KeySet;
 
 /// Binds the key to one mount. The label ends in a byte that no mount name contains.
 fn key_context(mount: &AuthName) -> Vec<u8> {
@@ -28,27 +28,25 @@ impl Logins {
         mount: &AuthName,
         sealed: &GuardedBytes,
     ) -> Result<Zeroizing<String>, AppError> {
-        let opened = self.grants.derive_code(&key_context(mount))?.open(sealed.as_bytes());
-        let opened = opened
-            .map_err(|_| AppError::internal(format!("failed to decrypt the credentials of auth/{mount}")))?;
+        let (keys, context) = (self.grants.keys()?, key_context(mount));
+        let opened = keys.in_use().find_map(|key| key.derive_code(&context).open(sealed.as_bytes()).ok());
+        let opened = opened.ok_or_else(|| {
+            AppError::internal(format!("failed to decrypt the credentials of auth/{mount}"))
+        })?;
         Ok(Zeroizing::new(String::from_utf8_lossy(opened.expose()).into_owned()))
     }
 }
 
-/// Re-encrypts the credentials in a restored setting under this cluster's key.
+/// Re-encrypts the credential in a setting under `key`.
 pub(crate) fn reencrypt_credentials(
     setting: &mut StoredSetting,
-    source_key: &IntegrityKey,
-    grants: &GrantVerifier,
+    source: &KeySet,
+    key: &IntegrityKey,
 ) -> Result<(), AppError> {
-    let key_context = key_context(&setting.mount);
-    let sealed = match &mut setting.setting {
-        AuthSetting::KubernetesConfig(config) => &mut config.reviewer_jwt,
-        AuthSetting::JwtConfig(config) => &mut config.client_secret,
-        _ => return Ok(()),
-    };
-    if let Some(sealed) = sealed {
-        *sealed = reseal(sealed, &source_key.derive_code(&key_context), &grants.derive_code(&key_context)?)?;
+    let context = key_context(&setting.mount);
+    let Some(sealed) = setting.setting.credential_mut() else { return Ok(()) };
+    for old in source.in_use() {
+        *sealed = reseal(sealed, &old.derive_code(&context), &key.derive_code(&context))?;
     }
     Ok(())
 }

@@ -28,6 +28,8 @@ struct Request {
     expected_revision: Option<String>,
     /// The owner of the response, if it will be wrapped and the request has changed nothing yet.
     wraps_for: Option<Owner>,
+    /// The oldest generation of the integrity key with which the request has signed.
+    signed_with: Option<u32>,
 }
 
 /// How current the state is from which a request makes its decisions.
@@ -54,6 +56,7 @@ pub fn scope<F: Future>(work: F) -> impl Future<Output = F::Output> {
         seen_revision: None,
         expected_revision: None,
         wraps_for: None,
+        signed_with: None,
     };
     REQUEST.scope(RefCell::new(request), work)
 }
@@ -95,6 +98,14 @@ pub fn expect_revision(revision: Option<String>) {
 
 pub(crate) fn take_expected_revision() -> Option<String> {
     with(|request| request.expected_revision.take())?
+}
+
+pub(crate) fn note_signing(generation: u32) {
+    with(|request| request.signed_with = request.signed_with.or(Some(generation)));
+}
+
+pub(super) fn signed_with() -> Option<u32> {
+    with(|request| request.signed_with)?
 }
 
 pub(crate) fn expect_wrapping(owner: Option<Owner>) {

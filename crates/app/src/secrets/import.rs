@@ -276,6 +276,7 @@ impl ImportJob<'_> {
             id: self.id,
             moves: false,
             import: Some(Box::new(import)),
+            target: None,
         })
     }
 }

@@ -14,6 +14,7 @@ use hyperion_vault_core::state::command::{StoreRecoveryCopies, VersionRecoveryCo
 use hyperion_vault_core::state::table::wraps::{self, Wrap};
 use hyperion_vault_core::state::table::{meta, versions};
 use hyperion_vault_core::wrap::{RecipientsId, RecoveryCopy};
+use hyperion_vault_crypto::DataKey;
 use hyperion_vault_kms::{EncryptionContext, KeyProvider, KmsError, WrappedDataKey};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio_util::sync::CancellationToken;
@@ -133,7 +134,10 @@ impl Pass<'_> {
         drop(view);
         let (cluster, key) = stored.ok_or_else(|| AppError::internal("the integrity key is missing"))?;
         let wrapped = WrappedDataKey { key_id: key.kms_key_id, bytes: key.wrapped };
-        self.copy(&"the integrity key", &wrapped, &EncryptionContext::for_integrity_key(&cluster.id)).await
+        let context = EncryptionContext::for_integrity_key(&cluster.id);
+        self.backfill
+            .recovery
+            .copy_integrity_key(&self.data_key(&"the integrity key", &wrapped, &context).await?, &context)
     }
 
     /// Continues past versions that fail, and returns the first error at the end.
@@ -168,17 +172,18 @@ impl Pass<'_> {
         let sealed = stored.sealed;
         let wrapped = WrappedDataKey { key_id: sealed.kms_key_id, bytes: sealed.wrapped_data_key };
         let of = format!("secret {name} version {}", version.get());
-        let copy = self.copy(&of, &wrapped, &EncryptionContext::for_version(&name, version)).await?;
+        let context = EncryptionContext::for_version(&name, version);
+        let copy = self.backfill.recovery.copy(&self.data_key(&of, &wrapped, &context).await?, &context)?;
         Ok(Some(VersionRecoveryCopy { name, version, nonce: sealed.nonce, copy }))
     }
 
     /// Waits out throttling and short outages.
-    async fn copy(
+    async fn data_key(
         &self,
         of: &(dyn Display + Sync),
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
-    ) -> Result<RecoveryCopy, AppError> {
+    ) -> Result<DataKey, AppError> {
         loop {
             if self.failures.limit_reached() || !self.backfill.replica.is_leader() {
                 return Err(AppError::unavailable("the KMS is unavailable, or leadership was lost", of));
@@ -188,7 +193,7 @@ impl Pass<'_> {
             match self.backfill.keys.unwrap_data_key(wrapped, context).await {
                 Ok(key) => {
                     self.failures.success();
-                    return self.backfill.recovery.copy(&key, context);
+                    return Ok(key);
                 }
                 Err(KmsError::Unavailable { .. }) => drop(self.failures.outage()),
                 Err(error) => return Err(AppError::Misconfigured { detail: format!("{of}: {error}") }),

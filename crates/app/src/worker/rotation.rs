@@ -54,6 +54,10 @@ impl Job for Rotation {
     }
 
     async fn round(&self) -> Duration {
+        // Targets are encrypted.
+        if self.replica.awaits_keys() {
+            return Duration::from_millis(250);
+        }
         match self.rotate_due().await {
             Ok(pause) => pause,
             Err(error) => {
@@ -118,11 +122,11 @@ impl Rotation {
         if !self.should_continue() {
             return;
         }
-        if secret.target.is_some() {
+        if secret.target.is_none() {
+            self.rotate(due, secret).await;
+        } else if self.secrets.require_targets_enabled().is_ok() {
             // Databases can be slow, so run the attempt in the background.
             Arc::clone(&self.attempts).start(secret);
-        } else {
-            self.rotate(due, secret).await;
         }
     }
 

@@ -149,7 +149,9 @@ async fn explains_restart_with_ephemeral_key() {
     let node = env.node();
     let mut bootstrap = node.bootstrap();
     bootstrap.ephemeral_master_key = true;
-    assert!(matches!(bootstrap.run().await, Err(BootstrapError::EphemeralMasterKey)));
+    let error = bootstrap.run().await.unwrap_err();
+    assert!(matches!(error, BootstrapError::EphemeralMasterKey { .. }));
+    assert!(error.to_string().starts_with("master key local:"), "{error}");
     assert_closed(&node, "set VAULT_LOCAL_MASTER_KEY and start with an empty data directory").await;
 }
 
@@ -226,6 +228,7 @@ async fn rejects_forged_key_installation() {
     let attacker_kms = FakeKms::with_master_key(9);
     let data_key = attacker_kms.generate_data_key(&EncryptionContext::for_probe()).await.unwrap().wrapped;
     let key = WrappedIntegrityKey {
+        ring: None,
         kms_key_id: integrity_key_row(&env).unwrap().kms_key_id,
         wrapped: data_key.bytes,
         wrapped_rotation_at: None,

@@ -209,6 +209,7 @@ impl Cluster {
         cluster.apply(Command::InitializeCluster(InitializeCluster { cluster_id: CLUSTER_ID }));
         let context = format_context(&EncryptionContext::for_integrity_key(&CLUSTER_ID));
         let key = WrappedIntegrityKey {
+            ring: None,
             kms_key_id: "key-1".to_owned(),
             wrapped: wrapped(&cluster.kms.current(), &context, 0),
             wrapped_rotation_at: None,

@@ -103,7 +103,7 @@ async fn backup_has_header_and_no_plaintext() {
     put(&vault, "app/a", "the value itself").await;
     let file = backup(&vault).await;
     let lines: Vec<Value> = file.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(lines[0]["hyperion_vault_backup"], 1);
+    assert_eq!(lines[0]["hyperion_vault_backup"], 3);
     assert_eq!(lines[0]["counts"], json!({"secrets": 1, "versions": 1, "roles": 1, "tokens": 1}));
     let kinds: Vec<_> = lines[1..].iter().map(|line| line["type"].as_str().unwrap()).collect();
     assert_eq!(kinds, ["role", "token", "bootstrap", "secret", "history", "version", "end"]);

@@ -65,6 +65,7 @@ const TABLE: [(&str, Access); 60] = [
     ("POST /v1/admin/people/disable", Access::Admin),
     ("POST /v1/admin/people/enable", Access::Admin),
     ("POST /v1/admin/people/offboard", Access::Admin),
+    ("POST /v1/admin/people/clean-up", Access::Admin),
     ("GET /v1/admin/usage", Access::Admin),
     ("POST /v1/admin/usage/free", Access::Admin),
     ("POST /v1/admin/setup/{name}", Access::Admin),
@@ -75,6 +76,8 @@ const TABLE: [(&str, Access); 60] = [
     ("PUT /v1/roles/{name}/permissions", Access::Admin),
     ("POST /v1/tokens", Access::Admin),
     ("GET /v1/tokens", Access::Admin),
+    ("GET /v1/tokens/{name}", Access::Admin),
+    ("GET /v1/admin/groups", Access::Admin),
     ("DELETE /v1/tokens/{name}", Access::Admin),
     ("GET /v1/backup", Access::Admin),
     ("POST /v1/restore", Access::Admin),
@@ -89,7 +92,11 @@ const TABLE: [(&str, Access); 60] = [
     ("POST /v1/admin/cluster/step-down", Access::Admin),
     ("POST /v1/admin/kms/rewrap", Access::Admin),
     ("GET /v1/admin/kms/rewrap/status", Access::Admin),
+    ("GET /v1/admin/kms/keys", Access::Admin),
+    ("POST /v1/admin/kms/keys/replace", Access::Admin),
     ("GET /v1/admin/kms/status", Access::Admin),
+    ("POST /v1/admin/kms/verify", Access::Admin),
+    ("GET /v1/admin/kms/verify", Access::Admin),
     ("GET /v1/openapi.json", Access::Probe),
     ("GET /docs", Access::Probe),
     ("GET /docs/{name}", Access::Probe),
@@ -112,7 +119,8 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::RevokeShare
         | Endpoint::DisablePerson
         | Endpoint::EnablePerson
-        | Endpoint::OffboardPerson => 404,
+        | Endpoint::OffboardPerson
+        | Endpoint::CleanUpAfter => 404,
         Endpoint::Restore => 415,
         _ => route.success,
     }
@@ -317,7 +325,7 @@ impl Matrix {
                 (path(&name), if sets { json!({"permissions": []}) } else { Value::Null })
             }
             Endpoint::IssueToken => (path(""), json!({"name": name, "role": "with"})),
-            Endpoint::RevokeToken => {
+            Endpoint::ReadToken | Endpoint::RevokeToken => {
                 issue_token(vault, json!({"name": name, "role": "with"})).await;
                 (path(&name), Value::Null)
             }
@@ -326,9 +334,10 @@ impl Matrix {
             Endpoint::Watch => (path("") + "?prefix=" + &secret, Value::Null),
             Endpoint::ReviewAccess => (path("") + "?name=a", Value::Null),
             Endpoint::ListHolders => (path("") + "?role=with", Value::Null),
-            Endpoint::DisablePerson | Endpoint::EnablePerson | Endpoint::OffboardPerson => {
-                (path(""), json!({"name": name}))
-            }
+            Endpoint::DisablePerson
+            | Endpoint::EnablePerson
+            | Endpoint::OffboardPerson
+            | Endpoint::CleanUpAfter => (path(""), json!({"name": name})),
             Endpoint::SetUpLogin => (path("kubernetes"), crate::access::pod_answers()),
             Endpoint::FreeUsage => (path(""), json!({"resource": "tokens", "owner": "unknown"})),
             Endpoint::ViewFile => (path("index.css"), Value::Null),

@@ -2,6 +2,7 @@
 //! `tests/released` has a directory per release. Its README describes the fixtures and how to record them.
 
 mod api;
+mod conversion;
 mod database;
 mod exchange;
 mod make;

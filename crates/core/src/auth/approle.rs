@@ -2,7 +2,8 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{AuthName, TokenSettings};
+use super::{AuthName, Fallback, TokenSettings};
+use crate::auth::GuardedBytes;
 use crate::grant::{self, GrantMac};
 use crate::rotation::expired;
 use crate::service_token::{Accessor, TokenMetadata};
@@ -45,6 +46,8 @@ pub struct AppRole {
     /// See [`Token::allowed_ips`](crate::token::Token::allowed_ips).
     #[n(6)]
     pub secret_id_allowed_ips: Option<Vec<String>>,
+    #[n(7)]
+    pub fallback: Option<Fallback>,
 }
 
 /// The fields of a secret ID that its MAC covers.
@@ -73,9 +76,18 @@ pub struct SecretIdGrant {
     /// Addresses allowed to use the issued tokens.
     #[n(8)]
     pub token_allowed_ips: Option<Vec<String>>,
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the fingerprint and metadata.
+    #[n(12)]
+    pub sealed: Option<GuardedBytes>,
+    /// The TTL that was asked for, if the mount's maximum shortened it. Terraform replaces a secret ID that shows another.
+    #[n(13)]
+    pub requested_ttl: Option<Seconds>,
 }
 
 impl SecretIdGrant {
+    /// The first feature level with [`SecretIdGrant::requested_ttl`].
+    pub const REQUESTED_TTL_SINCE: u32 = 14;
+
     /// Returns the MAC input for the secret ID.
     pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         encode_after(grant::SECRET_ID_LABEL, self)

@@ -123,7 +123,7 @@ pub(super) fn walk<E: From<StateFault>>(
     pages(
         |last: Option<&StoredSetting>| auth_settings::page_all(rows, last, PAGE_ROWS),
         |setting| {
-            app_roles.extend(setting.app_role().map(|role| role.id));
+            app_roles.extend(setting.app_role_id());
             visit(AccessRecord::AuthSetting(setting))
         },
     )?;

@@ -171,6 +171,8 @@ pub enum Refusal {
     AppliedBefore,
     #[error("permissions or settings changed while the request was processed; retry it")]
     SettingsChanged,
+    #[error("an encryption key was replaced while the request was processed; retry it")]
+    KeysChanged,
     #[error("a write with this idempotency key was already applied")]
     IdempotencyKeyUsed,
     #[error("no such policy")]

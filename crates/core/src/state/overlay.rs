@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use super::rows::{RawRow, Rows, RowsMut, StorageFault};
+use super::sealed::RowKeys;
 use super::table::after;
 
 /// A key and its new value, or `None` if the row was removed.
@@ -29,6 +30,10 @@ impl<'a> Overlay<'a> {
 }
 
 impl Rows for Overlay<'_> {
+    fn row_keys(&self) -> Option<&dyn RowKeys> {
+        self.base.row_keys()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
         match self.changes.get(key) {
             Some(change) => Ok(change.clone()),

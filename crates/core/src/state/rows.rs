@@ -1,7 +1,10 @@
 //! The storage interface: an ordered map of byte keys to byte values.
 
+use std::sync::Arc;
+
 use super::feature_level::UnsupportedLevel;
 use super::row::CorruptRow;
+use super::sealed::RowKeys;
 
 /// A storage failure. Fatal to the node, because its state can no longer be trusted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -25,6 +28,16 @@ pub trait Rows {
 
     /// Returns up to `limit` rows in `from..to`, in ascending order. If `to` is `None`, the range has no upper bound.
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault>;
+
+    /// The keys with which tables open the [sealed](super::sealed) records that they read.
+    fn row_keys(&self) -> Option<&dyn RowKeys> {
+        None
+    }
+
+    /// The shared rows to which these only add keys. Caches recognize a state by their address.
+    fn without_keys(&self) -> Option<&Arc<dyn Rows + Send + Sync>> {
+        None
+    }
 }
 
 /// A key and its value, as bytes.

@@ -20,6 +20,11 @@ pub enum IdentifierError {
 }
 
 impl DatabaseIdentifier {
+    /// Takes the place of a name that is encrypted.
+    pub(crate) fn placeholder() -> DatabaseIdentifier {
+        DatabaseIdentifier("-".to_owned())
+    }
+
     pub fn parse(text: &str) -> Result<DatabaseIdentifier, IdentifierError> {
         DatabaseIdentifier::check(text)?;
         Ok(DatabaseIdentifier(text.to_owned()))

@@ -43,3 +43,23 @@ fn integrity_key_context_includes_cluster_id() {
     assert_eq!(pairs, [("cluster", id.as_str()), ("purpose", "integrity")]);
     assert_ne!(context.encode(), EncryptionContext::for_integrity_key(&[0xac; 16]).encode());
 }
+
+/// The expected values were computed with Python's `hmac` and libsodium.
+#[test]
+fn sealed_record_format_is_stable() {
+    let own = IntegrityKey::from_bytes(&[7; 32]);
+    let sealed = own.seal_record(b"context", b"fields").unwrap();
+    assert_eq!(
+        hex::encode(&sealed),
+        "011518b5ec3cd9dcc9d8140cb1b1ff5fa8428b2b4b2c76785327962893d14c1f3f42d9c7e0bf9b7b85cbc4827fcefb"
+    );
+    assert_eq!(sealed.len(), b"fields".len() + hyperion_vault_core::state::sealed::OVERHEAD_BYTES);
+    assert_eq!(*own.open_record(b"context", &sealed).unwrap(), b"fields");
+    assert!(
+        own.open_record(b"contexu", &sealed).is_err() && key(0).open_record(b"context", &sealed).is_err()
+    );
+    assert_eq!(
+        hex::encode(own.index_hash(b"value")),
+        "1c27ac36b5f8210a1b86542e3c430618b6978cac7cc54860088ecdd50fbf1390"
+    );
+}

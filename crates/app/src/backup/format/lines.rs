@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_core::state::content::ContentRecord;
-use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
+use hyperion_vault_core::state::table::meta::{KeyRing, WrappedIntegrityKey};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::{RecipientsId, RecoveryCopy};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,9 @@ struct IntegrityKeyField {
     wrapped_rotation_at: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     recovery: Option<RecoveryField>,
+    /// CBOR in base64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ring: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -90,7 +93,11 @@ impl HeaderLine {
     pub(super) fn of(header: &Header) -> HeaderLine {
         let key = &header.integrity_key;
         HeaderLine {
-            hyperion_vault_backup: if key.recovery.is_some() { BACKUP_FORMAT } else { 1 },
+            hyperion_vault_backup: match (&key.ring, &key.recovery) {
+                (Some(_), _) => BACKUP_FORMAT,
+                (None, Some(_)) => 2,
+                (None, None) => 1,
+            },
             cluster_id: hex::encode(header.cluster_id),
             log_index: header.log_index,
             time: rfc3339(header.time),
@@ -101,6 +108,7 @@ impl HeaderLine {
                 wrapped: STANDARD.encode(&key.wrapped),
                 wrapped_rotation_at: key.wrapped_rotation_at.map(rfc3339),
                 recovery: key.recovery.as_ref().map(RecoveryField::of),
+                ring: key.ring.as_ref().map(|ring| STANDARD.encode(ring.to_bytes())),
             },
         }
     }
@@ -120,6 +128,10 @@ impl HeaderLine {
                 wrapped: STANDARD.decode(&key.wrapped).ok()?,
                 wrapped_rotation_at: parse_time(key.wrapped_rotation_at.as_deref())?,
                 recovery: key.recovery.map_or(Some(None), |field| field.copy().map(Some))?,
+                ring: match key.ring {
+                    Some(ring) => Some(KeyRing::from_bytes(&STANDARD.decode(ring).ok()?)?),
+                    None => None,
+                },
             },
         })
     }

@@ -1,11 +1,14 @@
 //! Encrypts a transaction and proposes it as one command.
 
+use std::sync::Arc;
+
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::GuardedBytes;
 use hyperion_vault_core::engine_row::{
     LEASE_TABLE, LeaseTerms, PublicPart, RestoreRule, RowId, associated_data,
 };
-use hyperion_vault_core::state::command::{ChangeEngineRows, EngineCommand, RowChange, RowStep};
+use hyperion_vault_core::state::command::{ChangeEngineRows, Conditional, EngineCommand, RowChange, RowStep};
+use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::state::{Command, Effect, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -13,9 +16,12 @@ use hyperion_vault_crypto::NONCE_BYTES;
 use hyperion_vault_engine::{Change, OnRestore, Revision, Step, Transaction};
 use zeroize::Zeroizing;
 
-use super::{EngineStore, LEASES, MountRows};
+use super::{EngineStore, LEASES, MountKey, MountRows};
 use crate::error::AppError;
 use crate::replica::ChangeError;
+
+/// One for each phase of a key replacement, and the first.
+const TRIES_MAX: usize = 4;
 
 pub struct LeaseStep {
     pub id: String,
@@ -102,24 +108,57 @@ impl EngineStore {
         }
         transaction.check_limits().map_err(|error| AppError::Invalid(error.to_string()))?;
         let Transaction { steps, unleased } = transaction;
-        let steps = steps.into_iter().zip(terms).map(|(step, lease)| self.seal(rows, step, lease));
-        let steps = steps.collect::<Result<_, _>>()?;
-        let command = ChangeEngineRows { mount: rows.mount, path: rows.path.clone(), steps, unleased };
-        match self.replica.change(Command::Engine(EngineCommand::ChangeRows(command)), audit).await? {
-            Effect::Revision(revision) => Ok(Revision(revision)),
-            _ => Err(AppError::internal("unexpected result from an engine transaction").into()),
+        let mut opened = Arc::clone(&rows.opened);
+        for _ in 0..TRIES_MAX {
+            let sealed = steps
+                .iter()
+                .zip(&terms)
+                .map(|(step, lease)| self.seal(rows.mount, &opened.key, step, lease.clone()));
+            let steps = sealed.collect::<Result<_, _>>()?;
+            let change = ChangeEngineRows {
+                mount: rows.mount,
+                path: rows.path.clone(),
+                steps,
+                unleased: unleased.clone(),
+            };
+            // However long the command is delayed, it must not store a row under a key that has been replaced.
+            let expected = Some((&opened.key.secret).into());
+            let command = Conditional {
+                expected,
+                ..Command::Engine(EngineCommand::change_rows(rows.purpose, change)).into()
+            };
+            match self.replica.change(Command::Conditional(command), audit).await {
+                Ok(Effect::Revision(revision)) => return Ok(Revision(revision)),
+                Ok(_) => {
+                    return Err(AppError::internal("unexpected result from an engine transaction").into());
+                }
+                Err(ChangeError::Refused(Refusal::SecretNotFound)) => {}
+                Err(error) => return Err(error.into()),
+            }
+            if secrets::get(&*self.replica.view(), &opened.key.secret.name).map_err(AppError::from)?.is_none()
+            {
+                return Err(CommitError::MountGone);
+            }
+            opened = self.reload_key(&rows.mount).await?;
         }
+        Err(CommitError::Conflict)
     }
 
-    fn seal(&self, rows: &MountRows, step: Step, lease: Option<LeaseTerms>) -> Result<RowStep, AppError> {
-        let id = RowId { mount: rows.mount, table: step.table.id, key: step.key };
+    fn seal(
+        &self,
+        mount: [u8; 16],
+        key: &MountKey,
+        step: &Step,
+        lease: Option<LeaseTerms>,
+    ) -> Result<RowStep, AppError> {
+        let id = RowId { mount, table: step.table.id, key: step.key.clone() };
         let change = match step.change {
             Change::None => RowChange::None,
             Change::Delete => RowChange::Delete,
             Change::Put { .. } if id.table == LEASE_TABLE && lease.is_none() => {
                 return Err(AppError::internal("a transaction cannot write to the lease table"));
             }
-            Change::Put { value, deadline } => {
+            Change::Put { ref value, deadline } => {
                 let on_restore = match step.table.on_restore {
                     OnRestore::Replace => RestoreRule::Replace,
                     OnRestore::Keep => RestoreRule::Keep,
@@ -127,7 +166,7 @@ impl EngineStore {
                 let public = PublicPart { on_restore, is_external: step.table.is_external, deadline, lease };
                 let mut nonce = [0; NONCE_BYTES];
                 self.entropy.fill(&mut nonce);
-                let sealed = rows.opened.key.seal(nonce, &associated_data(&id, &public)?, &value);
+                let sealed = key.current.seal(nonce, &associated_data(&id, &public)?, value);
                 RowChange::Put(public, GuardedBytes::new(sealed.map_err(AppError::internal)?))
             }
         };

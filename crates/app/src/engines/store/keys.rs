@@ -1,20 +1,13 @@
-//! Generates and opens the keys of engine mounts.
+//! Caches the keys of engine mounts.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::secret::{SecretFormat, SecretKind, VersionNumber};
-use hyperion_vault_core::state::Refusal;
-use hyperion_vault_core::state::command::CreateSecret;
-use hyperion_vault_core::state::table::{kv_mounts, secrets, versions};
-use hyperion_vault_core::time::Seconds;
-use hyperion_vault_crypto::{AssociatedData, KEY_BYTES, RowKey, SecretPayload};
 use tokio::time::Instant;
 
-use super::EngineStore;
 use super::recent_reads::RecentReads;
+use super::{EngineStore, MountKey};
 use crate::error::AppError;
 
 /// How long an opened key is reused. It is short, so that the data key cache decides how long a mount works without the
@@ -23,7 +16,7 @@ const KEY_REUSE: Duration = Duration::from_secs(1);
 
 /// The key of a mount, with the rows that it has recently decrypted.
 pub(super) struct OpenedKey {
-    pub(super) key: RowKey,
+    pub(super) key: MountKey,
     pub(super) reads: RecentReads,
 }
 
@@ -59,47 +52,16 @@ impl EngineStore {
         self.keys.evict_expired();
     }
 
-    pub(super) async fn generate_key(&self, mount: &[u8; 16]) -> Result<CreateSecret, AppError> {
-        let (name, id) = (SecretName::engine_key(mount), self.sealing.new_id());
-        let mut bytes = vec![0; KEY_BYTES];
-        self.entropy.fill(&mut bytes);
-        let payload = SecretPayload::Opaque(bytes.into());
-        let aad = AssociatedData { secret_id: &id, name: &name, version: VersionNumber::FIRST };
-        let sealed = self.sealing.seal(&self.replica.view(), &aad, &payload).await?;
-        Ok(CreateSecret {
-            name,
-            id,
-            kind: SecretKind::Manual,
-            format: SecretFormat::Opaque,
-            description: None,
-            rotation_interval: None,
-            grace_period: Seconds::ZERO,
-            sealed,
-            target: None,
-            generator: None,
-            author: None,
-            history: None,
-        })
+    pub(super) async fn key(&self, mount: &[u8; 16]) -> Result<Arc<OpenedKey>, AppError> {
+        match self.keys.get(mount) {
+            Some(key) => Ok(key),
+            None => self.reload_key(mount).await,
+        }
     }
 
-    pub(super) async fn key(&self, mount: &[u8; 16]) -> Result<Arc<OpenedKey>, AppError> {
-        if let Some(key) = self.keys.get(mount) {
-            return Ok(key);
-        }
-        let (view, name) = (self.replica.view(), SecretName::engine_key(mount));
-        let unusable =
-            || AppError::internal(format!("the key of mount {} is missing or invalid", hex::encode(mount)));
-        let stored = secrets::get(&*view, &name)?.zip(versions::get(&*view, &name, VersionNumber::FIRST)?);
-        let Some((secret, version)) = stored else {
-            let is_purged = kv_mounts::get(&*view, mount)?.is_none();
-            return Err(if is_purged { Refusal::MountNotFound.into() } else { unusable() });
-        };
-        drop(view);
-        let key = match self.sealing.open(&secret, VersionNumber::FIRST, &version.sealed).await? {
-            SecretPayload::Opaque(bytes) => RowKey::from_bytes(bytes.expose()),
-            _ => None,
-        };
-        let key = Arc::new(OpenedKey { key: key.ok_or_else(unusable)?, reads: RecentReads::default() });
+    pub(super) async fn reload_key(&self, mount: &[u8; 16]) -> Result<Arc<OpenedKey>, AppError> {
+        let key = MountKey::load(self.replica.view(), &self.sealing, mount).await?;
+        let key = Arc::new(OpenedKey { key, reads: RecentReads::default() });
         self.keys.insert(*mount, Arc::clone(&key));
         Ok(key)
     }

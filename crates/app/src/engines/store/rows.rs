@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hyperion_vault_core::engine_row::{EngineRow, LEASE_TABLE, LeaseTerms, associated_data};
 use hyperion_vault_core::mount::MountPath;
-use hyperion_vault_core::state::table::{engine_rows, leases};
+use hyperion_vault_core::state::command::RowPurpose;
+use hyperion_vault_core::state::table::{engine_rows, leases, secrets};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::{PAGE_ROWS_MAX, Revision, Row, Table};
@@ -19,6 +20,7 @@ pub struct MountRows {
     pub(super) mount: [u8; 16],
     pub(super) opened: Arc<OpenedKey>,
     pub(super) path: Option<MountPath>,
+    pub(super) purpose: Option<RowPurpose>,
     shares_reads: bool,
 }
 
@@ -32,7 +34,7 @@ pub struct LeaseRow {
 
 impl MountRows {
     pub(super) fn new(mount: [u8; 16], opened: Arc<OpenedKey>) -> MountRows {
-        MountRows { mount, opened, path: None, shares_reads: false }
+        MountRows { mount, opened, path: None, purpose: None, shares_reads: false }
     }
 
     /// Shares the results of reads with other requests on the same view. Their values then stay in memory for up to two
@@ -40,6 +42,11 @@ impl MountRows {
     #[must_use]
     pub fn sharing_reads(self) -> MountRows {
         MountRows { shares_reads: true, ..self }
+    }
+
+    #[must_use]
+    pub fn for_purpose(self, purpose: Option<RowPurpose>) -> MountRows {
+        MountRows { purpose, ..self }
     }
 
     /// Makes commits fail unless the mount is still enabled at the path for which a request was authorized.
@@ -51,7 +58,7 @@ impl MountRows {
     pub fn get(&self, view: &View, table: &Table, key: &str) -> Result<Option<Row>, AppError> {
         let read = || {
             let stored = engine_rows::get(&**view, &self.mount, table.id, key)?;
-            stored.map(|stored| self.decrypt(&stored)).transpose()
+            stored.map(|stored| self.decrypt(view, &stored)).transpose()
         };
         if self.shares_reads { self.opened.reads.get(view, table, key, read) } else { read() }
     }
@@ -73,7 +80,7 @@ impl MountRows {
 
     pub fn lease(&self, view: &View, id: &str) -> Result<Option<LeaseRow>, AppError> {
         let Some(stored) = engine_rows::get(&**view, &self.mount, LEASE_TABLE, id)? else { return Ok(None) };
-        let row = self.decrypt(&stored)?;
+        let row = self.decrypt(view, &stored)?;
         let LeaseTerms { owner, resource } =
             stored.public.lease.ok_or_else(|| AppError::internal("invalid lease row"))?;
         Ok(Some(LeaseRow { row, owner, resource, released_at: stored.released_at }))
@@ -83,9 +90,16 @@ impl MountRows {
         Ok(leases::is_leased(&**view, &self.mount, resource)?)
     }
 
-    pub(super) fn decrypt(&self, stored: &EngineRow) -> Result<Row, AppError> {
+    pub(super) fn decrypt(&self, view: &View, stored: &EngineRow) -> Result<Row, AppError> {
         let context = associated_data(&stored.id, &stored.public)?;
-        let opened = self.opened.key.open(&context, stored.sealed.as_bytes());
+        let opened = self.opened.key.decrypt(&context, stored.sealed.as_bytes());
+        let own = &self.opened.key.secret;
+        if opened.is_err() && secrets::get(&**view, &own.name)?.is_some_and(|current| current.id != own.id) {
+            return Err(AppError::unavailable(
+                "the mount's key was just replaced; try again",
+                "outdated mount key",
+            ));
+        }
         // The key is omitted, because a lease ID allows renewal.
         let value = opened.map_err(|error| {
             let (mount, table) = (hex::encode(self.mount), stored.id.table);

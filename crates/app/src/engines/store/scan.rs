@@ -42,7 +42,11 @@ fn scan(rows: &MountRows, view: &View, path: &str) -> Result<Vec<AlteredRow>, Ap
     let (mut altered, mut last) = (Vec::new(), None);
     while altered.len() < ALTERED_ROWS_MAX {
         let mut page = engine_rows::page(&**view, Some(&rows.mount), last.as_ref(), engine_rows::PAGE_ROWS)?;
-        for id in page.iter().filter(|row| rows.decrypt(row).is_err()).map(|row| &row.id) {
+        for id in page
+            .iter()
+            .filter(|row| rows.decrypt(view, row).is_err_and(|error| !error.is_unavailability()))
+            .map(|row| &row.id)
+        {
             // The last segment of a lease ID allows renewal.
             let public = id.key.rsplit_once('/').filter(|_| id.table == LEASE_TABLE);
             let key = public.map_or(id.key.as_str(), |(prefix, _)| prefix);

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AppRoleId, AppRoleSecretId, AuthKind, AuthName, AuthSetting, SecretIdGrant};
+use crate::auth::{AppRoleId, AppRoleSecretId, AuthKind, AuthName, SecretIdGrant};
 use crate::grant::GrantMac;
 use crate::limits::{SECRET_IDS_MAX, SERVICE_TOKEN_BYTES_MAX};
 use crate::state::table::{access_counts, auth_settings, secret_ids};
@@ -33,7 +33,8 @@ impl AddSecretId {
         {
             return Ok(Refusal::SecretIdExists.outcome());
         }
-        let is_too_large = self.grant.mac_input()?.len() > SERVICE_TOKEN_BYTES_MAX;
+        let is_too_large =
+            self.grant.sealed.is_none() && self.grant.mac_input()?.len() > SERVICE_TOKEN_BYTES_MAX;
         if is_too_large || access_counts::get(rows)?.secret_ids >= SECRET_IDS_MAX {
             return Ok(Refusal::TooManySecretIds.outcome());
         }
@@ -50,5 +51,5 @@ pub(super) fn is_role(
     id: AppRoleId,
 ) -> Result<bool, StateFault> {
     let found = auth_settings::get(rows, mount, AuthKind::AppRole, name)?;
-    Ok(found.is_some_and(|found| matches!(found.setting, AuthSetting::AppRole(role) if role.id == id)))
+    Ok(found.is_some_and(|found| found.app_role_id() == Some(id)))
 }

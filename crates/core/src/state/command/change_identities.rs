@@ -86,7 +86,9 @@ impl ChangeIdentities {
 }
 
 fn check(rows: &dyn Rows, identity: &Identity) -> Result<Option<IdentityConflict>, StateFault> {
-    if identity.groups.len() > IDENTITY_GROUPS_MAX || identity.mac_input()?.len() > IDENTITY_BYTES_MAX {
+    if identity.groups.len() > IDENTITY_GROUPS_MAX
+        || (identity.sealed.is_none() && identity.mac_input()?.len() > IDENTITY_BYTES_MAX)
+    {
         return Ok(Some(IdentityConflict::TooLarge));
     }
     for group in &identity.groups {

@@ -3,7 +3,7 @@
 use minicbor::decode::Error;
 use minicbor::{Decode, Decoder, Encode};
 
-use super::{Command, EngineCommand};
+use super::{Command, EngineCommand, KeyCommand, KeyUse};
 use crate::name::SecretName;
 use crate::secret::{Secret, SecretId, VersionNumber};
 use crate::state::apply::dispatch;
@@ -28,6 +28,9 @@ pub struct Conditional {
     pub key: Option<IdempotencyKey>,
     #[n(3)]
     pub expected: Option<ExpectedSecret>,
+    /// Set only once the cluster has a key ring.
+    #[n(4)]
+    pub keys: Option<KeyUse>,
 }
 
 /// A version check for commands that don't have their own.
@@ -52,9 +55,13 @@ impl From<Command> for Conditional {
     fn from(command: Command) -> Conditional {
         match command {
             Command::Conditional(conditional) => conditional,
-            other => {
-                Conditional { command: Box::new(other), settings_revision: None, key: None, expected: None }
-            }
+            other => Conditional {
+                command: Box::new(other),
+                settings_revision: None,
+                key: None,
+                expected: None,
+                keys: None,
+            },
         }
     }
 }
@@ -156,10 +163,15 @@ impl Command {
                     | Command::DeleteSecret(_)
                     | Command::RemoveExpired(_)
                     | Command::RewrapKeys(_)
+                    | Command::Keys(KeyCommand::Reseal(_))
                     | Command::StoreRecoveryCopies(_)
                     | Command::TouchTokens(_)
                     | Command::KeepChanges(_)
-                    | Command::Engine(EngineCommand::ChangeRows(_) | EngineCommand::ReleaseLeases(_))
+                    | Command::Engine(
+                        EngineCommand::ChangeRows(_)
+                            | EngineCommand::ChangeRowsFor(..)
+                            | EngineCommand::ReleaseLeases(_)
+                    )
                     | Command::AnchorAuditHead(_)
                     | Command::IssueServiceToken(_)
                     | Command::LoginWithSecretId(_)

@@ -44,7 +44,13 @@ fn delete(name: &str) -> Command {
 
 fn conditional(command: Command, settings_revision: Option<u64>, id: Option<u8>) -> Command {
     let key = id.map(|id| IdempotencyKey { id: [id; 32], request: [9; 32] });
-    Command::Conditional(Conditional { command: Box::new(command), settings_revision, key, expected: None })
+    Command::Conditional(Conditional {
+        keys: None,
+        command: Box::new(command),
+        settings_revision,
+        key,
+        expected: None,
+    })
 }
 
 #[test]

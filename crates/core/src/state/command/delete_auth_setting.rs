@@ -3,7 +3,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AuthKind, AuthName, AuthSetting};
+use crate::auth::{AuthKind, AuthName};
 use crate::state::table::auth_settings::{self, StoredSetting};
 use crate::state::table::{meta, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
@@ -40,8 +40,5 @@ pub(super) fn delete(
 ) -> Result<(), StateFault> {
     auth_settings::remove(rows, found)?;
     meta::note_source_removal(rows)?;
-    match &found.setting {
-        AuthSetting::AppRole(role) => secret_ids::orphan(rows, role.id, now),
-        _ => Ok(()),
-    }
+    found.app_role_id().map_or(Ok(()), |role| secret_ids::orphan(rows, role, now))
 }

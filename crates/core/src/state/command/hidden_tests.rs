@@ -82,7 +82,15 @@ impl Vault {
         moves: bool,
     ) -> Result<Secret, Refusal> {
         let (source, source_id, to) = (from.name.clone(), from.id, secret_name(to));
-        self.secret(Command::FinishCopy(FinishCopy { source, source_id, to, id, moves, import: None }))
+        self.secret(Command::FinishCopy(FinishCopy {
+            source,
+            source_id,
+            to,
+            id,
+            moves,
+            import: None,
+            target: None,
+        }))
     }
 
     /// Stages every version and finishes the copy, as the application does.

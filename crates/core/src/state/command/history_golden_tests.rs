@@ -192,6 +192,7 @@ fn additions() -> Vec<Command> {
             id: copy,
             moves: true,
             import: None,
+            target: None,
         }),
     ]
 }

@@ -126,7 +126,7 @@ impl IssueServiceToken {
             || bearer::find(rows, &self.grant.fingerprint)?.is_some();
         Ok(if is_taken {
             Some(Refusal::TokenKnown)
-        } else if self.grant.is_too_large() {
+        } else if self.grant.sealed.is_none() && self.grant.is_too_large() {
             Some(Refusal::TokenTooLarge)
         } else if let Some(refusal) = self.limit_refusal(rows)? {
             Some(refusal)

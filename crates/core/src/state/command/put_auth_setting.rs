@@ -51,11 +51,10 @@ impl PutAuthSetting {
             mac: self.mac,
         };
         auth_settings::put(rows, &stored)?;
-        match (old.map(|old| old.setting), &self.setting) {
-            (Some(AuthSetting::AppRole(old)), AuthSetting::AppRole(new)) if old.id != new.id => {
-                secret_ids::orphan(rows, old.id, now)?;
-            }
-            _ => {}
+        if let Some(old) =
+            old.and_then(|old| old.app_role_id()).filter(|old| Some(*old) != stored.app_role_id())
+        {
+            secret_ids::orphan(rows, old, now)?;
         }
         Ok(Effect::Done.outcome())
     }
@@ -70,14 +69,17 @@ impl PutAuthSetting {
             return Ok(Some(Refusal::AuthSettingChanged));
         }
         let is_full = access_counts::get(rows)?.auth_settings >= AUTH_SETTINGS_MAX;
-        if (old.is_none() && is_full) || self.mac_input()?.len() > AUTH_SETTING_BYTES_MAX {
+        // Size limits apply to the open form, which the proposer has previewed.
+        let is_too_large = !matches!(self.setting, AuthSetting::Sealed(_))
+            && self.mac_input()?.len() > AUTH_SETTING_BYTES_MAX;
+        if (old.is_none() && is_full) || is_too_large {
             return Ok(Some(Refusal::TooManyAuthSettings));
         }
+        if let Some((_, role_id)) = self.setting.app_role_ids() {
+            let same_id = auth_settings::by_role_id(rows, &self.mount, role_id)?;
+            return Ok(same_id.filter(|other| other.name != self.name).map(|_| Refusal::RoleIdTaken));
+        }
         match &self.setting {
-            AuthSetting::AppRole(role) => {
-                let same_id = auth_settings::by_role_id(rows, &self.mount, &role.role_id)?;
-                Ok(same_id.filter(|other| other.name != self.name).map(|_| Refusal::RoleIdTaken))
-            }
             AuthSetting::Mount(_) if old.is_none() => {
                 let other = auth_settings::overlapping_mount(rows, &self.mount)?;
                 Ok(other.map(|other| Refusal::MountPathTaken(other.to_string())))

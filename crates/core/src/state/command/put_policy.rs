@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::auth::GuardedBytes;
 use crate::grant::{self, GrantMac};
 use crate::limits::{POLICIES_BYTES_MAX, POLICIES_MAX};
 use crate::policy_name::PolicyName;
@@ -21,13 +22,19 @@ pub struct PutPolicy {
     /// MAC over [`PutPolicy::mac_input`].
     #[n(2)]
     pub mac: GrantMac,
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the text.
+    #[n(3)]
+    pub sealed: Option<GuardedBytes>,
+    /// See [`Policy::allowing_slashes`](crate::policy::Policy::allowing_slashes). `None` means false.
+    #[n(4)]
+    pub allows_slashes: Option<bool>,
 }
 
 impl PutPolicy {
     /// Returns the MAC input for the policy.
     #[must_use]
     pub fn mac_input(&self) -> Vec<u8> {
-        grant::policy_mac_input(&self.name, &self.text)
+        grant::policy_mac_input(&self.name, &self.text, self.allows_slashes)
     }
 
     pub(in crate::state) fn apply(
@@ -39,24 +46,26 @@ impl PutPolicy {
             return Ok(Refusal::PolicyBuiltIn.outcome());
         }
         let old = policies::get(rows, &self.name)?;
-        if !self.fits(old.as_ref(), rows)? {
-            return Ok(Refusal::TooManyPolicies.outcome());
-        }
         let policy = StoredPolicy {
             name: self.name.clone(),
             text: self.text.clone(),
-            created_at: old.map_or(now, |old| old.created_at),
+            created_at: old.as_ref().map_or(now, |old| old.created_at),
             updated_at: now,
             mac: self.mac,
+            sealed: self.sealed.clone(),
+            allows_slashes: self.allows_slashes,
         };
+        if !PutPolicy::fits(&policy, old.as_ref(), rows)? {
+            return Ok(Refusal::TooManyPolicies.outcome());
+        }
         policies::put(rows, &policy)?;
         Ok(Effect::Policy(Box::new(policy)).outcome())
     }
 
     /// Whether the policy fits the cluster limits. An update that doesn't grow the policy always fits.
-    fn fits(&self, old: Option<&StoredPolicy>, rows: &dyn Rows) -> Result<bool, StateFault> {
+    fn fits(new: &StoredPolicy, old: Option<&StoredPolicy>, rows: &dyn Rows) -> Result<bool, StateFault> {
         let counts = access_counts::get(rows)?;
-        let grows_by = self.text.len().saturating_sub(old.map_or(0, |old| old.text.len())) as u64;
+        let grows_by = new.text_bytes().saturating_sub(old.map_or(0, StoredPolicy::text_bytes)) as u64;
         let has_bytes = grows_by == 0 || counts.policy_bytes.saturating_add(grows_by) <= POLICIES_BYTES_MAX;
         Ok(has_bytes && (old.is_some() || counts.policies < POLICIES_MAX))
     }

@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::auth::{AppRoleId, AppRoleSecretId};
 use crate::rotation::expired;
 use crate::service_token::Accessor;
-use crate::state::table::{revocation_list, secret_ids};
+use crate::state::table::{meta, revocation_list, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 
@@ -39,7 +39,9 @@ pub(super) fn end(
 ) -> Result<(), StateFault> {
     let expires_at = secret_id.grant.expires_at;
     if secret_id.is_in_backups() && !expired(expires_at, now) {
-        revocation_list::add(rows, secret_id.grant.fingerprint, expires_at)?;
+        let seals = meta::key_ring(rows)?.is_some();
+        let entry = if seals { secret_id.revocation_id() } else { secret_id.grant.fingerprint };
+        revocation_list::add(rows, entry, expires_at)?;
     }
     secret_ids::remove(rows, secret_id)
 }

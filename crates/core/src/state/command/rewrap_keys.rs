@@ -118,7 +118,7 @@ fn replace_integrity_key(
                 kms_key_id: key.kms_key_id.clone(),
                 wrapped: key.wrapped.clone(),
                 wrapped_rotation_at: key.rotation_at(target),
-                recovery: stored.recovery,
+                ..stored
             },
         ),
         None => Ok(()),

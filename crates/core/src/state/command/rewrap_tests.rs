@@ -30,6 +30,7 @@ impl Vault {
         let mut vault = Vault { rows: Table::new(), now_ms: 1_000, wrapped: 0 };
         vault.run(Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] })).unwrap();
         let key = WrappedIntegrityKey {
+            ring: None,
             kms_key_id: "k1".to_owned(),
             wrapped: vec![7; 9],
             wrapped_rotation_at: None,

@@ -45,11 +45,9 @@ fn settle_secret_ids(revive: bool, rows: &mut dyn RowsMut) -> Result<(), StateFa
         let Some(end) = page.last() else { return Ok(()) };
         last = Some(end.clone());
         for staged in page {
-            if !revocation_list::contains(rows, &staged.grant.fingerprint)? {
-                continue;
-            }
+            let Some(entry) = secret_ids::revocation(rows, &staged)? else { continue };
             match revive {
-                true => revocation_list::remove(rows, &staged.grant.fingerprint)?,
+                true => revocation_list::remove(rows, &entry)?,
                 false => secret_ids::remove(&mut InSlot::other(rows), &staged)?,
             }
         }

@@ -3,9 +3,10 @@
 use minicbor::{Decode, Encode};
 
 use super::{Keyed, SEPARATOR, Tag, access_counts, after, key, kv_mounts, leases, record, records};
-use crate::auth::{AppRole, AuthKind, AuthName, AuthSetting, KvMount};
+use crate::auth::{AppRoleId, AuthKind, AuthName, AuthSetting, KvMount};
 use crate::grant::{self, GrantMac};
 use crate::mount::enclosing_paths;
+use crate::state::sealed::{Domain, Sealable};
 use crate::state::{EncodeError, encode_after};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
@@ -53,11 +54,8 @@ impl StoredSetting {
         self.kv_mount().filter(|mount| mount.engine.is_some())
     }
 
-    pub(crate) fn app_role(&self) -> Option<&AppRole> {
-        match &self.setting {
-            AuthSetting::AppRole(role) => Some(role),
-            _ => None,
-        }
+    pub(crate) fn app_role_id(&self) -> Option<AppRoleId> {
+        self.setting.app_role_ids().map(|(id, _)| id)
     }
 }
 
@@ -69,6 +67,10 @@ pub fn mac_input(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Re
 impl Keyed for StoredSetting {
     fn key(&self) -> Vec<u8> {
         key_of(&self.mount, self.setting.kind(), &self.name)
+    }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(self)
     }
 }
 
@@ -91,15 +93,48 @@ pub fn get(
     record(rows, &key_of(mount, kind, name))
 }
 
+/// Returns the names of the settings that equal `name` in any ASCII case. Anonymous logins reach this, so it follows only
+/// the prefixes that exist instead of scanning all settings.
+pub fn spellings(
+    rows: &dyn Rows,
+    mount: &AuthName,
+    kind: AuthKind,
+    name: &AuthName,
+) -> Result<Vec<AuthName>, StateFault> {
+    let mut prefixes = vec![key_of(mount, kind, &AuthName::default())];
+    for byte in name.as_str().bytes() {
+        let upper = byte.is_ascii_alphabetic().then(|| byte.to_ascii_uppercase());
+        for prefix in std::mem::take(&mut prefixes) {
+            for next in upper.into_iter().chain([byte.to_ascii_lowercase()]) {
+                let longer = [&prefix[..], &[next]].concat();
+                if !rows.scan(&longer, super::end_of_prefix(&longer).as_deref(), 1)?.is_empty() {
+                    prefixes.push(longer);
+                }
+            }
+        }
+    }
+    let found = prefixes.iter().filter_map(|key| record::<StoredSetting>(rows, key).transpose());
+    found.map(|stored| Ok(stored?.name)).collect()
+}
+
 /// Looks up an `AppRole` by role ID.
 pub fn by_role_id(
     rows: &dyn Rows,
     mount: &AuthName,
     role_id: &AuthName,
 ) -> Result<Option<StoredSetting>, StateFault> {
-    let Some(name) = row::get(rows, &role_id_key(mount, role_id))? else { return Ok(None) };
-    let found = get(rows, mount, AuthKind::AppRole, &name)?;
-    Ok(found.filter(|found| found.app_role().is_some_and(|role| role.role_id == *role_id)))
+    let hashes = Domain::Setting.hashes(rows, mount.as_str().as_bytes(), role_id.as_str().as_bytes());
+    let hashes = hashes.iter().filter_map(|hash| AuthName::parse(&hex::encode(hash)).ok());
+    for indexed in hashes.chain([role_id.clone()]) {
+        let Some(name) = row::get(rows, &role_id_key(mount, &indexed))? else { continue };
+        let Some(found) = get(rows, mount, AuthKind::AppRole, &name)? else { continue };
+        // An open record must have the role ID itself, so a hash from the disk is no credential.
+        let expected = if found.is_sealed() { &indexed } else { role_id };
+        if found.setting.app_role_ids().is_some_and(|(_, own)| own == expected) {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns up to `limit` settings of one kind after `last`, ordered by name.
@@ -165,8 +200,8 @@ pub(crate) fn put(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(),
     if let Some(old) = record(rows, &setting.key())? {
         remove(rows, &old)?;
     }
-    if let Some(role) = setting.app_role() {
-        row::put(rows, &role_id_key(&setting.mount, &role.role_id), &setting.name)?;
+    if let Some((_, role_id)) = setting.setting.app_role_ids() {
+        row::put(rows, &role_id_key(&setting.mount, role_id), &setting.name)?;
     }
     kv_mounts::add_path(rows, setting)?;
     if let Some(disabled) = setting.engine_mount().filter(|mount| !mount.is_enabled()) {
@@ -178,8 +213,8 @@ pub(crate) fn put(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(),
 
 /// Removes an existing setting.
 pub(crate) fn remove(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(), StateFault> {
-    if let Some(role) = setting.app_role() {
-        rows.remove(&role_id_key(&setting.mount, &role.role_id))?;
+    if let Some((_, role_id)) = setting.setting.app_role_ids() {
+        rows.remove(&role_id_key(&setting.mount, role_id))?;
     }
     kv_mounts::remove_path(rows, setting)?;
     access_counts::change(rows, |counts| counts.auth_settings = counts.auth_settings.saturating_sub(1))?;

@@ -6,6 +6,7 @@ use minicbor::{Decode, Encode};
 
 use super::{Keyed, SEPARATOR, Tag, after, entity_uses, identity_counts, key, record, records};
 use crate::identity::{Identity, IdentityConflict, IdentityId, IdentityKind, StoredIdentity};
+use crate::state::sealed::{Domain, Sealable};
 use crate::state::{Rows, RowsMut, StateFault, row};
 
 /// A value that identifies at most one entity and one group.
@@ -33,6 +34,17 @@ impl UniqueKey<'_> {
             }
         };
         key(Tag::IdentityKeys, &[&[kind as u8, index], &value])
+    }
+
+    /// Returns the keys under which sealed records index the name of an alias.
+    fn hashed_keys(self, rows: &dyn Rows, kind: IdentityKind) -> Vec<Vec<u8>> {
+        let UniqueKey::AliasName { mount_accessor, name } = self else { return Vec::new() };
+        let hashes =
+            Domain::Identity.hashes(rows, mount_accessor.as_bytes(), &name.as_bytes().to_ascii_lowercase());
+        hashes
+            .iter()
+            .map(|hash| UniqueKey::AliasName { mount_accessor, name: &hex::encode(hash) }.to_key(kind))
+            .collect()
     }
 
     fn conflict(self, kind: IdentityKind) -> IdentityConflict {
@@ -77,6 +89,10 @@ impl Keyed for StoredIdentity {
     fn key(&self) -> Vec<u8> {
         key_of(self.identity.kind, self.identity.id)
     }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(&mut self.identity)
+    }
 }
 
 fn key_of(kind: IdentityKind, id: IdentityId) -> Vec<u8> {
@@ -107,10 +123,16 @@ pub fn find(
     {
         return Ok(Some(found));
     }
-    let wanted = wanted.to_key(kind);
-    let Some(id) = row::get(rows, &wanted)? else { return Ok(None) };
-    Ok(get(rows, kind, id)?
-        .filter(|found| unique_keys(&found.identity).any(|own| own.to_key(kind) == wanted)))
+    let plain = wanted.to_key(kind);
+    for indexed in wanted.hashed_keys(rows, kind).iter().chain([&plain]) {
+        let Some(id) = row::get(rows, indexed)? else { continue };
+        let Some(found) = get(rows, kind, id)? else { continue };
+        let expected = if found.identity.is_sealed() { indexed } else { &plain };
+        if unique_keys(&found.identity).any(|own| own.to_key(kind) == *expected) {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns up to `limit` records of one kind after `last`, ordered by ID.
@@ -167,7 +189,14 @@ pub fn members(
 /// Returns the conflict if a stored record has one of the unique keys of `identity`.
 pub(crate) fn conflict(rows: &dyn Rows, identity: &Identity) -> Result<Option<IdentityConflict>, StateFault> {
     for unique in unique_keys(identity) {
-        if rows.get(&unique.to_key(identity.kind))?.is_some() {
+        // A preview has keys, and so also finds an alias that is indexed under another one.
+        let is_taken = match unique {
+            UniqueKey::AliasName { .. } if rows.row_keys().is_some() => {
+                find(rows, identity.kind, unique)?.is_some()
+            }
+            _ => rows.get(&unique.to_key(identity.kind))?.is_some(),
+        };
+        if is_taken {
             return Ok(Some(unique.conflict(identity.kind)));
         }
     }

@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use super::{Tag, after, key};
+use crate::auth::GuardedBytes;
 use crate::state::feature_level::{FIRST_FEATURE_LEVEL, OWNERS_SINCE, supported};
 use crate::state::slot::{OTHER_SLOT, Slot};
 use crate::state::{Rows, RowsMut, StateFault, row};
@@ -53,6 +54,39 @@ pub struct WrappedIntegrityKey {
     pub wrapped_rotation_at: Option<Timestamp>,
     #[n(3)]
     pub recovery: Option<RecoveryCopy>,
+    /// Set once rows are [sealed](crate::state::sealed). It shares this row so that it can't be deleted without the key.
+    #[n(4)]
+    pub ring: Option<KeyRing>,
+}
+
+/// The progress of conversion and key replacement, and the other generations of the integrity key.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct KeyRing {
+    /// Starts at 1, and is incremented by each change.
+    #[n(0)]
+    pub revision: u64,
+    /// How often the key has been replaced.
+    #[n(1)]
+    pub generation: u32,
+    /// The oldest generation with which a new row may be signed.
+    #[n(2)]
+    pub signing_generation_min: u32,
+    /// Encrypted under the current key. It authenticates the other fields.
+    #[n(3)]
+    pub sealed: GuardedBytes,
+}
+
+impl KeyRing {
+    /// Encodes the ring for the header of a backup. Writing these fields to memory cannot fail.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        minicbor::to_vec(self).unwrap_or_default()
+    }
+
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<KeyRing> {
+        minicbor::decode(bytes).ok()
+    }
 }
 
 impl WrappedIntegrityKey {
@@ -125,6 +159,10 @@ pub fn feature_level(rows: &dyn Rows) -> Result<u32, StateFault> {
 /// Returns the wrapped integrity key, if it has been installed.
 pub fn integrity_key(rows: &dyn Rows) -> Result<Option<WrappedIntegrityKey>, StateFault> {
     row::get(rows, &key(Tag::Meta, &[INTEGRITY_KEY]))
+}
+
+pub fn key_ring(rows: &dyn Rows) -> Result<Option<KeyRing>, StateFault> {
+    Ok(integrity_key(rows)?.and_then(|key| key.ring))
 }
 
 /// Returns the record counts, which default to zero.

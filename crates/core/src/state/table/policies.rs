@@ -4,8 +4,10 @@
 use minicbor::{Decode, Encode};
 
 use super::{Keyed, Tag, access_counts, after, key, record, records};
+use crate::auth::GuardedBytes;
 use crate::grant::{self, GrantMac};
 use crate::policy_name::PolicyName;
+use crate::state::sealed::{OVERHEAD_BYTES, Sealable};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
@@ -23,19 +25,35 @@ pub struct StoredPolicy {
     /// MAC over [`StoredPolicy::mac_input`].
     #[n(4)]
     pub mac: GrantMac,
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the text.
+    #[n(5)]
+    pub sealed: Option<GuardedBytes>,
+    /// See [`Policy::allowing_slashes`](crate::policy::Policy::allowing_slashes). `None` means false.
+    #[n(6)]
+    pub allows_slashes: Option<bool>,
 }
 
 impl StoredPolicy {
+    pub(crate) fn text_bytes(&self) -> usize {
+        self.sealed
+            .as_ref()
+            .map_or(self.text.len(), |sealed| sealed.as_bytes().len().saturating_sub(OVERHEAD_BYTES))
+    }
+
     /// Returns the MAC input for the policy.
     #[must_use]
     pub fn mac_input(&self) -> Vec<u8> {
-        grant::policy_mac_input(&self.name, &self.text)
+        grant::policy_mac_input(&self.name, &self.text, self.allows_slashes)
     }
 }
 
 impl Keyed for StoredPolicy {
     fn key(&self) -> Vec<u8> {
         key_of(&self.name)
+    }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(self)
     }
 }
 
@@ -63,7 +81,7 @@ pub(crate) fn put(rows: &mut dyn RowsMut, policy: &StoredPolicy) -> Result<(), S
     row::put(rows, &policy.key(), policy)?;
     access_counts::change(rows, |counts| {
         counts.policies += 1;
-        counts.policy_bytes += policy.text.len() as u64;
+        counts.policy_bytes += policy.text_bytes() as u64;
     })
 }
 
@@ -73,6 +91,6 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, name: &PolicyName) -> Result<(), St
     rows.remove(&key_of(name))?;
     access_counts::change(rows, |counts| {
         counts.policies = counts.policies.saturating_sub(1);
-        counts.policy_bytes = counts.policy_bytes.saturating_sub(policy.text.len() as u64);
+        counts.policy_bytes = counts.policy_bytes.saturating_sub(policy.text_bytes() as u64);
     })
 }

@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 use super::restore::RestoreId;
 use super::{Keyed, Tag, key, record};
 use crate::secret::Secret;
+use crate::state::sealed::Sealable;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::{Seconds, Timestamp};
 
@@ -52,6 +53,10 @@ pub struct Receipt {
 impl Keyed for Receipt {
     fn key(&self) -> Vec<u8> {
         receipt_key(&self.key.id)
+    }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(&mut self.secret)
     }
 }
 

@@ -1,9 +1,10 @@
 //! `AppRole` secret IDs by role and accessor, with indexes by fingerprint and expiry time.
 
 use super::deadlines::{self, Deadline, ExpiringItem};
-use super::{Keyed, Tag, access_counts, after, key, record, records};
+use super::{Keyed, Tag, access_counts, after, key, record, records, revocation_list};
 use crate::auth::{AppRoleId, AppRoleSecretId};
 use crate::service_token::Accessor;
+use crate::state::sealed::{Domain, Sealable};
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -12,9 +13,18 @@ impl Keyed for AppRoleSecretId {
     fn key(&self) -> Vec<u8> {
         key_of(self.grant.role, &self.grant.accessor)
     }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(&mut self.grant)
+    }
 }
 
 impl AppRoleSecretId {
+    /// Identifies a revoked secret ID. Unlike its fingerprint, this depends neither on its value nor on a key.
+    pub(crate) fn revocation_id(&self) -> TokenFingerprint {
+        TokenFingerprint::of(&self.key())
+    }
+
     fn deadline(&self) -> Option<Deadline> {
         let item = ExpiringItem::SecretId(self.grant.role, self.grant.accessor);
         Some(Deadline { at: self.grant.expires_at?, item })
@@ -42,8 +52,29 @@ pub fn by_fingerprint(
     role: AppRoleId,
     fingerprint: &TokenFingerprint,
 ) -> Result<Option<AppRoleSecretId>, StateFault> {
-    let Some(accessor) = row::get(rows, &fingerprint_key(role, fingerprint))? else { return Ok(None) };
-    Ok(get(rows, role, &accessor)?.filter(|found| found.grant.fingerprint == *fingerprint))
+    let hashes = Domain::SecretId.hashes(rows, role.as_bytes(), fingerprint.as_bytes());
+    for indexed in hashes.into_iter().map(TokenFingerprint::from_bytes).chain([*fingerprint]) {
+        let Some(accessor) = row::get(rows, &fingerprint_key(role, &indexed))? else { continue };
+        let Some(found) = get(rows, role, &accessor)? else { continue };
+        let expected = if found.grant.is_sealed() { indexed } else { *fingerprint };
+        if found.grant.fingerprint == expected {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the entry of the revocation list that keeps a restore from reviving the secret ID.
+pub fn revocation(
+    rows: &dyn Rows,
+    secret_id: &AppRoleSecretId,
+) -> Result<Option<TokenFingerprint>, StateFault> {
+    for entry in [secret_id.revocation_id(), secret_id.grant.fingerprint] {
+        if revocation_list::contains(rows, &entry)? {
+            return Ok(Some(entry));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns up to `limit` of a role's secret IDs after `last`, ordered by accessor.

@@ -4,6 +4,7 @@ use super::{Keyed, Tag, after, key, record, records};
 use crate::mount::{CUBBYHOLE_MARKER, MountId};
 use crate::name::SecretName;
 use crate::secret::Secret;
+use crate::state::sealed::Sealable;
 use crate::state::{Rows, RowsMut, StateFault, row};
 
 /// The secrets of one mount whose names begin with a prefix. A plain string selects from the built-in mount.
@@ -43,6 +44,10 @@ impl Scope<'_> {
 impl Keyed for Secret {
     fn key(&self) -> Vec<u8> {
         key_of(&self.name)
+    }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(self)
     }
 }
 

@@ -5,6 +5,7 @@ pub use super::service_token_children::children;
 use super::service_token_children::{self, Child};
 use super::{Keyed, Tag, access_counts, after, entity_uses, holdings, key, leases, record, records};
 use crate::service_token::{Accessor, ServiceToken, TokenGrant, TokenParent};
+use crate::state::sealed::Sealable;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -13,6 +14,10 @@ use crate::usage::{Ownership, Resource};
 impl Keyed for ServiceToken {
     fn key(&self) -> Vec<u8> {
         key_of(&self.grant.accessor)
+    }
+
+    fn sealable(&mut self) -> Option<&mut dyn Sealable> {
+        Some(&mut self.grant)
     }
 }
 

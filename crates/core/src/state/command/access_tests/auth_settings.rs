@@ -16,6 +16,7 @@ pub(super) fn name(text: &str) -> AuthName {
 
 pub(super) fn app_role(id: u8, role_id: &str) -> AuthSetting {
     AuthSetting::AppRole(AppRole {
+        fallback: None,
         id: AppRoleId::from_bytes([id; 16]),
         role_id: name(role_id),
         needs_secret_id: true,
@@ -48,6 +49,8 @@ fn fields_that_older_builds_drop_need_level_11() {
 /// Returns a non-expiring secret ID for role 1, derived from `byte`.
 pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
     SecretIdGrant {
+        requested_ttl: None,
+        sealed: None,
         role: AppRoleId::from_bytes([1; 16]),
         accessor: accessor(byte),
         fingerprint: fingerprint(byte),

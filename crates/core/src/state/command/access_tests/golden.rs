@@ -14,12 +14,18 @@ use crate::state::table::one_time::OneTimeResponse;
 use crate::time::Seconds;
 
 /// Returns every access command, ordered so that all succeed and every table is populated.
-fn commands() -> Vec<Command> {
+pub(super) fn commands() -> Vec<Command> {
     [policies(), service_tokens(), one_time_responses(), settings_put(), secret_ids()].concat()
 }
 
 fn policies() -> Vec<Command> {
-    let policy = |text: &str| PutPolicy { name: policy_name(text), text: format!("# {text}"), mac: MAC };
+    let policy = |text: &str| PutPolicy {
+        sealed: None,
+        allows_slashes: None,
+        name: policy_name(text),
+        text: format!("# {text}"),
+        mac: MAC,
+    };
     vec![
         Command::PutPolicy(policy("app")),
         Command::PutPolicy(policy("old")),
@@ -218,6 +224,7 @@ fn token_role(token: &TokenSettings) -> TokenRole {
         is_orphan: true,
         is_renewable: true,
         path_suffix: Some(text("ci")),
+        entity_aliases: None,
         token: token.clone(),
     }
 }
@@ -256,12 +263,13 @@ fn kubernetes_role(token: &TokenSettings) -> KubernetesRole {
         namespaces: single_item_list("*"),
         token: token.clone(),
         audience: Some("vault".to_owned()),
+        namespace_selector: None,
         inert: None,
     }
 }
 
 fn user(token: &TokenSettings) -> User {
-    User { password_hash: GuardedBytes::new(vec![3, 4]), token: token.clone() }
+    User { fallback: None, password_hash: GuardedBytes::new(vec![3, 4]), token: token.clone() }
 }
 
 fn certificate(token: &TokenSettings) -> CertificateRole {
@@ -344,6 +352,12 @@ fn mac_input_is_stable() {
     assert!(secret_id(1).mac_input().unwrap().starts_with(b"hyperion-vault secret id\0"));
     let setting = table::auth_settings::mac_input(&name("a"), &name("b"), &app_role(1, "c"));
     assert!(setting.unwrap().starts_with(b"hyperion-vault auth setting\0"));
-    let put = PutPolicy { name: policy_name("a"), text: String::new(), mac: MAC };
+    let put = PutPolicy {
+        sealed: None,
+        allows_slashes: None,
+        name: policy_name("a"),
+        text: String::new(),
+        mac: MAC,
+    };
     assert!(put.mac_input().starts_with(b"hyperion-vault policy\0"));
 }

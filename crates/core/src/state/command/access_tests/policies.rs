@@ -7,7 +7,13 @@ use crate::state::table::policies::{self, StoredPolicy};
 
 impl Vault {
     fn put_policy(&mut self, name: &str, text: &str) -> Result<StoredPolicy, Refusal> {
-        let put = PutPolicy { name: policy_name(name), text: text.to_owned(), mac: MAC };
+        let put = PutPolicy {
+            sealed: None,
+            allows_slashes: None,
+            name: policy_name(name),
+            text: text.to_owned(),
+            mac: MAC,
+        };
         let mac_input = put.mac_input();
         match self.run(Command::PutPolicy(put))? {
             Effect::Policy(policy) => {
@@ -65,7 +71,13 @@ fn enforces_policy_limits() {
 
 #[test]
 fn mac_covers_name_and_text() {
-    let put = |name, text: &str| PutPolicy { name: policy_name(name), text: text.to_owned(), mac: MAC };
+    let put = |name, text: &str| PutPolicy {
+        sealed: None,
+        allows_slashes: None,
+        name: policy_name(name),
+        text: text.to_owned(),
+        mac: MAC,
+    };
     assert_ne!(put("a", "b").mac_input(), put("ab", "").mac_input());
     assert_ne!(put("a", "b").mac_input(), put("a", "c").mac_input());
 }

@@ -1,0 +1,54 @@
+//! Wire types for the integrity key and the keys of engine mounts.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// `POST /v1/admin/kms/keys/replace`. Exactly one field must be given.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[serde(deny_unknown_fields)]
+pub struct ReplaceKeyRequest {
+    /// Selects the cluster's integrity key.
+    #[serde(default)]
+    pub integrity_key: bool,
+    /// Selects the key of the secrets engine at this path.
+    pub mount: Option<String>,
+}
+
+/// `GET /v1/admin/kms/keys`, as seen by the responding node.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RowKeys {
+    /// Whether the rows of earlier versions have been encrypted. Unencrypted ones are refused from then on.
+    pub converted: bool,
+    /// Whether the node's files may still have old copies of rows.
+    pub compacting: bool,
+    pub integrity_key: IntegrityKeyInfo,
+    /// The keys of the enabled secrets engines, by path.
+    pub mounts: BTreeMap<String, MountKeyInfo>,
+}
+
+/// The key that signs and encrypts access control records and rotation targets.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct IntegrityKeyInfo {
+    /// How often the key has been replaced.
+    pub generation: u32,
+    /// Whether a replacement is running, so that the old key is still valid.
+    pub replacing: bool,
+}
+
+/// The key that encrypts the records of one secrets engine.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MountKeyInfo {
+    /// When the key was created or replaced, in RFC 3339.
+    pub changed_at: String,
+    /// Whether a replacement is running, so that the old key is still valid.
+    pub replacing: bool,
+}

@@ -1,0 +1,120 @@
+//! The sealed forms of records, with keys that show what they were given.
+
+use zeroize::Zeroizing;
+
+use super::*;
+use crate::auth::{AppRoleSecretId, GuardedBytes};
+use crate::identity::{Alias, AliasName, Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity};
+use crate::secret::{SealedVersion, SecretFormat, SecretId, SecretKind};
+use crate::state::sealed::RowKeys;
+use crate::state::table::meta::KeyRing;
+use crate::state::table::revocation_list;
+use crate::target::{Target, TargetText};
+
+struct Transparent;
+
+impl RowKeys for Transparent {
+    fn encrypt(&self, context: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, EncodeError> {
+        Ok([context, plaintext].concat())
+    }
+
+    fn decrypt(&self, context: &[u8], ciphertext: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+        Some(ciphertext.strip_prefix(context)?.to_vec().into())
+    }
+
+    fn hashes(&self, value: &[u8]) -> Vec<[u8; 32]> {
+        vec![*TokenFingerprint::of(value).as_bytes()]
+    }
+
+    fn accepts_unsealed(&self) -> bool {
+        false
+    }
+}
+
+fn further_commands() -> Vec<Command> {
+    let (id, at) = (IdentityId::from_bytes([1; 16]), Timestamp::EPOCH);
+    let mut identity = Identity::new(IdentityKind::Entity, id, IdentityName::parse("ada").unwrap(), at);
+    identity.aliases.push(Alias::new(id, text("auth_jwt_1"), AliasName::parse("Ada").unwrap(), at));
+    let target = TargetText { kind: "postgres", hosts: &["db:1".to_owned()], ..TargetText::default() };
+    let secret = CreateSecret {
+        name: crate::name::SecretName::parse("a").unwrap(),
+        id: SecretId::from_bytes([2; 16]),
+        kind: SecretKind::Manual,
+        format: SecretFormat::UserPass,
+        description: None,
+        rotation_interval: None,
+        grace_period: crate::time::Seconds::ZERO,
+        sealed: SealedVersion {
+            envelope_format: 1,
+            kms_key_id: "k".to_owned(),
+            wrapped_data_key: vec![1],
+            nonce: [0; 24],
+            ciphertext: vec![2],
+            wrapped_rotation_at: None,
+            recovery: None,
+        },
+        target: None,
+        generator: None,
+        author: None,
+        history: None,
+    };
+    let ring =
+        KeyRing { revision: 3, generation: 2, signing_generation_min: 1, sealed: GuardedBytes::new(vec![7]) };
+    let reseal = Reseal {
+        replaces: [3; 32],
+        record: ProtectedRecord::Role(crate::policy::Role::built_in(at).unwrap()),
+    };
+    let keys = Some(KeyUse { sealed: Some(2), signed: Some(1) });
+    vec![
+        Command::ChangeIdentities(ChangeIdentities {
+            old: Vec::new(),
+            new: vec![StoredIdentity { identity, mac: MAC }],
+        }),
+        Command::CreateSecret(CreateSecret { target: Target::parse(&target).ok(), ..secret.clone() }),
+        Command::Keys(KeyCommand::SetRing(Box::new(SetKeyRing {
+            ring,
+            key: None,
+            if_empty: false,
+            compacts: true,
+        }))),
+        Command::Keys(KeyCommand::SetMountKey(Box::new(SetMountKey {
+            replaces: secret.id,
+            key: secret,
+            compacts: true,
+        }))),
+        Command::Conditional(Conditional { keys, ..Command::Keys(KeyCommand::Reseal(vec![reseal])).into() }),
+    ]
+}
+
+#[test]
+fn sealed_command_encoding_is_stable() {
+    let commands = golden::commands().into_iter().filter(Command::is_sensitive).chain(further_commands());
+    let encode = |mut command: Command| {
+        command.seal(&Transparent, &BTreeMap::new()).unwrap();
+        let bytes = minicbor::to_vec(&command).unwrap();
+        assert_eq!(minicbor::decode::<Command>(&bytes).unwrap(), command);
+        hex::encode(bytes) + "\n"
+    };
+    let encoded: String = commands.map(encode).collect();
+    let expected = include_str!("../../../../tests/vectors/sealed_commands.txt");
+    assert!(encoded == expected, "\n{encoded}");
+}
+
+#[test]
+fn restore_omits_secret_id_that_an_earlier_version_revoked() {
+    let grants = [1, 2].map(auth_settings::secret_id);
+    let mut rows = BTreeMap::new();
+    revocation_list::add(&mut rows, grants[0].fingerprint, None).unwrap();
+    let staged = |grants: &[crate::auth::SecretIdGrant], rows: &BTreeMap<_, _>| {
+        let records = grants
+            .iter()
+            .cloned()
+            .map(|grant| crate::state::AccessRecord::SecretId(AppRoleSecretId { grant, mac: MAC, uses: 0 }));
+        let records = records.map(Box::new).map(ContentRecord::Access).collect();
+        let mut command = Command::StageRecords(StageRecords { id: [1; 16], chunk: 0, records });
+        command.seal(&Transparent, rows).unwrap();
+        command
+    };
+    assert_eq!(staged(&grants, &rows), staged(&grants[1..], &BTreeMap::new()));
+    assert_ne!(staged(&grants, &rows), staged(&grants, &BTreeMap::new()));
+}
