@@ -71,6 +71,9 @@ def _issue(
     if not is_authority:
         usage = ExtendedKeyUsageOID.SERVER_AUTH if name == "server" else ExtendedKeyUsageOID.CLIENT_AUTH
         builder = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
+    if name == "client":
+        team = x509.UnrecognizedExtension(x509.ObjectIdentifier("2.1.1.1"), b"\x0c\x04shop")
+        builder = builder.add_extension(team, critical=False)
     certificate = builder.sign(signer, hashes.SHA256())
     pki.certificate(name).write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
     pki.key(name).write_bytes(

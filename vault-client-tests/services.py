@@ -67,6 +67,8 @@ class Kubernetes:
         return self.issuer.token(**{"sub": subject, "aud": ["vault"], "kubernetes.io": identity, **claims})
 
     def answer(self, path: str, body: Any, authorization: str | None) -> Any:
+        if path.startswith("/api/v1/namespaces/"):
+            return {"metadata": {"labels": {"team": path.rpartition("/")[2].partition("-")[0]}}}
         assert path == REVIEWS
         self.reviewed.append(body)
         self.reviewers.append(authorization)

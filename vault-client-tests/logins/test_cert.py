@@ -5,6 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from cryptography import x509
 
 from caller import Caller, token_of
 from pattern import having, like
@@ -95,3 +96,31 @@ def test_a_version_1_certificate_does_not_abort_the_handshake(
     client.get("auth/token/lookup-self").expect_status(200)
     refusal = by_target(openbao=like("."), vault=like("version 3"), because="the vault names the remedy")
     client.with_token(None).post("auth/cert/login", {"name": role}).expect_error(400, refusal)
+
+
+@pytest.mark.parametrize("is_enabled", [True, False])
+def test_alias_metadata_fills_policy_templates(by_tls: ByTls, pki: Pki, name: str, *, is_enabled: bool) -> None:
+    root = by_tls(None)
+    root.post(f"sys/auth/{name}", {"type": "cert"}).expect_nothing()
+    root.post(f"auth/{name}/config", {"enable_identity_alias_metadata": is_enabled}).expect_nothing()
+    accessor = root.get("sys/auth").expect_data(having())[f"{name}/"]["accessor"]
+    certificate = x509.load_pem_x509_certificate(pki.text("client").encode())
+    key_id = certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value.digest
+    values = {
+        "cert_name": "web",
+        "common_name": "client",
+        "serial_number": str(certificate.serial_number),
+        "subject_key_id": key_id.hex(":"),
+        "2-1-1-1": "shop",
+    }
+    template = "/".join(f"{{{{identity.entity.aliases.{accessor}.metadata.{key}}}}}" for key in values)
+    rule = f'path "secret/data/{template}" {{ capabilities = ["create", "update"] }}'
+    root.put(f"sys/policies/acl/{name}", {"policy": rule}).expect_nothing()
+    role = {"certificate": pki.text("ca"), "allowed_metadata_extensions": "2.1.1.1", "token_policies": name}
+    root.post(f"auth/{name}/certs/web", role).expect_nothing()
+
+    client = by_tls("client").with_token(None)
+    client = client.with_token(token_of(client.post(f"auth/{name}/login", {"name": "Web"})))
+    client.put(f"secret/data/{'/'.join(values.values())}", {"data": {}}).expect_status(200 if is_enabled else 403)
+    client.post("auth/token/renew-self", {}).expect_status(200)
+    root.delete(f"sys/auth/{name}").expect_nothing()

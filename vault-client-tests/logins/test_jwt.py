@@ -218,3 +218,9 @@ def test_keys_as_issuers_publish_them(root: Caller, nobody: Caller, pki: Pki, ro
             nobody.post("auth/jwt/login", {"role": role, "jwt": _forged(issuer, algorithm, signer)}).expect_status(
                 status
             )
+
+
+def test_role_is_found_in_any_case(root: Caller, nobody: Caller, issuer: Issuer, role: str) -> None:
+    nobody.put("auth/jwt/login", {"role": role.upper(), "jwt": issuer.token()}).expect_status(200)
+    root.delete(f"auth/jwt/role/{role.upper()}").expect_nothing()
+    nobody.put("auth/jwt/login", {"role": role, "jwt": issuer.token()}).expect_error(400)

@@ -10,6 +10,7 @@ from pattern import ANY_TEXT, TEXT, Map, having
 from pki import Pki
 from services import Issuer, Kubernetes
 from shapes import AUTH, ROLE_TOKEN, TOKEN, VERSION, holding, policies
+from target import by_target
 
 ROLE = Map(
     {
@@ -89,6 +90,17 @@ def test_an_unknown_role_and_missing_fields_are_400(nobody: Caller, kubernetes: 
         nobody.post("auth/kubernetes/login", body).expect_error(400)
 
 
+def test_renewal_needs_a_role_that_still_names_the_account(
+    root: Caller, nobody: Caller, kubernetes: Kubernetes, role: str
+) -> None:
+    answer = nobody.post("auth/kubernetes/login", {"role": role, "jwt": kubernetes.token("app", "prod")})
+    holder = root.with_token(answer.expect_auth(having(client_token=TEXT))["client_token"])
+    holder.post("auth/token/renew-self", {}).expect_status(200)
+    root.post(f"auth/kubernetes/role/{role}", {"bound_service_account_names": "other"}).expect_nothing()
+    status = by_target(openbao=403, vault=400, because="every refused renewal gets 400 here")
+    holder.post("auth/token/renew-self", {}).expect_error(status)
+
+
 def test_a_star_stands_for_all(root: Caller, nobody: Caller, kubernetes: Kubernetes, role: str) -> None:
     bound = {"bound_service_account_names": "*", "bound_service_account_namespaces": "*"}
     root.post(f"auth/kubernetes/role/{role}", bound).expect_nothing()
@@ -124,3 +136,27 @@ def test_without_a_reviewer_s_token_the_login_s_own_reviews_itself(
     token = kubernetes.token("app", "prod")
     nobody.post("auth/kubernetes/login", {"role": role, "jwt": token}).expect_status(200)
     assert kubernetes.reviewers[-1] == f"Bearer {token}"
+
+
+@pytest.mark.parametrize("selector", ['{"matchLabels": {"team": "shop"}}', "matchLabels:\n  team: shop\n"])
+def test_selector_admits_namespaces_by_label(
+    root: Caller, nobody: Caller, kubernetes: Kubernetes, role: str, selector: str
+) -> None:
+    bound = {"bound_service_account_names": "app", "bound_service_account_namespace_selector": selector}
+    for name in (role, f"{role}-only"):
+        root.post(f"auth/kubernetes/role/{name}", {**bound, "audience": "vault"}).expect_nothing()
+        root.get(f"auth/kubernetes/role/{name}").expect_data(having(bound_service_account_namespace_selector=selector))
+        for account, namespace, status in (
+            ("app", "shop-eu", 200),
+            ("app", "billing-eu", 403),
+            ("other", "shop-eu", 403),
+            ("app", "prod", 200 if name == role else 403),
+        ):
+            login = {"role": name, "jwt": kubernetes.token(account, namespace)}
+            nobody.post("auth/kubernetes/login", login).expect_status(status)
+
+
+def test_role_is_found_in_any_case(nobody: Caller, kubernetes: Kubernetes, role: str) -> None:
+    login = {"role": role.upper(), "jwt": kubernetes.token("app", "prod")}
+    auth = nobody.post("auth/kubernetes/login", login).expect_auth(having(client_token=TEXT))
+    nobody.with_token(auth["client_token"]).post("auth/token/renew-self", {}).expect_status(200)

@@ -81,7 +81,8 @@ impl Admin {
     }
 
     pub async fn lease(&self, id: &str) -> Result<Fields> {
-        let found = self.post(LOOKUP, &id_body(id)?).await.map_err(|error| missing_lease(error, id))?;
+        let response = self.send(PathVerb::Write, LOOKUP, &[("details", "true")], Some(&id_body(id)?)).await;
+        let found = data(response.map_err(|error| missing_lease(error, id))?, PathVerb::Write, LOOKUP)?;
         found.ok_or_else(|| not_found(item(id)))
     }
 

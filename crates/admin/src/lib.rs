@@ -26,6 +26,7 @@ mod response;
 mod revision;
 mod secret_ids;
 mod transit;
+mod transition;
 mod users;
 
 use hyperion_vault_api::client::Client;
@@ -34,7 +35,8 @@ pub use auth_methods::{AUTH_TYPES, AuthMethod, AuthMethodDetails, AuthTuning};
 pub use body::Body;
 pub use change::{ListChange, TokenChange};
 pub use database::{
-    ConnectionSettings, Database, DatabaseRecord, RoleSettings, StaticRoleSettings, contains_password,
+    ConnectionSettings, Database, DatabaseRecord, RoleSettings, SetupCheck, SetupStep, StaticRoleSettings,
+    contains_password,
 };
 pub use error::AdminError;
 pub use groups::{ExternalGroup, Group, GroupChange, GroupSummary};
@@ -47,6 +49,7 @@ pub use resource::Resource;
 pub use response::{Response, ResponseField};
 pub use secret_ids::{IssuedSecretId, SecretIdOptions};
 pub use transit::{Ciphertext, KeySettings, KeyUse, NewKey, Plaintext, Signature, SignatureScheme, Transit};
+pub use transition::{MovingCredential, TransitionStatus};
 pub use users::USERPASS;
 
 /// A JSON object without secret values.

@@ -117,6 +117,7 @@ impl People {
         audit: &mut AuditContext,
     ) -> Result<Offboarded, AppError> {
         let entity = self.set_disabled(caller, person, true, audit).await?;
+        self.auth_methods.end_fallbacks(&entity, audit).await?;
         let names = self.names_of(person, Some(&entity))?;
         let own = names.clone();
         let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;

@@ -37,10 +37,12 @@ pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, b
 pub use rotate::{
     AttemptError, FailedAttempt, LoginTest, RotationDependencies, TargetTester, authorize_target,
 };
+pub(crate) use rotate::{rotated_accounts, stored_username};
 pub use tag::{ExpectedVersion, VersionTag};
 pub use versioned::{FoundVersion, HistoryChange, SecretState, VersionedSecret, VersionsChange};
 pub use visible::{VISIBLE_SCANNED_MAX, too_many_to_list};
 
+use crate::engines::Engines;
 use crate::error::AppError;
 use crate::replica::Replica;
 use crate::sealing::Sealing;
@@ -67,6 +69,7 @@ pub struct Secrets {
     sealing: Arc<Sealing>,
     /// Whether this vault may change passwords on rotation targets. A copy of another vault must not.
     changes_targets: bool,
+    engines: Option<Arc<Engines>>,
     /// Retention period for soft-deleted secrets.
     deleted_retention: Seconds,
 }
@@ -88,7 +91,19 @@ impl OpenedSecret {
 impl Secrets {
     #[must_use]
     pub fn new(replica: Arc<Replica>, sealing: Arc<Sealing>, changes_targets: bool) -> Secrets {
-        Secrets { replica, sealing, changes_targets, deleted_retention: DELETED_RETENTION_DEFAULT }
+        Secrets {
+            replica,
+            sealing,
+            changes_targets,
+            engines: None,
+            deleted_retention: DELETED_RETENTION_DEFAULT,
+        }
+    }
+
+    /// Keeps rotation targets away from the accounts that these engines manage.
+    #[must_use]
+    pub fn with_engines(self, engines: Arc<Engines>) -> Secrets {
+        Secrets { engines: Some(engines), ..self }
     }
 
     /// Overrides the default 30-day retention of soft-deleted secrets.

@@ -228,6 +228,12 @@ impl AuditContext {
         self.is_restarted = true;
     }
 
+    /// Starts another operation of the same request, which gets its own record.
+    pub fn begin_next(&mut self, action: Action) {
+        (self.event.action, self.event.detail) = (action, None);
+        (self.recorded, self.is_restarted) = (None, false);
+    }
+
     /// Discards the result of an attempt that changed nothing, before the operation runs again.
     pub fn restart(&mut self) {
         (self.event.detail, self.event.version) = (None, None);

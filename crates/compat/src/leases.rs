@@ -38,7 +38,7 @@ pub(crate) async fn look_up(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     let id = lease_id(&fields, call)?;
     call.audit.set_name(&id);
     let lease = api.engines.host.look_up_lease(&caller, lease_ref(&id, matched)).await?;
-    let data = json!({
+    let mut data = json!({
         "expire_time": rfc3339(lease.expires_at),
         "id": lease.id,
         "issue_time": rfc3339(lease.issued_at),
@@ -47,6 +47,11 @@ pub(crate) async fn look_up(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
         "renewable": lease.is_renewable,
         "ttl": lease.ttl.get(),
     });
+    if let (Some(data), Some("true")) =
+        (data.as_object_mut(), query::value(call.raw_query(), "details").as_deref())
+    {
+        data.extend(lease.username.map(|username| ("username".to_owned(), username.into())));
+    }
     Ok(Reply::json(&data).warn_ignored(&fields.unknown()))
 }
 

@@ -346,7 +346,12 @@ fn describe(setting: &AuthSetting) -> String {
             format!(
                 "service account {} in {}",
                 role.service_accounts.join(" or "),
-                role.namespaces.join(" or ")
+                [
+                    &role.namespaces[..],
+                    role.namespace_selector.as_ref().map(|_| "selected namespaces".to_owned()).as_slice()
+                ]
+                .concat()
+                .join(" or ")
             )
         }
         AuthSetting::MethodRole(role) => role.summary.clone(),

@@ -179,6 +179,8 @@ impl Questions {
     /// Reads `path` as a path of the Vault API. Returns `None` if there is no such route.
     fn as_route(&self, operation: Operation, path: &FullPath) -> Result<Option<Question>, AppError> {
         let Some(verb) = verb_of(operation) else { return Ok(None) };
+        let stored = path.within("auth").map(|rest| self.logins.stored_path(verb, rest)).transpose()?;
+        let path = &stored.map_or_else(|| path.clone(), |rest| FullPath::of("auth", &rest));
         let (Some(rule), mount) = self.rule(verb, path)? else { return Ok(None) };
         let requirements = match (rule, operation) {
             (RouteRule::Public, _) => Vec::new(),

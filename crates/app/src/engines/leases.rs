@@ -87,6 +87,7 @@ pub struct LeaseGrant {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseInfo {
     pub id: String,
+    pub username: Option<String>,
     pub issued_at: Timestamp,
     pub expires_at: Timestamp,
     pub renewed_at: Option<Timestamp>,
@@ -177,7 +178,9 @@ impl Engines {
         let Some(lease) = StoredLease::read(&rows, &view, id)? else { return Ok(None) };
         let now = self.replica.now(&view)?;
         let expires_at = lease.record.expires_at.min(lease.due_at);
+        let engine = self.of_kind(self.mount(mount)?.kind);
         Ok(Some(LeaseInfo {
+            username: engine.and_then(|engine| engine.lease_username(&lease.for_engine())),
             issued_at: lease.record.issued_at,
             expires_at,
             renewed_at: lease.record.renewed_at,

@@ -44,7 +44,7 @@ struct ListLeases {
     format: Format,
 }
 
-/// Show when a lease was issued and when it expires.
+/// Show a lease's username, when it was issued and when it expires.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault lease show database/creds/app/2f6a614c")]
@@ -121,9 +121,11 @@ pub(super) fn run(args: &LeaseArgs) -> anyhow::Result<ExitCode> {
                 "ID",
                 &admin.leases(prefix.as_deref().unwrap_or_default()).await?,
             )?,
-            LeaseCommand::Show(ShowLease { id, format }) => {
-                details::show(format, &admin.lease(id).await?, &["id", "issue_time", "expire_time", "ttl"])?
-            }
+            LeaseCommand::Show(ShowLease { id, format }) => details::show(
+                format,
+                &admin.lease(id).await?,
+                &["id", "username", "issue_time", "expire_time", "ttl"],
+            )?,
             LeaseCommand::Renew(args) => renew(admin, args).await?,
             LeaseCommand::Revoke(args) => revoke(admin, args).await?,
             LeaseCommand::Status(args) => return status(admin, &args.format).await,

@@ -5,6 +5,7 @@ mod offboarding;
 mod people;
 mod review;
 mod revocation;
+mod role_names;
 mod setup;
 
 use reqwest::Method;

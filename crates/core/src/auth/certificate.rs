@@ -38,6 +38,10 @@ pub struct CertificateConfig {
     pub disables_binding: bool,
     #[n(1)]
     pub inert: Option<InertFields>,
+    /// Whether a login copies its metadata to its alias. Earlier releases stored the option only in `inert`, where it stays
+    /// without effect. Never `Some(false)`.
+    #[n(2)]
+    pub has_alias_metadata: Option<bool>,
 }
 
 /// The certificates that one CA has revoked.

@@ -35,4 +35,7 @@ pub struct KubernetesRole {
     pub audience: Option<String>,
     #[n(4)]
     pub inert: Option<InertFields>,
+    /// Also allows the namespaces that this label selector matches. It is JSON or YAML, as it was written.
+    #[n(5)]
+    pub namespace_selector: Option<String>,
 }

@@ -133,8 +133,7 @@ fn describe(exposure: &ExposureReport) -> String {
         ]);
     }
     lines.extend(
-        (!rows.is_empty())
-            .then(|| table(["ITEM", "KIND", "LAST SEEN", "STATE", "STEP", "KEYS"], rows.into_iter())),
+        (!rows.is_empty()).then(|| table(["ITEM", "KIND", "LAST SEEN", "STATE", "STEP", "KEYS"], rows)),
     );
     lines.extend(advice.iter().zip(1..).map(|(text, number)| printable(&format!("[{number}] {text}"))));
     lines.extend(exposure.caveats.iter().map(|caveat| printable(&format!("note: {caveat}"))));

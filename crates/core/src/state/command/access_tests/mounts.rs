@@ -59,7 +59,11 @@ fn level_12_encoding_is_stable() {
         put(AuthSetting::KvMount(disabled), 1, None),
         put(AuthSetting::Crl(crl), 1, None),
         put(
-            AuthSetting::CertificateConfig(CertificateConfig { disables_binding: true, inert: None }),
+            AuthSetting::CertificateConfig(CertificateConfig {
+                disables_binding: true,
+                inert: None,
+                has_alias_metadata: None,
+            }),
             1,
             None,
         ),
