@@ -84,3 +84,15 @@ def test_a_role_gives_no_more_than_its_user_has_unless_it_names_it(
         user.post(f"auth/token/create/{name}", option).expect_error(400)
     root.post(f"auth/token/roles/{name}", {"allowed_policies": ["root"]}).expect_done()
     user.post(f"auth/token/create/{name}", {}).expect_error(400)
+
+
+def test_entity_alias_selects_an_allowed_entity(root: Caller, name: str, policy: str) -> None:
+    role = {"allowed_entity_aliases": [f"{name}-*"], "allowed_policies": [policy]}
+    root.post(f"auth/token/roles/{name}", role).expect_nothing()
+    expected = AUTH.but(entity_id=like(".+"))
+    first, same, other = (
+        root.post(f"auth/token/create/{name}", {"entity_alias": f"{name}-{job}"}).expect_auth(expected)["entity_id"]
+        for job in "aAb"
+    )
+    assert first == same != other
+    root.post(f"auth/token/create/{name}", {"entity_alias": "unlisted"}).expect_error(400)

@@ -1,6 +1,8 @@
 //! Creates, renews, revokes and looks up service tokens.
 
+mod batch;
 mod create;
+mod entity_alias;
 mod orphan;
 mod permissions;
 mod renew;
@@ -145,7 +147,7 @@ impl ServiceTokens {
             let page = service_tokens::page(&*view, last.as_ref(), PAGE_TOKENS)?;
             let Some(end) = page.last() else { return Ok(accessors) };
             last = Some(end.grant.accessor);
-            for token in page.into_iter().filter(|token| token.is_live(now)) {
+            for token in page.into_iter().filter(|token| token.is_live(now) && !token.grant.is_batch()) {
                 let accessor = token.grant.accessor;
                 if has_valid_login_chain(&*view, &Bearer::Service(Box::new(token)), now)? {
                     accessors.push(accessor);
@@ -160,7 +162,11 @@ impl ServiceTokens {
         permit: &Permit<call::RevokeToken<'_>>,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
-        self.revoke_token(&TokenRef::selected(*permit.target(), permit.caller())?, audit).await
+        let token = TokenRef::selected(*permit.target(), permit.caller())?;
+        if !matches!(token, TokenRef::Accessor(_)) {
+            self.refuse_batch(&token, batch::REVOKE)?;
+        }
+        self.revoke_token(&token, audit).await
     }
 
     /// Revokes the caller's web UI session. Signing out needs no capability.

@@ -40,20 +40,29 @@ struct PolicyResponse<'a> {
     policy: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rules: Option<&'a str>,
+    #[serde(rename = "allow_slashes_in_identity_templates", skip_serializing_if = "Option::is_none")]
+    allows_slashes: Option<bool>,
 }
 
 pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(ReadPolicy(policy_path(matched, call)?))?;
     let name = &permit.target().name;
     let Some(text) = api.policies.read(&permit)? else { return Ok(Reply::not_found()) };
-    Ok(Reply::json(&PolicyResponse { name: name.as_str(), policy: Some(&text), rules: None }))
+    let allows_slashes = api.policies.allows_slashes(&permit)?.then_some(true);
+    Ok(Reply::json(&PolicyResponse { name: name.as_str(), policy: Some(&text), rules: None, allows_slashes }))
 }
 
 pub(crate) async fn read_legacy(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(ReadPolicy(policy_path(matched, call)?))?;
     let name = &permit.target().name;
     let Some(text) = api.policies.read(&permit)? else { return Ok(Reply::not_found()) };
-    Ok(Reply::flattened(&PolicyResponse { name: name.as_str(), policy: None, rules: Some(&text) }))
+    let allows_slashes = api.policies.allows_slashes(&permit)?.then_some(true);
+    Ok(Reply::flattened(&PolicyResponse {
+        name: name.as_str(),
+        policy: None,
+        rules: Some(&text),
+        allows_slashes,
+    }))
 }
 
 pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -67,7 +76,10 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         call.audit.set_success_status(200);
     }
     let expected = fields.text("expected_sha256")?;
-    api.policies.write(&permit, (&text, expected.as_deref()), warning.is_some(), &mut call.audit).await?;
+    let allows_slashes = fields.flag("allow_slashes_in_identity_templates")?;
+    api.policies
+        .write(&permit, (&text, expected.as_deref()), allows_slashes, warning.is_some(), &mut call.audit)
+        .await?;
     Ok(Reply::no_content().with_warnings(warning.map(str::to_owned)))
 }
 

@@ -2,7 +2,7 @@
 
 use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::service_tokens::{IssuedServiceToken, TokenRef, TokenRequest};
-use hyperion_vault_core::auth::AuthName;
+use hyperion_vault_core::auth::{AuthName, TokenType};
 use hyperion_vault_core::policy::call::{
     CreateToken, ListAccessors, RenewToken, RevokeOrphan, RevokeToken, TokenKind, TokenSelector,
 };
@@ -91,7 +91,7 @@ pub(crate) async fn create(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let fields = Fields::parse(&body)?;
     let request = request(&fields)?;
     // If a misspelled `policies` were ignored, the token would inherit all of its parent's policies.
-    let ignored = unknown_fields::check(&fields, &["entity_alias", "token_type"])?;
+    let ignored = unknown_fields::check(&fields, &["token_type"])?;
     let issued = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
     let IssuedServiceToken { token, row, warnings } = issued;
     let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);
@@ -111,8 +111,9 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     if fields.text("id")?.is_some_and(|id| !id.is_empty()) {
         return Err(invalid("custom token IDs are not supported; omit id"));
     }
-    if fields.text("type")?.is_some_and(|kind| !["", "service", "default"].contains(&kind.as_str())) {
-        return Err(invalid("only service tokens are supported"));
+    let kind = fields.text("type")?.unwrap_or_default();
+    if !["", "batch", "default", "service"].contains(&kind.as_str()) {
+        return Err(invalid("type must be service or batch"));
     }
     let uses = fields.number("num_uses")?;
     let uses = uses.map(|uses| u64::try_from(uses).map_err(|_| invalid("number of uses cannot be negative")));
@@ -120,6 +121,7 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     Ok(TokenRequest {
         policies: fields.strings("policies")?.unwrap_or_default(),
         roles: fields.strings("roles")?.unwrap_or_default(),
+        entity_alias: fields.text("entity_alias")?.filter(|name| !name.is_empty()),
         no_default_policy: fields.flag("no_default_policy")?.unwrap_or_default(),
         no_parent: fields.flag("no_parent")?.unwrap_or_default(),
         limits: RequestedLimits {
@@ -129,6 +131,7 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
             period: fields.seconds("period")?,
             uses_max: uses.transpose()?,
         },
+        token_type: TokenType::parse(&kind),
         is_renewable: fields.flag("renewable")?,
         display_name: fields.text("display_name")?.unwrap_or_default(),
         metadata: fields.string_map("meta")?.unwrap_or_default(),

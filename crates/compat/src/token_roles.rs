@@ -3,7 +3,7 @@
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::TOKEN_MOUNT;
-use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings};
+use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings, TokenType};
 use hyperion_vault_core::permissions::parse_roles;
 use hyperion_vault_core::policy::call::{DeleteSetting, ListSettings, ReadSetting};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
@@ -22,7 +22,7 @@ use crate::{inert, unknown_fields};
 /// Fields that clients send but that are ignored with a warning. A token's TTL and policies come from the request that
 /// creates it.
 const IGNORED_FIELDS: [&str; 3] = ["token_max_ttl", "token_policies", "token_ttl"];
-/// A token always inherits its entity.
+/// Releases stored this list without applying it. It is read back from there, and takes effect when it is written.
 const INERT: &inert::Table = &[("allowed_entity_aliases", inert::Kind::List)];
 
 #[derive(Serialize)]
@@ -145,6 +145,9 @@ fn apply_fields(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, A
     if let Some(names) = fields.strings("allowed_roles").map_err(invalid_field)? {
         role.token.roles = parse_roles(&names)?;
     }
+    if let Some(patterns) = fields.strings("allowed_entity_aliases").map_err(invalid_field)? {
+        role.entity_aliases = alias_patterns(&patterns)?;
+    }
     role.is_orphan = fields.flag("orphan").map_err(invalid_field)?.unwrap_or(role.is_orphan);
     role.is_renewable = fields.flag("renewable").map_err(invalid_field)?.unwrap_or(role.is_renewable);
     if let Some(text) = fields.text("path_suffix").map_err(invalid_field)? {
@@ -168,6 +171,7 @@ fn apply_fields(mut role: TokenRole, fields: &Fields<'_>) -> Result<TokenRole, A
     }
     if let Some(text) = fields.text("token_type").map_err(invalid_field)? {
         role.token.token_type = short_text("token_type", &text)?;
+        role.token.inert = TokenType::marker(&text).apply(role.token.inert);
     }
     let legacy = fields.strings("bound_cidrs").map_err(invalid_field)?;
     if let Some(addresses) = fields.strings("token_bound_cidrs").map_err(invalid_field)?.or(legacy) {
@@ -181,6 +185,13 @@ fn policy_names(names: &[String]) -> Result<PolicyNames, AppError> {
     let names = names.collect::<Result<Vec<_>, _>>();
     let names = names.map_err(|error| AppError::Invalid(format!("policy name {error}")))?;
     PolicyNames::new(names).map_err(|error| AppError::Invalid(format!("a role {error}")))
+}
+
+fn alias_patterns(patterns: &[String]) -> Result<Option<Vec<TokenText>>, AppError> {
+    let parse =
+        |text: &String| short_text("allowed_entity_aliases", &text.trim().to_ascii_lowercase()).transpose();
+    let patterns: Vec<_> = patterns.iter().filter_map(parse).collect::<Result<_, _>>()?;
+    Ok((!patterns.is_empty()).then_some(patterns))
 }
 
 fn short_text(field: &str, text: &str) -> Result<Option<TokenText>, AppError> {

@@ -25,6 +25,7 @@ const ROLE_PREFIX: &str = "role/";
 
 pub(crate) struct TokenView {
     pub accessor: String,
+    kind: &'static str,
     policies: Vec<String>,
     entity_id: String,
     identity_policies: Vec<String>,
@@ -68,6 +69,7 @@ impl TokenView {
         }
         TokenView {
             accessor: token.name.to_string(),
+            kind: SERVICE,
             policies,
             entity_id: String::new(),
             identity_policies: Vec::new(),
@@ -92,7 +94,8 @@ impl TokenView {
         let TokenGrant { metadata, .. } = &token.grant;
         let entries = metadata.iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
         TokenView {
-            accessor: token.grant.accessor.to_string(),
+            accessor: if token.grant.is_batch() { String::new() } else { token.grant.accessor.to_string() },
+            kind: if token.grant.is_batch() { "batch" } else { SERVICE },
             policies: as_policies(token.grant.policies.as_slice(), &token.grant.roles),
             entity_id: token.grant.entity.map(|id| id.to_string()).unwrap_or_default(),
             identity_policies: Vec::new(),
@@ -116,6 +119,7 @@ impl TokenView {
     pub(crate) fn from_wrapping(token: OneTimeInfo) -> TokenView {
         TokenView {
             accessor: token.accessor.to_string(),
+            kind: SERVICE,
             policies: vec![RESPONSE_WRAPPING.to_owned()],
             entity_id: String::new(),
             identity_policies: Vec::new(),
@@ -175,7 +179,7 @@ impl TokenView {
             renewable: self.is_renewable,
             role: self.role.as_deref(),
             ttl: self.ttl(now),
-            kind: SERVICE,
+            kind: self.kind,
         })
     }
 
@@ -193,7 +197,7 @@ impl TokenView {
             policies: &self.all_policies(),
             renewable: self.is_renewable,
             token_policies: &self.policies,
-            token_type: SERVICE,
+            token_type: self.kind,
         })
     }
 }

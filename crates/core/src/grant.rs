@@ -91,10 +91,13 @@ pub(crate) fn token_mac_input(
     input.0
 }
 
-pub(crate) fn policy_mac_input(name: &PolicyName, text: &str) -> Vec<u8> {
+pub(crate) fn policy_mac_input(name: &PolicyName, text: &str, allows_slashes: Option<bool>) -> Vec<u8> {
     let mut input = MacInput::with_label(POLICY_LABEL);
     input.add(name.as_str().as_bytes());
     input.add(text.as_bytes());
+    if allows_slashes == Some(true) {
+        input.add(b"allows slashes");
+    }
     input.0
 }
 

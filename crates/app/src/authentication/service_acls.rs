@@ -192,7 +192,7 @@ impl Sources {
                     let Some(policy) = Policy::parse(&stored.text).ok().filter(|_| is_authentic) else {
                         return Ok(None);
                     };
-                    policies.push(policy);
+                    policies.push(policy.allowing_slashes(stored.allows_slashes == Some(true)));
                 }
                 None if name.is_default() => policies.push(Policy::built_in_default()),
                 // A missing policy grants nothing.

@@ -20,6 +20,8 @@ use crate::error::AppError;
 pub struct AliasInput {
     /// Selects the alias if the path doesn't.
     pub id: Option<String>,
+    /// The ID of a new alias. Needs `sudo`, because a reused ID takes over the templated paths of the old one.
+    pub import_id: Option<String>,
     pub name: Option<String>,
     pub mount: Option<AuthMount>,
     /// The ID of the entity or group. A new alias without one gets a new owner.
@@ -58,11 +60,22 @@ impl Identities {
         input: &AliasInput,
         audit: &mut AuditContext,
     ) -> Result<WrittenAlias, AppError> {
+        if input.import_id.is_some() && !permit.has_sudo() {
+            return Err(AppError::Denied { message: "permission denied: import_id requires sudo" });
+        }
         let kind = permit.target().kind;
         let id = if let Selector::Id(id) = &permit.target().selector { Some(id) } else { input.id.as_ref() };
         self.commit(permit.caller(), audit, |draft| {
             let (source, old) = find_alias(draft, kind, id, input)?.unzip();
-            let blank = || Alias::new(draft.new_id(), TokenText::default(), AliasName::default(), draft.now);
+            let imported = imported_id(draft, kind, input, old.as_ref())?;
+            let blank = || {
+                Alias::new(
+                    imported.unwrap_or_else(|| draft.new_id()),
+                    TokenText::default(),
+                    AliasName::default(),
+                    draft.now,
+                )
+            };
             let mut alias = old.clone().unwrap_or_else(blank);
             input.apply(&mut alias)?;
             let target = match &input.owner {
@@ -125,6 +138,23 @@ impl Identities {
             }
         })
         .await
+    }
+}
+
+fn imported_id(
+    draft: &Draft<'_>,
+    kind: IdentityKind,
+    input: &AliasInput,
+    old: Option<&Alias>,
+) -> Result<Option<IdentityId>, AppError> {
+    let Some(text) = &input.import_id else { return Ok(None) };
+    let id = IdentityId::parse(text).ok_or_else(|| invalid("import_id must be a UUID in lower case"))?;
+    match old {
+        Some(old) if old.id != id => Err(invalid("the alias already exists with an ID other than import_id")),
+        None if draft.reader.alias_owner(kind, text)?.is_some() => {
+            Err(invalid("another alias has this import_id"))
+        }
+        _ => Ok(Some(id)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::TokenRole;
+use hyperion_vault_core::auth::TokenType;
 use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::Permit;
@@ -16,7 +17,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
 
-use super::{IssuedServiceToken, ServiceTokens, capped_warning};
+use super::{IssuedServiceToken, ServiceTokens, capped_warning, entity_alias};
 use crate::auth_settings::auth_name;
 use crate::authentication::ServiceAcls;
 use crate::error::AppError;
@@ -36,11 +37,14 @@ pub struct TokenRequest {
     /// If this and `roles` are empty, the token gets what the token role allows, or else what its parent has.
     pub policies: Vec<String>,
     pub roles: Vec<String>,
+    /// Gives the token the entity with this alias at the token mount, if the token role allows it.
+    pub entity_alias: Option<String>,
     pub no_default_policy: bool,
     /// Needs `sudo`. Ignored with a role, which decides this itself.
     pub no_parent: bool,
     pub limits: RequestedLimits,
     pub is_renewable: Option<bool>,
+    pub token_type: Option<TokenType>,
     pub display_name: String,
     pub metadata: Vec<(String, String)>,
 }
@@ -99,6 +103,7 @@ impl ServiceTokens {
         if !request.roles.is_empty() {
             check_constraints(permit)?;
         }
+        super::batch::refuse(parent, "create more tokens")?;
         let needs_sudo = request.limits.period > Some(Seconds::ZERO)
             || (request.no_parent && !matches!(issuer.kind, TokenKind::Role(_)));
         if needs_sudo && !issuer.has_sudo {
@@ -135,6 +140,8 @@ impl ServiceTokens {
     ) -> Result<IssuedServiceToken, AppError> {
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let (grant, warning) = self.grant(issuer, request, TokenFingerprint::of(token.as_bytes()))?;
+        let kind = TokenType::of_creation(&self.role_for(issuer.kind, request)?, request.token_type);
+        let grant = self.with_type(grant, kind, request.limits).await?;
         if issuer.path != SESSION_PATH {
             // Offboarding finds a person's orphan tokens through this.
             audit.set_name(&grant.accessor.to_string());
@@ -146,8 +153,14 @@ impl ServiceTokens {
             }
         }
         let charge = self.charge(issuer, &grant)?;
-        let command = Command::IssueServiceToken(signed_issue(&self.replica, &self.grants, grant, charge)?);
-        match self.replica.change(command, audit).await {
+        let alias = entity_alias::requested(&self.role_for(issuer.kind, request)?, request, &mut warnings)?;
+        let issued = if let Some(alias) = alias {
+            Box::pin(self.issue_for_alias(alias, (grant, charge), audit)).await
+        } else {
+            let issue = signed_issue(&self.replica, &self.grants, grant, charge)?;
+            self.replica.change(Command::IssueServiceToken(issue), audit).await
+        };
+        match issued {
             Ok(Effect::ServiceToken(row)) => Ok(IssuedServiceToken { token, row: *row, warnings }),
             Ok(_) => Err(AppError::internal("unexpected result from token command")),
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {

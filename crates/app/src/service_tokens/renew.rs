@@ -36,6 +36,7 @@ impl ServiceTokens {
     ) -> Result<(ServiceToken, Option<String>), AppError> {
         let bearer = self.find(&TokenRef::selected(*permit.target(), permit.caller())?)?;
         let bearer = bearer.ok_or_else(|| AppError::Invalid("token not found".to_owned()))?;
+        super::batch::refuse(&bearer, "be renewed")?;
         let now = self.now()?;
         // The token that restored a backup without its auth method stays valid for a while, but can't be renewed.
         let has_source = login_source_exists(&*self.replica.view(), &bearer, now)?;

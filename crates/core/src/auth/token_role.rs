@@ -26,6 +26,10 @@ pub struct TokenRole {
     pub path_suffix: Option<TokenText>,
     #[n(7)]
     pub token: TokenSettings,
+    /// Patterns, in lower case, for the aliases whose entity a token may take. Never empty. A list that a release
+    /// stored among the inert fields has no effect.
+    #[n(8)]
+    pub entity_aliases: Option<Vec<TokenText>>,
 }
 
 impl TokenRole {

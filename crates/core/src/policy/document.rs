@@ -154,6 +154,17 @@ impl Policy {
         }
     }
 
+    /// Sets whether the value of an [issuer's claim](Placeholder::is_issuer_claim) may fill several path segments.
+    #[must_use]
+    pub fn allowing_slashes(mut self, is_allowed: bool) -> Policy {
+        for (path, _) in &mut self.rules {
+            if let PathSource::Template(template) = path {
+                template.allows_slashes = is_allowed;
+            }
+        }
+        self
+    }
+
     /// Whether a rule has `deny` or no capabilities.
     #[must_use]
     pub fn has_denials(&self) -> bool {
@@ -186,6 +197,12 @@ impl Policy {
         self.rules
             .iter()
             .any(|(path, granted)| matches!(path, PathSource::Template(_)) && granted.capabilities.denies())
+    }
+
+    /// Whether the text has the words of event subscriptions, which builds below feature level 14 reject.
+    #[must_use]
+    pub fn mentions_events(&self) -> bool {
+        ["\"subscribe\"", "subscribe_event_types"].iter().any(|word| self.text.contains(word))
     }
 
     /// Whether builds below level [`IDENTITY_SINCE`](crate::state::IDENTITY_SINCE) would reject the policy.

@@ -18,7 +18,7 @@ use super::parameters::ParameterRules;
 use super::template::PathSource;
 
 /// Rule keys of Vault or OpenBao that are not supported.
-const UNENFORCEABLE_KEYS: [&str; 8] = [
+const UNENFORCEABLE_KEYS: [&str; 7] = [
     "control_group",
     "expiration",
     "list_scan_response_keys_filter_path",
@@ -26,10 +26,9 @@ const UNENFORCEABLE_KEYS: [&str; 8] = [
     "mfa_methods",
     "min_wrapping_ttl",
     "pagination_limit",
-    "subscribe_event_types",
 ];
 /// Capabilities of Vault or OpenBao that are not supported.
-const UNENFORCEABLE_CAPABILITIES: [&str; 3] = ["recover", "scan", "subscribe"];
+const UNENFORCEABLE_CAPABILITIES: [&str; 2] = ["recover", "scan"];
 
 /// The capabilities granted by the legacy `policy = "…"` syntax.
 const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {
@@ -154,6 +153,7 @@ impl Parser<'_> {
         match key.as_str() {
             "capabilities" => self.capabilities(),
             "policy" => self.legacy_policy(),
+            "subscribe_event_types" => self.parameter_names(&mut Default::default()).map(nothing),
             "comment" => self.value().map(nothing),
             "allowed_parameters" => self.value_lists(&mut constraints.allowed).map(nothing),
             "denied_parameters" => self.value_lists(&mut constraints.denied).map(nothing),
@@ -174,8 +174,11 @@ impl Parser<'_> {
             let unknown = || {
                 unenforceable(&UNENFORCEABLE_CAPABILITIES, &name).unwrap_or(PolicyFault::UnknownCapability)
             };
-            let capability = Capability::parse(&name).ok_or_else(|| error_at(line, unknown()))?;
-            granted = granted.union(capability.into());
+            // There are no events to subscribe to, so this grants nothing.
+            if name != "subscribe" {
+                let capability = Capability::parse(&name).ok_or_else(|| error_at(line, unknown()))?;
+                granted = granted.union(capability.into());
+            }
             if !self.accept(',')? && self.token != Token::Punctuation(']') {
                 return Err(self.expected("`,` or `]`"));
             }

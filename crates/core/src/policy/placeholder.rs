@@ -4,6 +4,9 @@ use std::fmt;
 
 use crate::identity::{Alias, Identity, IdentityId, ResolvedEntity};
 
+/// No template accepts this. Unlike a missing value, it widens a `deny` over any number of segments.
+const REFUSED_VALUE: &str = "*";
+
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Placeholder {
     subject: Subject,
@@ -62,6 +65,18 @@ impl Placeholder {
         }
     }
 
+    /// Whether a JWT issuer, a Kubernetes cluster or a CA sets the value. For a mount that is named by its path, only
+    /// [`Placeholder::value`] can tell, so this assumes that it does.
+    #[must_use]
+    pub fn is_issuer_claim(&self) -> bool {
+        matches!(self.field, Field::Name | Field::Metadata(_))
+            && match &self.subject {
+                Subject::AliasByAccessor(accessor) => has_issuer(accessor),
+                Subject::AliasByMount(_) => true,
+                Subject::Entity | Subject::GroupById(_) | Subject::GroupByName(_) => false,
+            }
+    }
+
     #[must_use]
     pub fn is_of_group(&self) -> bool {
         matches!(self.subject, Subject::GroupById(_) | Subject::GroupByName(_))
@@ -75,7 +90,14 @@ impl Placeholder {
         let value = match &self.subject {
             Subject::Entity => self.field.of_identity(entity),
             Subject::AliasByAccessor(accessor) => self.field.of_alias(entity.alias_at(accessor)?),
-            Subject::AliasByMount(_) => self.field.of_alias(entity.alias_at(mount_accessor?)?),
+            Subject::AliasByMount(_) => {
+                let value = self.field.of_alias(entity.alias_at(mount_accessor?)?)?;
+                Some(if value.contains('/') && !has_issuer(mount_accessor?) {
+                    REFUSED_VALUE.to_owned()
+                } else {
+                    value
+                })
+            }
             Subject::GroupById(id) => {
                 self.field.of_identity(groups.iter().find(|group| Some(group.id) == *id)?)
             }
@@ -145,4 +167,9 @@ fn split_field(text: &str) -> Option<(&str, Field)> {
 fn is_accessor(text: &str) -> bool {
     let suffix = text.strip_prefix("auth_").and_then(|rest| rest.rsplit_once('_')).map(|(_, suffix)| suffix);
     suffix.is_some_and(|suffix| suffix.len() == 8 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// Elsewhere, a client may choose its own alias metadata, as the creator of a secret ID does.
+fn has_issuer(accessor: &str) -> bool {
+    matches!(accessor.rsplit_once('_'), Some(("auth_cert" | "auth_jwt" | "auth_kubernetes" | "auth_oidc", _)))
 }

@@ -1,6 +1,7 @@
 //! Rule paths that contain placeholders.
 //!
-//! A value is always literal text within one segment. If a value is missing or can't be that, a rule that grants is
+//! A value is literal text within one segment, unless the policy allows slashes in an issuer's claims.
+//! If a value is missing or can't be that, a rule that grants is
 //! dropped, and a rule that denies covers every path that it could have meant.
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub(super) struct Template {
     end: Box<str>,
     /// Everything below the last folder before the first placeholder.
     enclosing: RulePath,
+    pub allows_slashes: bool,
 }
 
 /// Stands for a missing value. No rule or value contains a control character.
@@ -83,13 +85,25 @@ impl PathSource {
         }
         RulePath::parse(&(sample + rest))?;
         let enclosing = RulePath::parse(&format!("{}*", head.trim_end_matches(|char| char != '/')))?;
-        Ok(PathSource::Template(Template { parts, end: rest.into(), enclosing }))
+        Ok(PathSource::Template(Template { parts, end: rest.into(), enclosing, allows_slashes: false }))
     }
 }
 
 impl Template {
     pub(super) fn placeholders(&self) -> impl Iterator<Item = &Placeholder> {
         self.parts.iter().map(|(_, placeholder)| placeholder)
+    }
+
+    fn spans_segments(&self, placeholder: &Placeholder) -> bool {
+        self.allows_slashes && placeholder.is_issuer_claim()
+    }
+
+    fn accepts(&self, placeholder: &Placeholder, value: &str) -> bool {
+        let is_path = || {
+            self.spans_segments(placeholder)
+                && value.split('/').all(|segment| !matches!(segment, "" | "." | ".." | "+"))
+        };
+        value != "+" && !value.contains('*') && (!value.contains('/') || is_path())
     }
 
     /// Searches for values with which the parts from `index` on match `path`, and adds them to `values`.
@@ -112,12 +126,13 @@ impl Template {
                 .strip_prefix(value)
                 .is_some_and(|rest| self.bind(index + 1, rest, values, steps_left));
         }
-        let segment_bytes = path.find('/').unwrap_or(path.len());
+        let segment_bytes =
+            path.find('/').filter(|_| !self.spans_segments(placeholder)).unwrap_or(path.len());
         for (value, rest) in (1..=segment_bytes).rev().filter_map(|end| path.split_at_checked(end)) {
             let Some(left) = steps_left.checked_sub(1) else { break };
             *steps_left = left;
             values.insert(placeholder, value);
-            if self.bind(index + 1, rest, values, steps_left) {
+            if self.accepts(placeholder, value) && self.bind(index + 1, rest, values, steps_left) {
                 return true;
             }
         }
@@ -131,10 +146,11 @@ impl Template {
         for (before, placeholder) in &self.parts {
             path.push_str(before);
             match values.get(placeholder) {
-                Some(value) if *value == "+" || value.contains(['/', '*']) => {
+                Some(value) if !self.accepts(placeholder, value) => {
                     return Err(self.enclosing.clone());
                 }
                 Some(value) => path.push_str(value),
+                None if self.spans_segments(placeholder) => return Err(self.enclosing.clone()),
                 None => path.push(MISSING),
             }
         }

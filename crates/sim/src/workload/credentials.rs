@@ -80,7 +80,7 @@ impl Credential {
             (format!("credential-{}", client.tick()), matches!(kind, Kind::SingleUseToken | Kind::Share));
         let request = match kind {
             Kind::NamedToken | Kind::OwnedToken => Request::new("token issue", "POST /v1/tokens", &[201])
-                .json(json!({"name": name, "role": "admin"})),
+                .json(json!({"name": name, "role": "admin", "policies": Vec::from_iter((kind == Kind::OwnedToken).then_some("default"))})),
             Kind::Share => Request::new("share create", "POST /v1/shares", &[201])
                 .json(json!({"value": name, "expires_in_secs": 86_400})),
             _ => Request::new("token issue", "POST /v1/auth/token/create", &[200])

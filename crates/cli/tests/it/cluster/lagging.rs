@@ -120,6 +120,7 @@ async fn new_tokens_secrets_and_permissions_work_at_once() {
     pair.put("new").await;
     pair.at_leader("POST secrets", json!({"name": "plain", "kind": "manual", "value": "v"})).await;
     let ([new, _], [single_use, _]) = (pair.token("app", 0).await, pair.token("app", 1).await);
+    pair.policy("recent", &["read"]).await;
     expect(pair.at_follower(ADMIN, "GET secrets/new?consistency=local", Value::Null), 404).await;
     let page = pair.cluster.request(pair.follower, Method::GET, "/ui/secrets/new");
     let responses = pair
@@ -132,6 +133,7 @@ async fn new_tokens_secrets_and_permissions_work_at_once() {
             (pair.at_follower(&new, "GET secret/data/old", Value::Null), 200),
             (pair.at_follower(&single_use, "GET secret/data/old", Value::Null), 200),
             (pair.at_follower(&widened, "GET secret/data/old", Value::Null), 200),
+            (pair.at_follower(ADMIN, "POST tokens", json!({"name": "t", "policies": ["recent"]})), 201),
             (
                 pair.at_follower(
                     &widened,

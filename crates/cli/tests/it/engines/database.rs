@@ -1,6 +1,7 @@
 //! The database engine in a real server: tokens, the rotation worker and restores.
 
 mod faults;
+mod safety;
 
 use std::time::Duration;
 
@@ -51,6 +52,13 @@ async fn revoking_a_token_removes_its_account_and_sessions() {
     let role = json!({"db_name": "pg", "creation_statements": r#"CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'"#});
     send(&vault, ADMIN, "POST db/roles/app", role, 204).await;
     let token = token_with(&vault, "app", &[("db/creds/app", "read")]).await;
+    let rule = json!({"action": "read", "path": "/db/creds/app"});
+    vault
+        .expect(reqwest::Method::POST, "/v1/roles", json!({"name": "app", "path_permissions": [rule]}), 201)
+        .await;
+    let by_role = crate::callers::issue_token(&vault, json!({"name": "app", "role": "app"})).await;
+    send(&vault, &by_role, "GET db/creds/app", NONE, 200).await;
+    send(&vault, &by_role, "GET db/config/pg", NONE, 403).await;
     send(&vault, &token, "GET db/config/pg", NONE, 403).await;
     let issued = send(&vault, &token, "GET db/creds/app", NONE, 200).await["data"].take();
     let (username, password) = (issued["username"].as_str().unwrap(), issued["password"].as_str().unwrap());

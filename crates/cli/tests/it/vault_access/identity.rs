@@ -1,5 +1,7 @@
 //! Entities and groups, as the tokens of logins experience them.
 
+mod claims_and_aliases;
+
 use futures::future::join_all;
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -12,6 +12,7 @@ mod mounts;
 mod one_time;
 mod policies;
 mod quotas;
+mod sealed;
 mod service_tokens;
 mod usage;
 
@@ -213,6 +214,7 @@ fn grant(accessor: Accessor) -> TokenGrant {
         token_role: None,
         groups: None,
         unmapped_groups: None,
+        batch: None,
         sealed: None,
         entity: None,
         max_ttl: None,

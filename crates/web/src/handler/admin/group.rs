@@ -6,7 +6,7 @@ use hyperion_vault_app::identity::{AliasInput, IdentityDetails, IdentityInput};
 use hyperion_vault_app::replica::request;
 use hyperion_vault_app::revision;
 use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_core::auth::AuthKind;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
 use hyperion_vault_pipeline::Call;
@@ -68,7 +68,9 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     let roles = |chosen| Input::choices("roles", "Roles", &offered, chosen);
     if name.is_empty() {
         let methods = ui.auth_methods.logins()?;
-        let methods = methods.iter().filter(|named| named.mount.method == AuthMethod::Jwt);
+        let methods = methods
+            .iter()
+            .filter(|named| ui.logins.declaration(named.mount.method).route_for(AuthKind::Group).is_some());
         let sources: Vec<_> = [("", "This page")]
             .into_iter()
             .chain(methods.map(|named| (&*named.name, &*named.name)))

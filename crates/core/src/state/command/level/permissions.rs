@@ -11,8 +11,9 @@ pub(super) fn are_extended(command: &Command) -> bool {
         Command::SetRules(command) => has_full_path(&command.rules),
         Command::IssueToken(command) => command.permissions.single_role().is_none(),
         Command::IssueMarkedToken(command) => command.issue.permissions.single_role().is_none(),
-        Command::PutAuthSetting(command) => has_allowed_roles(&command.setting),
+        Command::PutAuthSetting(command) => is_extended_token_role(&command.setting),
         Command::ChangeIdentities(command) => command.new.iter().any(|new| new.identity.roles.is_some()),
+        Command::PutPolicy(command) => command.allows_slashes.is_some(),
         Command::StageRecords(command) => command.records.iter().any(is_extended_record),
         _ => false,
     }
@@ -23,8 +24,9 @@ fn is_extended_record(record: &ContentRecord) -> bool {
         ContentRecord::Role(role) => has_full_path(&role.rules),
         ContentRecord::Token(token) => token.permissions.single_role().is_none(),
         ContentRecord::Access(record) => match &**record {
+            AccessRecord::Policy(stored) => stored.allows_slashes.is_some(),
             AccessRecord::Identity(stored) => stored.identity.roles.is_some(),
-            AccessRecord::AuthSetting(stored) => has_allowed_roles(&stored.setting),
+            AccessRecord::AuthSetting(stored) => is_extended_token_role(&stored.setting),
             _ => false,
         },
         _ => false,
@@ -35,6 +37,6 @@ fn has_full_path(rules: &[Rule]) -> bool {
     rules.iter().any(|rule| rule.path.is_full())
 }
 
-fn has_allowed_roles(setting: &AuthSetting) -> bool {
-    matches!(setting, AuthSetting::TokenRole(role) if !role.token.roles.is_empty())
+fn is_extended_token_role(setting: &AuthSetting) -> bool {
+    matches!(setting, AuthSetting::TokenRole(role) if !role.token.roles.is_empty() || role.entity_aliases.is_some())
 }
