@@ -5,10 +5,10 @@ from typing import Any
 
 from .step import HOUR_SECS, Exchange, Object, Response, Step
 
-# These describe the server itself, or an auth method of which only the access rules are tested.
+# These describe the server itself, or settings that are tested through their logins.
 STATUS_ONLY = re.compile(
     r"sys/(health|seal-status|unseal|leader|mounts|internal/ui/mounts|audit)"
-    r"|auth/token/accessors|auth/(jwt|kubernetes|cert)/.*"
+    r"|auth/token/accessors|auth/(jwt|kubernetes|cert)/(?!login$).*"
 )
 # Identifiers and descriptions that each server chooses itself, and OpenBao's fields for features that the vault lacks.
 IGNORED = frozenset(

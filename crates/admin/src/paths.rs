@@ -13,8 +13,9 @@ const MANAGEMENT_ROOTS: [&str; 3] = ["auth", "identity", "sys"];
 /// Stores its whole body under a wrapping token.
 const WRAP: &str = "sys/wrapping/wrap";
 /// The credentials that management routes take.
-const SECRET_FIELDS: [&str; 14] = [
+const SECRET_FIELDS: [&str; 15] = [
     "bindpass",
+    "client_pem",
     "client_secret",
     "client_token",
     "code",

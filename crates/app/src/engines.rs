@@ -2,6 +2,7 @@
 //!
 //! Start with `engines/dispatch.rs`. `engines/store.rs` encrypts and replicates the rows.
 
+mod account_registry;
 mod blocking;
 mod dispatch;
 mod eviction;

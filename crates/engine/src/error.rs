@@ -17,6 +17,9 @@ pub enum EngineError {
     /// An external system is unreachable or returned an error. The client sees the message.
     #[error("{0}")]
     External(String),
+    /// Like `External`, but the system works and the cause lies with one lease, so the others need not wait.
+    #[error("{0}")]
+    Unfinished(String),
     /// The host lacks a quorum, the KMS or the audit log. A commit that fails with this may still take effect.
     #[error("{0}")]
     Unavailable(String),

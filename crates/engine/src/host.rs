@@ -6,8 +6,10 @@ use async_trait::async_trait;
 use hyperion_vault_core::policy::PasswordPolicy;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
 
+use crate::account_use::AccountUse;
 use crate::error::EngineError;
 use crate::lease::{Lease, LeaseLimits, NewLease};
 use crate::storage::{Revision, Row, Table, Transaction};
@@ -72,6 +74,15 @@ pub trait Host: Send + Sync {
     /// If the handler then succeeds, the host confirms the lease and adds it to the response. If the handler or the
     /// node fails, the lease is revoked after [`LEASE_SETUP_MAX`](crate::LEASE_SETUP_MAX). A request can begin one lease.
     async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError>;
+
+    /// Keeps the request's lease from being confirmed. It is removed if the engine has revoked its credential, and
+    /// otherwise stays pending until the host revokes it.
+    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError>;
+
+    /// Returns the secrets, and the items of other mounts, that depend on the password of `account`.
+    async fn other_account_uses(&self, _account: &DatabaseAccount) -> Result<Vec<AccountUse>, EngineError> {
+        Ok(Vec::new())
+    }
 
     /// Returns whether a lease of this mount refers to `resource`.
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError>;

@@ -4,6 +4,7 @@
 //! authorizes and audits each request. It also encrypts, authenticates, replicates and backs up the rows, and schedules
 //! deadlines and leases. Engine code never runs while a log entry is applied.
 
+mod account_use;
 pub mod duration;
 mod error;
 mod field;
@@ -23,8 +24,10 @@ mod storage;
 
 use async_trait::async_trait;
 use hyperion_vault_core::state::ENGINES_SINCE;
+use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
 
+pub use account_use::AccountUse;
 pub use error::EngineError;
 pub use field::{Field, FieldKind, Prominence, heading};
 pub use host::{Host, MountInfo, offload};
@@ -91,6 +94,21 @@ pub trait Engine: Send + Sync + 'static {
     /// the renewal, for example because the role was deleted.
     fn renewal_limits(&self, _: &dyn Host, _lease: &Lease) -> Result<Option<LeaseLimits>, EngineError> {
         Ok(None)
+    }
+
+    /// Whether [`Engine::account_uses`] can return anything. Other engines' mounts are not opened to ask.
+    fn uses_accounts(&self) -> bool {
+        false
+    }
+
+    /// Returns the items of this mount that depend on the password of `account`.
+    fn account_uses(&self, _: &dyn Host, _account: &DatabaseAccount) -> Result<Vec<AccountUse>, EngineError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the name of a lease's account in the outside system.
+    fn lease_username(&self, _lease: &Lease) -> Option<String> {
+        None
     }
 
     /// Extends a credential to `lease.expires_at`. The host commits the new expiry if this succeeds.

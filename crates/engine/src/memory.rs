@@ -175,6 +175,11 @@ impl Host for MemoryHost {
         Ok(lease)
     }
 
+    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError> {
+        self.state.lock().leases.pop_if(|_| is_revoked);
+        Ok(())
+    }
+
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
         Ok(self.state.lock().leases.iter().any(|lease| lease.resource == resource))
     }

@@ -35,6 +35,7 @@ pub enum MediaType {
     Certificate,
     Crl,
     OcspResponse,
+    OpenMetrics,
     PemChain,
     Text,
 }
@@ -46,6 +47,7 @@ impl MediaType {
             MediaType::Certificate => "application/pkix-cert",
             MediaType::Crl => "application/pkix-crl",
             MediaType::OcspResponse => "application/ocsp-response",
+            MediaType::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
             MediaType::PemChain => "application/pem-certificate-chain",
             MediaType::Text => "text/plain; charset=utf-8",
         }

@@ -95,6 +95,14 @@ impl Item {
     pub(crate) fn dependent(path: &str) -> Item {
         Item { path: path.to_owned(), location: None }
     }
+
+    /// Unlike `path`, this tells a secret named `config` from the configuration of its mount.
+    pub(crate) fn key(&self) -> String {
+        let is_namesake =
+            self.location.as_ref().is_some_and(|at| at.destination.ends_with("/metadata/config"));
+        // No path ends with a slash.
+        format!("{}{}", self.path, if is_namesake { "/" } else { "" })
+    }
 }
 
 impl Journal {
@@ -140,14 +148,14 @@ impl Journal {
             } else if !is_complete {
                 return Ok(complete_bytes);
             } else if let Ok(entry) = serde_json::from_slice::<Entry>(&line) {
-                self.entries.insert(entry.item.path.clone(), entry);
+                self.entries.insert(entry.item.key(), entry);
             }
             complete_bytes += line.len() as u64;
         }
     }
 
-    pub(crate) fn get(&self, path: &str) -> Option<&Entry> {
-        self.entries.get(path)
+    pub(crate) fn get(&self, item: &Item) -> Option<&Entry> {
+        self.entries.get(&item.key())
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
@@ -155,9 +163,9 @@ impl Journal {
     }
 
     pub(crate) fn put(&mut self, entry: Entry) -> Result<(), MigrationError> {
-        if self.get(&entry.item.path) != Some(&entry) {
+        if self.get(&entry.item) != Some(&entry) {
             self.append(&entry)?;
-            self.entries.insert(entry.item.path.clone(), entry);
+            self.entries.insert(entry.item.key(), entry);
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use crate::destination::Destination;
 use crate::error::{MigrationError, Step, Stop};
 use crate::journal::{Entry, Fingerprint, Item, Journal};
 use crate::report::{Category, Change, Finding, Kind, Report};
+use crate::rights::Observed;
 use crate::source::Source;
 use crate::{Options, Progress};
 
@@ -23,6 +24,7 @@ pub(crate) struct Run<'a> {
     pub(crate) destination: Destination,
     pub(crate) options: &'a Options,
     progress: &'a dyn Progress,
+    pub(crate) observed: RefCell<Observed>,
     journal: RefCell<Journal>,
     report: RefCell<Report>,
     /// The paths of the items that were found to be up to date, or were written.
@@ -37,7 +39,16 @@ impl<'a> Run<'a> {
         progress: &'a dyn Progress,
     ) -> Run<'a> {
         let (journal, report, finished) = (RefCell::new(journal), RefCell::default(), RefCell::default());
-        Run { source, destination, options, progress, journal, report, finished }
+        Run {
+            source,
+            destination,
+            options,
+            progress,
+            observed: RefCell::default(),
+            journal,
+            report,
+            finished,
+        }
     }
 
     /// Returns `None` if the step produced a finding, which is added to the report.
@@ -77,15 +88,21 @@ impl<'a> Run<'a> {
         self.report.borrow_mut().findings.push(finding);
     }
 
+    /// Whether a request for one of the selected paths was denied or has failed.
+    pub(crate) fn failed_at(&self, is_selected: impl Fn(&str) -> bool) -> bool {
+        let is_failure = |finding: &Finding| matches!(finding.category, Category::Denied | Category::Failed);
+        self.report.borrow().findings.iter().any(|finding| is_failure(finding) && is_selected(&finding.path))
+    }
+
     /// Returns the fingerprint of the item's last copy, unless an unverified write followed it.
     pub(crate) fn verified(&self, item: &Item) -> Option<Fingerprint> {
-        self.journal.borrow().get(&item.path).filter(|entry| entry.pending.is_none())?.copied.clone()
+        self.journal.borrow().get(item).filter(|entry| entry.pending.is_none())?.copied.clone()
     }
 
     /// Allows writing an item that differs from the source, unless the destination has changed since the last copy.
     /// `found` is the item's fingerprint at the destination, if it exists there.
     pub(crate) fn check_unchanged(&self, item: &Item, found: Option<&Fingerprint>) -> Step<()> {
-        let entry = self.journal.borrow().get(&item.path).cloned();
+        let entry = self.journal.borrow().get(item).cloned();
         let (copied, pending) = entry.map(|entry| (entry.copied, entry.pending)).unwrap_or_default();
         match found {
             _ if found == copied.as_ref() => Ok(()),
@@ -102,16 +119,12 @@ impl<'a> Run<'a> {
 
     /// Returns whether an earlier run left the item at the destination with this fingerprint.
     pub(crate) fn has_copied(&self, item: &Item, found: &Fingerprint) -> bool {
-        self.journal.borrow().get(&item.path).is_some_and(|entry| entry.copied.as_ref() == Some(found))
+        self.journal.borrow().get(item).is_some_and(|entry| entry.copied.as_ref() == Some(found))
     }
 
     /// Fails unless the item was selected with `--overwrite`.
     pub(crate) fn conflict(&self, item: &Item, problem: &str) -> Step<()> {
-        let matches = |pattern: &String| match pattern.strip_suffix('*') {
-            Some(prefix) => item.path.starts_with(prefix),
-            None => item.path == *pattern,
-        };
-        match self.options.overwrite.iter().any(matches) {
+        match selects(&self.options.overwrite, &item.path) {
             true => Ok(()),
             false => Err(Category::Conflict.at(&item.path, problem, RESOLVE_CONFLICT).into()),
         }
@@ -135,7 +148,7 @@ impl<'a> Run<'a> {
     }
 
     pub(crate) fn count(&self, item: &Item, kind: Kind, change: Change) {
-        self.finished.borrow_mut().insert(item.path.clone());
+        self.finished.borrow_mut().insert(item.key());
         self.report.borrow_mut().count(kind, change);
     }
 
@@ -143,12 +156,22 @@ impl<'a> Run<'a> {
     pub(crate) fn unfinished(&self) -> Vec<Item> {
         let (journal, finished) = (self.journal.borrow(), self.finished.borrow());
         let written = journal.entries().filter(|entry| entry.copied.is_some() || entry.pending.is_some());
-        written.filter(|entry| !finished.contains(&entry.item.path)).map(|entry| entry.item.clone()).collect()
+        written
+            .filter(|entry| !finished.contains(&entry.item.key()))
+            .map(|entry| entry.item.clone())
+            .collect()
     }
 
     pub(crate) fn into_report(self) -> Report {
         self.report.into_inner().finish(self.options.is_dry_run)
     }
+}
+
+/// Whether a pattern is the path, or a prefix of it followed by `*`.
+pub(crate) fn selects(patterns: &[String], path: &str) -> bool {
+    patterns
+        .iter()
+        .any(|pattern| pattern.strip_suffix('*').map_or(pattern == path, |prefix| path.starts_with(prefix)))
 }
 
 /// The finding for an item that differs from the source when it is read back.

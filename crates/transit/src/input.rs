@@ -104,10 +104,12 @@ impl Versioned {
         let mut parts = rest.splitn(2, |byte| *byte == b':');
         let (version, encoded) = parts.next().zip(parts.next()).ok_or("wrong number of fields")?;
         let version = str::from_utf8(version).ok().and_then(|version| version.parse::<u32>().ok());
+        let joined = || Vec::from_iter(encoded.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n')));
+        let bytes = encoding.decode(encoded.trim_ascii_end()).or_else(|_| encoding.decode(joined()));
         Ok(Versioned {
             // The first releases of Vault numbered versions from 0.
             version: version.ok_or("version number could not be decoded")?.max(1),
-            bytes: encoding.decode(encoded.trim_ascii_end()).map_err(|_| "could not decode base64")?,
+            bytes: bytes.map_err(|_| "could not decode base64")?,
         })
     }
 

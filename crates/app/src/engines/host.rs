@@ -10,10 +10,11 @@ use hyperion_vault_core::policy::{Capability, CapabilitySet, Denied, PasswordPol
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::RowPurpose;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{
-    Effect, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, NewLease, Revision, Row, Table,
-    Transaction,
+    AccountUse, Effect, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, NewLease, Revision, Row,
+    Table, Transaction,
 };
 
 use super::dispatch::Authorized;
@@ -46,6 +47,7 @@ struct State {
     has_committed: bool,
     /// Whether the request has committed a transaction on the row of an upsert, which settles its authorization.
     has_upserted: bool,
+    is_unfinished: bool,
     lease: Option<BegunLease>,
     /// The latest error of the host, and the less specific form in which the engine received it.
     failure: Option<(EngineError, AppError)>,
@@ -68,6 +70,7 @@ impl<'a> MountHost<'a> {
             has_caught_up: false,
             has_committed: false,
             has_upserted: false,
+            is_unfinished: false,
             lease: None,
             failure: None,
         };
@@ -90,6 +93,11 @@ impl<'a> MountHost<'a> {
 
     pub(super) fn has_committed(&self) -> bool {
         self.state().has_committed
+    }
+
+    /// Whether the engine has returned [`EngineError::Unfinished`].
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.state().is_unfinished
     }
 
     pub(super) fn take_begun_lease(&self) -> Option<BegunLease> {
@@ -196,6 +204,10 @@ impl<'a> MountHost<'a> {
             EngineError::Denied => Denied.into(),
             EngineError::Conflict => CommitError::Conflict.into(),
             EngineError::External(message) => AppError::External(message),
+            EngineError::Unfinished(message) => {
+                self.state().is_unfinished = true;
+                AppError::External(message)
+            }
             EngineError::Unavailable(message) => AppError::unavailable(message.clone(), message),
             EngineError::Internal(detail) => AppError::Internal { detail },
         }
@@ -282,6 +294,19 @@ impl Host for MountHost<'_> {
         let lease = begun.lease();
         self.state().lease = Some(begun);
         Ok(lease)
+    }
+
+    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError> {
+        let Some(begun) = self.take_begun_lease().filter(|_| is_revoked) else { return Ok(()) };
+        match self.commit_with(Transaction::default(), vec![begun.removal()]).await {
+            // After a conflict, the worker is revoking the lease.
+            Ok(_) | Err(CommitError::Conflict) => Ok(()),
+            Err(error) => Err(self.commit_error(error)),
+        }
+    }
+
+    async fn other_account_uses(&self, account: &DatabaseAccount) -> Result<Vec<AccountUse>, EngineError> {
+        self.uses_elsewhere(account).await.map_err(|error| self.engine_error(error))
     }
 
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {

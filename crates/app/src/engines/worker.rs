@@ -47,6 +47,8 @@ enum Progress {
     Done,
     /// The lease was revoked, but its credential may yet be created.
     Unsettled,
+    /// The task failed, although its outside system works.
+    Unfinished,
     Failed,
 }
 
@@ -83,24 +85,25 @@ impl Job for EngineWorker {
                 running.push(Box::pin(self.run(task)));
             }
             tokio::select! {
-                biased;
-                () = self.stop.cancelled() => break,
-                () = sleep_until(scan_at) => {
-                    let pause = self.scan_page(&mut scan, &mut schedule).unwrap_or_else(|error| {
-                        tracing::error!(detail = error.detail(), "failed to find due leases: {error}");
-                        ERROR_PAUSE
-                    });
-                    scan_at = Instant::now() + pause;
-                }
-                Some((task, progress)) = next_finished(&mut running) => {
-                    let (now, settled_at) = (Instant::now(), task.added_at + SETUP_WAIT);
-                    match progress {
-                        Progress::Done => schedule.finish(task, true, now),
-                        Progress::Unsettled => schedule.repeat(task, settled_at),
-                        Progress::Failed => schedule.finish(task, false, now),
-                    }
-                }
-            }
+                            biased;
+                            () = self.stop.cancelled() => break,
+                            () = sleep_until(scan_at) => {
+                                let pause = self.scan_page(&mut scan, &mut schedule).unwrap_or_else(|error| {
+                                    tracing::error!(detail = error.detail(), "failed to find due leases: {error}");
+                                    ERROR_PAUSE
+                                });
+                                scan_at = Instant::now() + pause;
+                            }
+                            Some((task, progress)) = next_finished(&mut running) => {
+                                let (now, settled_at) = (Instant::now(), task.added_at + SETUP_WAIT);
+                                match progress {
+                                    Progress::Done => schedule.finish(task, true, now),
+                                    Progress::Unsettled => schedule.repeat(task, settled_at),
+                                    Progress::Unfinished => schedule.postpone(task, now),
+            Progress::Failed => schedule.finish(task, false, now),
+                                }
+                            }
+                        }
         }
         let drain = async { while next_finished(&mut running).await.is_some() {} };
         if timeout(DRAIN_TIMEOUT, drain).await.is_err() {
@@ -155,7 +158,8 @@ impl EngineWorker {
         let log = Arc::clone(&engines.audit_log);
         let mut audit = AuditContext::for_worker(log, engines.request_ids.next(), "engines", action);
         audit.set_name(&item.key);
-        let attempt = AssertUnwindSafe(self.attempt(&task, &mut audit)).catch_unwind();
+        let mut failure = Progress::Failed;
+        let attempt = AssertUnwindSafe(self.attempt(&task, &mut audit, &mut failure)).catch_unwind();
         let error = match timeout(TASK_TIMEOUT, attempt).await {
             Ok(Ok(Ok(progress))) => return (task, progress),
             Ok(Ok(Err(error))) => error,
@@ -168,10 +172,16 @@ impl EngineWorker {
         if let Err(error) = audit.finish(Completion { status: None, outcome }).await {
             tracing::error!("failed to audit scheduled work: {error}");
         }
-        (task, Progress::Failed)
+        (task, failure)
     }
 
-    async fn attempt(&self, task: &Task, audit: &mut AuditContext) -> Result<Progress, AppError> {
+    /// Sets `failure` to what an error means for the schedule.
+    async fn attempt(
+        &self,
+        task: &Task,
+        audit: &mut AuditContext,
+        failure: &mut Progress,
+    ) -> Result<Progress, AppError> {
         let (engines, item) = (&*self.engines, &*task.item);
         let has_waited = task.added_at.elapsed() >= SETUP_WAIT;
         // A deposed leader must not touch an external system.
@@ -186,8 +196,13 @@ impl EngineWorker {
         match item.table {
             table if table != LEASES.id => handle_deadline(&host, item).await.map(|()| Progress::Done),
             _ if engines.is_paused()? => Ok(Progress::Done),
-            _ if host.revoke_if_due(&item.key, has_waited).await? => Ok(Progress::Done),
-            _ => Ok(Progress::Unsettled),
+            _ => {
+                let is_settled = host.revoke_if_due(&item.key, has_waited).await;
+                if host.is_unfinished() {
+                    *failure = Progress::Unfinished;
+                }
+                Ok(if is_settled? { Progress::Done } else { Progress::Unsettled })
+            }
         }
     }
 }

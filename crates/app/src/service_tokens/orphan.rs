@@ -23,6 +23,7 @@ impl ServiceTokens {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let token = TokenRef::Token(permit.target().as_bytes());
+        self.refuse_batch(&token, super::batch::REVOKE)?;
         let parent = match self.find(&token)? {
             Some(Bearer::Named(token)) => TokenParent::Named(token.fingerprint),
             Some(Bearer::Service(token)) => TokenParent::Service(token.grant.accessor),

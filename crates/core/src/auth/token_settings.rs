@@ -30,7 +30,7 @@ pub struct TokenSettings {
     /// See [`Token::allowed_ips`](crate::token::Token::allowed_ips).
     #[n(8)]
     pub allowed_ips: Option<Vec<String>>,
-    /// Stored and reported as submitted. Issued tokens are always service tokens.
+    /// Stored and reported as submitted. See [`TokenType`](super::TokenType).
     #[n(9)]
     pub token_type: Option<TokenText>,
     /// Also records how the other fields were written. Requires feature level [`MOUNTS_SINCE`](crate::state::MOUNTS_SINCE).

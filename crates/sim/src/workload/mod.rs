@@ -72,7 +72,9 @@ impl Workload {
     pub(crate) async fn run_engine_client(self: Arc<Self>, until: Instant) {
         let random = &self.client.cluster.world.random;
         while Instant::now() < until {
-            if random.percent(35) {
+            if random.percent(4) {
+                self.replace_key().await;
+            } else if random.percent(35) {
                 self.transit.step(&self.client).await;
             } else if random.percent(15) {
                 self.totp.step(&self.client).await;
@@ -81,6 +83,18 @@ impl Workload {
             }
             sleep(random.millis(1..400)).await;
         }
+    }
+
+    /// No check may notice a replacement.
+    async fn replace_key(&self) {
+        let key = match self.client.cluster.world.random.number(0..3) {
+            0 => json!({"integrity_key": true}),
+            1 => json!({"mount": "transit"}),
+            _ => json!({"mount": "database"}),
+        };
+        self.client
+            .send(&Request::new("key replacement", "POST /v1/admin/kms/keys/replace", &[202, 409]).json(key))
+            .await;
     }
 
     /// Moves all clocks forward, so it must follow the other checks of the workload.

@@ -1,4 +1,4 @@
-//! PEM, and access to the fields of DER keys that aws-lc has already validated and encoded.
+//! PEM, and access to the fields of DER keys whose contents aws-lc validates.
 
 use crate::bytes::{Bytes, Text};
 
@@ -51,4 +51,11 @@ pub(crate) fn private_key(pkcs8: &[u8]) -> Option<&[u8]> {
 /// Returns the algorithm-specific key in a `SubjectPublicKeyInfo`.
 pub(super) fn public_key(info: &[u8]) -> Option<&[u8]> {
     sequence(info).and_then(|[_algorithm, bits]| bits.strip_prefix(&[0]))
+}
+
+/// Returns the RSA key in a PKCS #8 document for RSASSA-PSS. As in Vault, its restrictions on use are dropped.
+pub(super) fn rsa_pss_key(pkcs8: &[u8]) -> Option<&[u8]> {
+    /// 1.2.840.113549.1.1.10, with its tag and length.
+    const RSASSA_PSS: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a";
+    sequence(pkcs8).and_then(|[_version, algorithm, key]| algorithm.starts_with(RSASSA_PSS).then_some(key))
 }

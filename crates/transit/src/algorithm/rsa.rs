@@ -52,7 +52,8 @@ pub(crate) fn generate(bits: usize) -> Option<Material> {
 }
 
 pub(crate) fn from_pkcs8(bits: usize, pkcs8: &[u8]) -> Option<Material> {
-    to_material(bits, &KeyPair::from_pkcs8(pkcs8).ok()?)
+    let pair = der::rsa_pss_key(pkcs8).map_or_else(|| KeyPair::from_pkcs8(pkcs8), KeyPair::from_der);
+    to_material(bits, &pair.ok()?)
 }
 
 pub(crate) fn from_public_info(bits: usize, info: &[u8]) -> Option<Material> {

@@ -34,7 +34,14 @@ pub(crate) async fn hmac(
 ) -> Result<Response, EngineError> {
     let version = input::unsigned(request.fields, "key_version")?.unwrap_or(0);
     let operation = Hmac { version, hash: read_hash(request)? };
-    batch::run(host, cache, request, &Items::read(request.fields)?, &operation).await
+    let response = batch::run(host, cache, request, &Items::read(request.fields)?, &operation).await?;
+    let named = input::text(request.fields, "algorithm")?;
+    if Hash::parse(request.parameters.get(1).copied().or(named.as_deref())).ok() == Some(operation.hash) {
+        return Ok(response);
+    }
+    Ok(response.with_warning(
+        "hash_algorithm was applied, but Vault ignores it here and returns another HMAC: use algorithm",
+    ))
 }
 
 pub(crate) async fn verify(

@@ -183,7 +183,7 @@ pub(super) const VALID: Field = Field::new(
     "",
 );
 pub(super) const AUTHENTICATE: &[Field] =
-    &[INPUT, KEY_VERSION, HASH, ALGORITHM.api_only(), BATCH, PARTIAL_FAILURE];
+    &[INPUT, KEY_VERSION, ALGORITHM.advanced(), HASH.api_only(), BATCH, PARTIAL_FAILURE];
 
 const ENCODING: Field = Field::new("format", Choice(&["hex", "base64"]), "The encoding of the result.");
 pub(super) const LENGTH: Field = Field::new("bytes", Number, "How many bytes to return.").with_default("32");

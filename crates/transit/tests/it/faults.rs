@@ -80,6 +80,10 @@ impl Host for Follower<'_> {
         self.leader.begin_lease(lease, transaction).await
     }
 
+    async fn discard_lease(&self, is_revoked: bool) -> Result<(), EngineError> {
+        self.leader.discard_lease(is_revoked).await
+    }
+
     fn is_leased(&self, resource: &str) -> Result<bool, EngineError> {
         self.leader.is_leased(resource)
     }

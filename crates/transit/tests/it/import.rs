@@ -83,3 +83,18 @@ async fn public_key_verifies_and_signs_once_its_private_key_is_added() {
         assert_eq!(mount.call(&format!("verify/{kind}"), body).await["valid"], true);
     }
 }
+
+#[tokio::test]
+async fn imports_an_rsa_pss_key_of_openssl() {
+    let vector: Value = serde_json::from_str(include_str!("../vectors/openssl_rsa_pss.json")).unwrap();
+    let mount = mount_with_wrapping_key().await;
+    let ciphertext = wrap(&mount, &decode(&vector["pkcs8"])).await;
+    mount
+        .refuses("keys/key/import", json!({"type": "rsa-3072", "ciphertext": ciphertext}), "not a valid")
+        .await;
+    mount.call("keys/key/import", json!({"type": "rsa-2048", "ciphertext": ciphertext})).await;
+    for signed in [mount.call("sign/key", json!({"input": HELLO})).await, vector] {
+        let body = json!({"input": HELLO, "signature": signed["signature"]});
+        assert_eq!(mount.call("verify/key", body).await["valid"], true);
+    }
+}

@@ -77,3 +77,36 @@ async fn hashes_and_generates_random_bytes() {
     }
     assert_ne!(mount.call("random", Value::Null).await, mount.call("random", Value::Null).await);
 }
+
+#[tokio::test]
+async fn hmac_warns_if_vault_would_use_another_hash() {
+    let mount = Mount::new();
+    mount.create("key", "aes256-gcm96", 1).await;
+    for (field, hash, warnings) in
+        [("hash_algorithm", "sha2-512", 1), ("hash_algorithm", "sha2-256", 0), ("algorithm", "sha2-512", 0)]
+    {
+        let response = mount.send("hmac/key", json!({"input": HELLO, field: hash})).await.unwrap();
+        let expected = mount.call(&format!("hmac/key/{hash}"), json!({"input": HELLO})).await;
+        assert_eq!((crate::mount::data(&response), response.warnings.len()), (expected, warnings));
+    }
+}
+
+#[tokio::test]
+async fn results_may_be_wrapped_into_lines() {
+    let mount = Mount::new();
+    for (kind, make, field, check) in [
+        ("aes256-gcm96", "encrypt", "ciphertext", "decrypt"),
+        ("ed25519", "sign", "signature", "verify"),
+        ("aes128-gcm96", "hmac", "hmac", "verify"),
+    ] {
+        mount.create(kind, kind, 1).await;
+        let made = mount
+            .call(&format!("{make}/{kind}"), json!({"input": "aGVs\nbG8=", "plaintext": "aGVs\r\nbG8=\n"}))
+            .await;
+        let (start, end) = made[field].as_str().unwrap().split_at(30);
+        let checked = mount
+            .call(&format!("{check}/{kind}"), json!({"input": HELLO, field: format!("{start}\r\n{end}\n")}))
+            .await;
+        assert!(checked["valid"] == true || checked["plaintext"] == HELLO, "{field}");
+    }
+}

@@ -14,7 +14,7 @@ use super::record::{LeaseRecord, LeaseState, StoredLease};
 use super::revoke::CONFLICTS_MAX;
 use crate::engines::NO_SUCH_MOUNT;
 use crate::engines::host::MountHost;
-use crate::engines::store::CommitError;
+use crate::engines::store::{CommitError, LeaseStep};
 use crate::error::AppError;
 use crate::failpoint;
 
@@ -36,6 +36,10 @@ pub(in crate::engines) struct BegunLease {
 }
 
 impl BegunLease {
+    pub(in crate::engines) fn removal(&self) -> LeaseStep {
+        self.stored.delete()
+    }
+
     pub(in crate::engines) fn lease(&self) -> Lease {
         self.stored.for_engine()
     }

@@ -1,7 +1,10 @@
 //! `migrate`, from real OpenBao and HashiCorp Vault servers.
 
 mod engines;
+mod rights;
+mod settings;
 mod source;
+mod transition;
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -290,6 +293,24 @@ async fn missing_permissions_are_reported(servers: &mut Servers) {
     );
     expect_code(&run(&|migrate| migrate.env_remove("VAULT_SOURCE_TOKEN")), 1, "--from-token-file");
     expect_code(&run(&|migrate| migrate.arg("--rename-mount=typo=a")), 1, "cannot rename typo/");
+}
+
+#[tokio::test]
+async fn copies_a_secret_named_config() {
+    let servers = Servers::start(Source::start(OpenBao::program())).await;
+    servers.source.post("sys/mounts/apps", json!({"type": "kv-v2"})).await;
+    wait::until("the source has prepared the mount", async || {
+        let response = servers.source.request(Method::GET, "apps/config").send().await.unwrap();
+        response.status().is_success().then_some(())
+    })
+    .await;
+    for number in [5, 6] {
+        servers.source.post("apps/config", json!({"max_versions": number})).await;
+        servers.source.post("apps/data/config", json!({"data": {"workers": number}})).await;
+        servers.migrate(&[], 0);
+        assert_eq!(servers.read("apps/data/config").await["data"]["workers"], number);
+        assert_eq!(servers.read("apps/config").await["max_versions"], number);
+    }
 }
 
 #[tokio::test]

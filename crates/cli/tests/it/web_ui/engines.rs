@@ -96,6 +96,43 @@ async fn configure_database(vault: &Vault, server: &Server) {
 }
 
 #[tokio::test]
+async fn database_is_set_up_and_checked_with_forms() {
+    let (server, vault) = (server(), Vault::start(&[]));
+    let mut admin = Tab::admin(&vault).await;
+    enable(&mut admin, "database", "database", DATABASE).await;
+    let url = format!("postgresql://{}/postgres", server.host());
+    let connection = [
+        ("name", "shop"),
+        ("plugin_name", "postgresql-database-plugin"),
+        ("connection_url", &url),
+        ("username", "app"),
+        ("password", crate::rotation::FIRST),
+        ("allowed_roles", "*"),
+    ];
+    admin.open(&format!("{DATABASE}?show=connections&do=new")).await.press("create", &connection).await;
+    admin.press("check_connection", &[]).await.shows("found no problem").lacks(crate::rotation::FIRST);
+    let role = [
+        ("name", "reader"),
+        ("db_name", "shop"),
+        ("creation_statements", "CREATE ROLE {{name}} LOGIN PASSWORD '{{password}}'"),
+    ];
+    admin.open(&format!("{DATABASE}?show=roles&do=new")).await.press("create", &role).await;
+    let check = format!("{DATABASE}?show=roles&name=reader&do=check_role");
+    admin
+        .open(&check)
+        .await
+        .press("check_role", &[])
+        .await
+        .shows("found a problem")
+        .shows("needs CREATEROLE");
+    server.sql("ALTER ROLE app CREATEROLE; CREATE ROLE batch LOGIN");
+    admin.open(&check).await.press("check_role", &[]).await.shows("found no problem");
+    let role = [("name", "batch"), ("db_name", "shop"), ("username", "batch"), ("rotation_period", "1d")];
+    admin.open(&format!("{DATABASE}?show=static-roles&do=new")).await.press("create", &role).await;
+    assert!(server.can_log_in("batch", &output(admin.press("static_creds", &[]).await)));
+}
+
+#[tokio::test]
 async fn database_screen_follows_policies() {
     let (server, vault) = (server(), Vault::start(&[]));
     let mut admin = Tab::admin(&vault).await;

@@ -66,10 +66,19 @@ async fn restore_keeps_newer_mounts_and_pauses_in_another_cluster() {
         std::iter::from_fn(|| records.next_record().unwrap()).any(is_released).then_some(())
     })
     .await;
-    assert_intact(&copy, &samples, "in another cluster").await;
+    for sample in &samples {
+        // A paused copy creates no accounts.
+        assert_eq!(
+            sample.probe(&copy).await,
+            if sample.mount == "database" { 400 } else { 200 },
+            "{}",
+            sample.mount
+        );
+    }
     assert_eq!((status(&copy).await["paused"].take(), exists(&in_use)), (json!(true), true));
     call(&copy, "POST", "sys/leases/resume", Value::Null).await;
     until("the lease is revoked", async || (!exists(&in_use)).then_some(())).await;
+    assert_intact(&copy, &samples, "in another cluster").await;
 }
 
 fn is_released(record: ContentRecord) -> bool {

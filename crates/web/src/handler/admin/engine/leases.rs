@@ -64,7 +64,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let next = leases.last().filter(|_| has_more).map(|last| address(&screen, &last.id));
     let mut page = empty_page(&screen, call);
     let rows: Vec<Row> = leases.iter().map(|lease| row(&screen, lease, &page)).collect();
-    let mut grid = Grid::new(TITLE, &["Lease", "Issued", "State"], rows);
+    let mut grid = Grid::new(TITLE, &["Lease", "Username", "Issued", "State"], rows);
     grid.columns.extend(grid.rows.iter().any(|row| row.action.is_some()).then(|| "Revoke".to_owned()));
     grid.empty = "There are no leases that you may list.".to_owned();
     grid.links.extend(next.map(|next| Link::new("Next page", next).styled(LinkStyle::MoreRows)));
@@ -87,7 +87,13 @@ fn row(screen: &Screen<'_>, lease: &LeaseInfo, page: &EnginePage) -> Row {
         question: format!("Revoke {}?", lease.id),
         consequence: "Its credential stops working, also for clients that are using it.".to_owned(),
     });
-    Row { action, ..Row::new(Link::plain(&lease.id), [page.frame.at(&lease.issued_at), state]) }
+    Row {
+        action,
+        ..Row::new(
+            Link::plain(&lease.id),
+            [lease.username.clone().unwrap_or_default(), page.frame.at(&lease.issued_at), state],
+        )
+    }
 }
 
 pub(crate) async fn revoke(ui: &WebUi, call: &mut Call) -> HandlerResult {

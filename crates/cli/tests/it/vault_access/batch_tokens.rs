@@ -1,0 +1,34 @@
+//! Batch tokens end with whatever gave rise to them. `vault-client-tests` compares the rest with OpenBao.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::engines::{create_token, send, token_with};
+use crate::vault::{ADMIN, Vault, expect};
+
+const PASSWORD: &str = "correct horse battery";
+const LOOKUP: &str = "GET auth/token/lookup-self";
+
+#[tokio::test]
+async fn end_with_their_parent_user_or_person() {
+    let vault = Vault::start(&[]);
+    let parent = token_with(&vault, "maker", &[("auth/token/create", "update")]).await;
+    let child = create_token(&vault, &parent, json!({"type": "batch"})).await;
+    let mut cases = vec![(child, Method::POST, "auth/token/revoke", json!({"token": parent}), 204)];
+    send(&vault, ADMIN, "POST sys/auth/userpass", json!({"type": "userpass"}), 204).await;
+    for (name, method, path, body, status) in [
+        ("ada", Method::POST, "admin/people/offboard", json!({"name": "ada"}), 200),
+        ("bob", Method::DELETE, "auth/userpass/users/bob", Value::Null, 204),
+    ] {
+        let user = json!({"password": PASSWORD, "token_type": "batch"});
+        send(&vault, ADMIN, &format!("POST auth/userpass/users/{name}"), user, 204).await;
+        let login = vault.request(Method::POST, &format!("/v1/auth/userpass/login/{name}"));
+        let login = expect(login.json(&json!({"password": PASSWORD})), 200).await;
+        cases.push((login["auth"]["client_token"].as_str().unwrap().to_owned(), method, path, body, status));
+    }
+    for (token, method, path, body, status) in cases {
+        assert_eq!(send(&vault, &token, LOOKUP, Value::Null, 200).await["data"]["type"], "batch");
+        vault.expect(method, &format!("/v1/{path}"), body, status).await;
+        send(&vault, &token, LOOKUP, Value::Null, 403).await;
+    }
+}
