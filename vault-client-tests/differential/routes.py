@@ -35,9 +35,10 @@ EXEMPT = {
     "LIST auth/jwt/group",
     *(f"{method} auth/jwt/group/{{}}" for method in ("GET", "POST", "DELETE")),
     # These need an external issuer. The examples in ../logins run them against both servers.
-    *(f"POST auth/{method}/login" for method in ("jwt", "kubernetes", "cert")),
     "POST auth/jwt/oidc/auth_url",
     "GET auth/jwt/oidc/callback",
+    # Only the vault adopts credentials from another server.
+    *(f"{verb} auth/{method}/transition" for verb in ("GET", "POST", "DELETE") for method in ("approle", "userpass")),
     # Only the vault keeps disabled mounts.
     "LIST sys/deleted-mounts",
     *(f"{method} sys/deleted-mounts/{{}}" for method in ("POST", "DELETE")),
@@ -52,6 +53,8 @@ EXEMPT = {
     *(f"POST sys/revoke-{mode}/{{}}" for mode in ("prefix", "force")),
     # OpenBao lacks these.
     "POST database/reload/{}",
+    "POST database/config/{}/check",
+    "POST database/roles/{}/check",
     "POST totp/keys/{}/rollback",
     "GET sys/leases/status",
     "POST sys/leases/resume",
@@ -59,6 +62,8 @@ EXEMPT = {
     *(f"{method} sys/audit/{{}}" for method in ("POST", "DELETE")),
     # OpenBao's development server has no Raft storage. ../programs runs `raft list-peers`.
     "GET sys/storage/raft/configuration",
+    # Each server has its own metrics.
+    "GET sys/metrics",
 }
 
 

@@ -11,7 +11,9 @@ mod renewal;
 mod sealed_text;
 mod secret_ids;
 mod settings;
+mod stored_names;
 mod target;
+pub mod transition;
 mod verify;
 
 use std::net::IpAddr;
@@ -50,6 +52,7 @@ pub struct Logins {
     sealing: Arc<Sealing>,
     entropy: Arc<dyn Entropy>,
     methods: Vec<Arc<dyn Method>>,
+    source: Option<Arc<dyn transition::MigrationSource>>,
     refusals: LogThrottle,
 }
 
@@ -120,6 +123,7 @@ impl Logins {
     ) -> Logins {
         Logins {
             acls: ServiceAcls::default(),
+            source: None,
             refusals: LogThrottle::default(),
             replica,
             grants,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, InertChange};
+use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::limits::MOUNT_PATH_SEGMENTS_MAX;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
@@ -14,7 +15,7 @@ use hyperion_vault_core::state::command::DeleteAuthMount;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 
-use crate::auth_settings::AuthSettings;
+use crate::auth_settings::{AuthSettings, auth_name};
 use crate::error::AppError;
 use crate::replica::Replica;
 
@@ -145,12 +146,41 @@ impl Mounts {
         if mount.as_str() == TOKEN_MOUNT {
             return Err(AppError::Invalid("token credential backend cannot be disabled".to_owned()));
         }
+        self.settings.end_transition(mount, audit).await?;
         loop {
             let command = Command::DeleteAuthMount(DeleteAuthMount { mount: mount.clone() });
             if let Effect::Swept(0) = self.replica.change(command, audit).await? {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns the token mount, and stores it if necessary. Its default accessor depends on the cluster, so aliases
+    /// would otherwise lose their mount when a backup is restored elsewhere.
+    pub(crate) async fn stored_token_mount(&self, audit: &mut AuditContext) -> Result<AuthMount, AppError> {
+        let name = AuthName::parse(TOKEN_MOUNT).map_err(AppError::internal)?;
+        if let Some(stored) = self.settings.mount(&name)? {
+            return Ok(stored);
+        }
+        let mount = self.token_mount()?;
+        let make =
+            |found: Option<AuthSetting>| Ok(found.unwrap_or_else(|| AuthSetting::Mount(mount.clone())));
+        self.settings.put(&name, AuthKind::Mount, &AuthName::default(), make, audit).await?;
+        Ok(mount)
+    }
+
+    /// Stops the adoption of an entity's credentials from a migration's source.
+    pub(crate) async fn end_fallbacks(
+        &self,
+        entity: &Identity,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        for NamedMount { name, mount } in self.logins()? {
+            if let Some(alias) = entity.alias_at(&mount.api_accessor()) {
+                self.settings.end_fallback_of_alias(&auth_name(&name)?, alias.name.as_str(), audit).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns the default configuration of the token mount.

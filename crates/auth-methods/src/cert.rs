@@ -2,6 +2,7 @@
 //! which certificates are trusted.
 
 mod api;
+mod metadata;
 mod names;
 mod revocation;
 mod routes;
@@ -58,13 +59,18 @@ impl Method for CertificateMethod {
             certificate_role(host, &fields.text("name")?.unwrap_or_default(), certificates)?;
         host.select_role(&name)?;
         let names = names?;
+        let config = host.setting::<CertificateConfig>(&AuthName::default())?.unwrap_or_default();
+        let has_metadata = config.has_alias_metadata.is_some();
+        let mut metadata = names.metadata(has_metadata);
+        metadata
+            .extend(certificates.first().into_iter().flat_map(|leaf| metadata::of_extensions(leaf, &role)));
         Ok(Verified {
-            alias: Alias { name: names.alias_name().to_owned(), ..Alias::default() },
+            alias: Alias { name: names.alias_name().to_owned(), has_metadata, ..Alias::default() },
             subject: names.common_name().unwrap_or(name.as_str()).to_owned(),
             display_name: Some(
                 role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str).to_owned(),
             ),
-            metadata: names.metadata().into_iter().collect(),
+            metadata: metadata.into_iter().collect(),
             role: name,
             token: role.token,
             ..Verified::default()
@@ -87,7 +93,10 @@ impl Method for CertificateMethod {
             return Ok(());
         }
         let names = validate(role, presented, &Revocations::load(host)?, host.now()?)?;
-        if names.metadata().iter().any(|(key, value)| grant.metadata.get(key) != Some(value)) {
+        let differs = |for_alias| {
+            names.metadata(for_alias).iter().any(|(key, value)| grant.metadata.get(key) != Some(value))
+        };
+        if differs(false) && differs(true) {
             let reason = "the client certificate differs from the one used at login";
             return Err(AuthError::not_admitted("different client certificate", reason));
         }
@@ -233,8 +242,7 @@ fn certificate_role(
     let now = host.now()?;
     let revoked = Revocations::load(host)?;
     if !role.is_empty() {
-        let name = AuthName::parse(role).map_err(|_| unknown())?;
-        let role: CertificateRole = host.setting(&name)?.ok_or_else(unknown)?;
+        let (name, role) = host.role::<CertificateRole>(role)?.ok_or_else(unknown)?;
         let names = validate(&role, presented, &revoked, now);
         return Ok(RoleMatch { name, role, names });
     }

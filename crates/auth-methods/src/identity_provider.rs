@@ -22,6 +22,9 @@ pub trait IdentityProvider: Send + Sync + 'static {
     /// [`ProviderError::OAuth`] or [`ProviderError::Refused`] if the issuer rejects the credentials or form parameters.
     async fn request(&self, request: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError>;
 
+    /// Returns the JSON of a Kubernetes namespace.
+    async fn namespace(&self, api: KubernetesApi<'_>, name: &str) -> Result<Vec<u8>, ProviderError>;
+
     /// Submits a JSON `TokenReview` to Kubernetes and returns the JSON response.
     async fn review_token(
         &self,

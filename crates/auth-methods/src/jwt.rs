@@ -64,7 +64,8 @@ impl Method for JwtMethod {
         let config =
             host.setting::<JwtConfig>(&AuthName::default())?.filter(|config| config.client_id.is_some());
         let Some(role) = config.and_then(|config| config.default_role) else { return Ok(Vec::new()) };
-        let role = host.setting::<JwtRole>(&role)?.filter(|role| role.is_interactive);
+        let role =
+            host.role::<JwtRole>(role.as_str())?.map(|(_, role)| role).filter(|role| role.is_interactive);
         Ok(role.and_then(|role| role.allowed_redirect_uris).unwrap_or_default())
     }
 }
@@ -128,9 +129,9 @@ fn jwt_role(
     let named = AuthName::parse(role).ok().filter(|name| !name.as_str().is_empty());
     let name = if role.is_empty() { config.default_role.clone() } else { named };
     let name = name.ok_or(AuthError::UnknownRole("role is missing, or could not be found"))?;
-    let role: Option<JwtRole> = host.setting(&name)?;
-    let role = role.filter(|role| role.is_interactive == is_interactive);
-    Ok((name, role.ok_or(AuthError::UnknownRole("role could not be found"))?))
+    let found =
+        host.role::<JwtRole>(name.as_str())?.filter(|(_, role)| role.is_interactive == is_interactive);
+    found.ok_or(AuthError::UnknownRole("role could not be found"))
 }
 
 fn validate_claims(

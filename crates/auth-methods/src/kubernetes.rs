@@ -2,20 +2,24 @@
 
 mod api;
 mod routes;
+mod selector;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_auth::{
-    Alias, AuthError, Credential, Declaration, Host, Method, Request, Response, SettingInput,
-    TokenSettingsInput, Verified, invalid, required,
+    Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
+    SettingInput, TokenSettingsInput, Verified, invalid, required,
 };
-use hyperion_vault_core::auth::{AuthName, InertChange, KubernetesConfig, KubernetesRole};
+use hyperion_vault_core::auth::{AuthName, AuthSetting, InertChange, KubernetesConfig, KubernetesRole};
+use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_engine::{glob, secret_json};
 use jsonwebtoken::dangerous::insecure_decode_claims;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use zeroize::Zeroizing;
+
+pub use selector::{LabelSelector, SelectorError};
 
 use crate::identity_provider::{IdentityProvider, JWT_BYTES_MAX, KubernetesApi, ProviderError};
 
@@ -23,6 +27,7 @@ use crate::identity_provider::{IdentityProvider, JWT_BYTES_MAX, KubernetesApi, P
 const NAMES_MAX: usize = 256;
 /// Maximum concurrent `TokenReview` requests.
 const CONCURRENT_REVIEWS_MAX: usize = 32;
+const SELECTOR_FIELD: &str = "bound_service_account_namespace_selector";
 /// The prefix of a service account's username.
 const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 
@@ -47,12 +52,26 @@ impl Method for KubernetesMethod {
         let jwt = Zeroizing::new(required(fields.text("jwt")?, "jwt")?);
         let role = required(fields.text("role")?, "role")?;
         let config: KubernetesConfig = host.config()?;
-        let unknown = || AuthError::UnknownRole("invalid role name");
-        let role_name = AuthName::parse(&role).map_err(|_| unknown())?;
-        let role: KubernetesRole = host.setting(&role_name)?.ok_or_else(unknown)?;
+        let (role_name, role) =
+            host.role::<KubernetesRole>(&role)?.ok_or(AuthError::UnknownRole("invalid role name"))?;
         host.select_role(&role_name)?;
         let user = self.review(host, &config, &role, &jwt).await?;
         admit(role_name, role, &user)
+    }
+
+    /// Requires that the role still names the service account. The labels of its namespace are not read again.
+    async fn check_renewal(
+        &self,
+        _: &dyn Host,
+        role: &AuthSetting,
+        grant: &TokenGrant,
+        _: &PresentedCertificates,
+    ) -> Result<(), AuthError> {
+        let AuthSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
+        let value = |key| grant.metadata.get(key).unwrap_or_default();
+        Account { namespace: value("service_account_namespace"), name: value("service_account_name") }
+            .check(role)
+            .map(drop)
     }
 }
 
@@ -63,6 +82,7 @@ pub(crate) struct KubernetesRoleInput {
     pub service_accounts: Option<Vec<String>>,
     /// Allowed namespaces, with `*` as a wildcard.
     pub namespaces: Option<Vec<String>>,
+    pub namespace_selector: Option<String>,
     pub audience: Option<String>,
     pub token: TokenSettingsInput,
     pub inert: InertChange,
@@ -76,6 +96,11 @@ impl SettingInput for KubernetesRoleInput {
         let role = KubernetesRole {
             service_accounts: self.service_accounts.clone().unwrap_or(old.service_accounts),
             namespaces: self.namespaces.clone().unwrap_or(old.namespaces),
+            namespace_selector: self
+                .namespace_selector
+                .clone()
+                .or(old.namespace_selector)
+                .filter(|text| !text.trim().is_empty()),
             token: self.token.apply(old.token)?,
             inert: self.inert.apply(old.inert),
             audience: match &self.audience {
@@ -83,11 +108,16 @@ impl SettingInput for KubernetesRoleInput {
                 None => old.audience,
             },
         };
-        for (field, names) in [
-            ("bound_service_account_names", &role.service_accounts),
-            ("bound_service_account_namespaces", &role.namespaces),
+        let selector = role.namespace_selector.as_deref().map(LabelSelector::parse).transpose();
+        let selector = selector.map_err(|error| invalid(SELECTOR_FIELD, error))?;
+        for (field, names, is_required) in [
+            ("bound_service_account_names", &role.service_accounts, true),
+            ("bound_service_account_namespaces", &role.namespaces, selector.is_none()),
         ] {
-            if names.is_empty() || names.len() > NAMES_MAX || names.iter().any(String::is_empty) {
+            if (is_required && names.is_empty())
+                || names.len() > NAMES_MAX
+                || names.iter().any(String::is_empty)
+            {
                 return Err(invalid(
                     field,
                     format_args!("must contain 1 to {NAMES_MAX} non-empty names; use * to match any"),
@@ -95,7 +125,9 @@ impl SettingInput for KubernetesRoleInput {
             }
         }
         let has_wildcard = |names: &[String]| names.iter().any(|name| name.chars().all(|ch| ch == '*'));
-        if has_wildcard(&role.service_accounts) && has_wildcard(&role.namespaces) && role.audience.is_none() {
+        let is_anywhere =
+            has_wildcard(&role.namespaces) || selector.is_some_and(|selector| selector.is_empty());
+        if has_wildcard(&role.service_accounts) && is_anywhere && role.audience.is_none() {
             let message = "a role that allows all service accounts in all namespaces requires an audience";
             return Err(AuthError::Invalid(message.to_owned()));
         }
@@ -117,16 +149,22 @@ impl Account<'_> {
         (!namespace.is_empty() && !name.is_empty()).then_some(Account { namespace, name })
     }
 
-    fn check(&self, role: &KubernetesRole) -> Result<(), AuthError> {
+    /// Returns the selector that the namespace must still match, unless the role names it.
+    fn check<'r>(&self, role: &'r KubernetesRole) -> Result<Option<&'r str>, AuthError> {
         let matches_any = |names: &[String], own: &str| names.iter().any(|name| glob::matches(name, own));
-        if !matches_any(&role.namespaces, self.namespace) {
-            return Err(refused("service account namespace not allowed", "namespace not authorized"));
+        let is_named = matches_any(&role.namespaces, self.namespace);
+        if !is_named && role.namespace_selector.is_none() {
+            return Err(wrong_namespace());
         }
         if !matches_any(&role.service_accounts, self.name) {
             return Err(refused("service account name not allowed", "service account name not authorized"));
         }
-        Ok(())
+        Ok(role.namespace_selector.as_deref().filter(|_| !is_named))
     }
+}
+
+fn wrong_namespace() -> AuthError {
+    refused("service account namespace not allowed", "namespace not authorized")
 }
 
 fn refused(detail: &'static str, reason: &str) -> AuthError {
@@ -171,6 +209,17 @@ struct User {
     uid: String,
 }
 
+#[derive(Deserialize)]
+struct Namespace {
+    metadata: NamespaceMetadata,
+}
+
+#[derive(Deserialize)]
+struct NamespaceMetadata {
+    #[serde(default)]
+    labels: selector::Labels,
+}
+
 /// Claims read from a token without verifying its signature.
 #[derive(Deserialize)]
 struct UnverifiedClaims {
@@ -182,7 +231,6 @@ fn admit(role_name: AuthName, role: KubernetesRole, user: &User) -> Result<Verif
     let account = account.ok_or_else(|| {
         refused("not a service account token", "the token does not belong to a service account")
     })?;
-    account.check(&role)?;
     let metadata = [
         ("service_account_name", account.name),
         ("service_account_namespace", account.namespace),
@@ -209,7 +257,7 @@ impl KubernetesMethod {
         KubernetesMethod { provider, reviews: Semaphore::new(CONCURRENT_REVIEWS_MAX) }
     }
 
-    /// Verifies the token with the API server and returns its user.
+    /// Verifies the token with the API server, checks a service account against the role, and returns the user.
     async fn review(
         &self,
         host: &dyn Host,
@@ -265,7 +313,38 @@ impl KubernetesMethod {
         let Status { authenticated, user, audiences } = reviewed.status;
         // An API server without audience support returns none, so check that it confirmed ours.
         let audience_matches = audience.is_none_or(|audience| audiences.iter().any(|own| own == audience));
-        if authenticated && audience_matches { Ok(user) } else { Err(wrong()) }
+        if !authenticated || !audience_matches {
+            return Err(wrong());
+        }
+        if let Some(account) = Account::parse(&user.username)
+            && let Some(selector) = account.check(role)?
+        {
+            self.check_labels(api, account.namespace, selector).await?;
+        }
+        Ok(user)
+    }
+
+    async fn check_labels(
+        &self,
+        api: KubernetesApi<'_>,
+        namespace: &str,
+        selector: &str,
+    ) -> Result<(), AuthError> {
+        const FAILED: &str =
+            "cannot read the labels of the namespace; the reviewer token needs permission to get namespaces";
+        // The name becomes part of a URL.
+        if !namespace.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+            return Err(wrong_namespace());
+        }
+        let response = self.provider.namespace(api, namespace).await.map_err(|error| match error {
+            ProviderError::Refused => refused("namespace lookup refused", FAILED),
+            other => AuthError::unavailable("the Kubernetes namespace request failed", other),
+        })?;
+        let Namespace { metadata } = serde_json::from_slice(&response).map_err(|_| {
+            AuthError::unavailable("Kubernetes returned an invalid namespace", "malformed Namespace")
+        })?;
+        let selector = LabelSelector::parse(selector).map_err(AuthError::internal)?;
+        if selector.matches(&metadata.labels) { Ok(()) } else { Err(wrong_namespace()) }
     }
 }
 

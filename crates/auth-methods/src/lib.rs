@@ -12,5 +12,5 @@ pub use approle::AppRoleMethod;
 pub use cert::CertificateMethod;
 pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 pub use jwt::JwtMethod;
-pub use kubernetes::KubernetesMethod;
+pub use kubernetes::{KubernetesMethod, LabelSelector, SelectorError};
 pub use userpass::UserPassMethod;

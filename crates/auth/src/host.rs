@@ -23,6 +23,10 @@ pub trait Host: Send + Sync {
     /// Fails if the row was altered.
     fn get(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthSetting>, AuthError>;
 
+    /// Returns the spelling under which a role is stored: `name` itself, or else the only one that differs in case. Returns
+    /// `None` if that is ambiguous.
+    fn stored_name(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthName>, AuthError>;
+
     /// Returns the sorted names of all rows of one kind.
     fn names(&self, kind: AuthKind) -> Result<Vec<String>, AuthError>;
 
@@ -49,6 +53,13 @@ pub trait Host: Send + Sync {
 impl dyn Host + '_ {
     pub fn setting<S: MethodSetting>(&self, name: &AuthName) -> Result<Option<S>, AuthError> {
         Ok(self.get(S::KIND, name)?.and_then(S::from_setting))
+    }
+
+    /// Returns the role that a client has named in any case, with its stored name.
+    pub fn role<S: MethodSetting>(&self, name: &str) -> Result<Option<(AuthName, S)>, AuthError> {
+        let Ok(name) = AuthName::parse(name) else { return Ok(None) };
+        let Some(name) = self.stored_name(S::KIND, &name)? else { return Ok(None) };
+        Ok(self.setting(&name)?.map(|role| (name, role)))
     }
 
     /// Returns the configuration that is stored under the empty name, or refuses the login.

@@ -15,6 +15,8 @@ pub enum Purpose {
     /// Takes a password, and is subject to lockout.
     PasswordLogin,
     SignOn,
+    /// The period in which credentials are adopted from a migration's source. The host serves it, and requires `sudo`.
+    Transition,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +53,11 @@ impl Route {
     }
 
     #[must_use]
+    pub const fn transition(verb: Verb, pattern: &'static str) -> Route {
+        Route::of(verb, pattern, Purpose::Transition)
+    }
+
+    #[must_use]
     pub const fn upsert(self) -> Route {
         Route { is_upsert: true, ..self }
     }
@@ -75,9 +82,8 @@ impl Route {
             if self.pattern.starts_with("users/") { parameter.to_lowercase() } else { parameter.to_owned() };
         let given = self.pattern.contains('{').then(|| name("the name", &parameter)).transpose()?;
         match (self.purpose, given) {
-            (Purpose::Setting(AuthKind::MethodData), _) | (Purpose::Setting(AuthKind::MethodRole), None) => {
-                name("the path", &self.path(&parameter))
-            }
+            (Purpose::Setting(AuthKind::MethodData) | Purpose::Transition, _)
+            | (Purpose::Setting(AuthKind::MethodRole), None) => name("the path", &self.path(&parameter)),
             (_, given) => Ok(given.unwrap_or_default()),
         }
     }

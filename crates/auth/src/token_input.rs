@@ -4,16 +4,16 @@ use std::net::IpAddr;
 
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::auth::{InertChange, TokenSettings};
-use hyperion_vault_core::limits::{PERIOD_MAX, TOKEN_ALLOWED_IPS_MAX, TOKEN_ROLES_MAX};
+use hyperion_vault_core::limits::{PERIOD_MAX, TOKEN_ALLOWED_IPS_MAX};
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::permissions::{PermissionsError, parse_policies, parse_roles};
+use hyperion_vault_core::policy_name::PolicyNames;
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::time::Seconds;
 
 use crate::{AuthError, invalid};
 
-/// The `token_type` values that select a service token, the only supported type.
-const TOKEN_TYPES: [&str; 4] = ["", "default", "service", "default-service"];
+const TOKEN_TYPES: [&str; 5] = ["", "batch", "default", "service", "default-service"];
 
 /// An update to token settings. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
@@ -61,6 +61,10 @@ impl TokenSettingsInput {
                 None => old.token_type,
             },
         };
+        let is_batch = settings.token_type.as_ref().is_some_and(|text| text.as_str() == "batch");
+        if is_batch && (settings.period.is_some() || settings.uses_max.is_some()) {
+            return Err(invalid("token_type", "cannot be batch with token_period or token_num_uses"));
+        }
         match (settings.ttl, settings.max_ttl) {
             (Some(ttl), Some(max)) if ttl > max => {
                 Err(invalid("token_ttl", "must not be longer than token_max_ttl"))
@@ -71,29 +75,16 @@ impl TokenSettingsInput {
 }
 
 pub fn policies(names: &[String]) -> Result<PolicyNames, AuthError> {
-    let names = names
-        .iter()
-        .map(|name| PolicyName::parse(name.trim()).map_err(|error| invalid("policy name", error)));
-    let names = PolicyNames::new(names.collect::<Result<Vec<_>, _>>()?);
-    let names = names.map_err(|error| invalid("token_policies", error))?;
-    if names.contains_root() {
-        return Err(invalid(
-            "token_policies",
-            "must not include root: auth methods cannot issue root tokens",
-        ));
-    }
-    Ok(names)
+    parse_policies(names).map_err(|error| match error {
+        PermissionsError::Root => {
+            invalid("token_policies", "must not include root: auth methods cannot issue root tokens")
+        }
+        other => AuthError::invalid(other.to_string()),
+    })
 }
 
 pub fn roles(names: &[String]) -> Result<Vec<RoleName>, AuthError> {
-    let names = names.iter().map(|name| RoleName::parse(name).map_err(|error| invalid("role name", error)));
-    let mut names = names.collect::<Result<Vec<_>, _>>()?;
-    names.sort_unstable();
-    names.dedup();
-    if names.len() > TOKEN_ROLES_MAX {
-        return Err(invalid("token_roles", format_args!("must name at most {TOKEN_ROLES_MAX} roles")));
-    }
-    Ok(names)
+    parse_roles(names).map_err(|error| AuthError::invalid(error.to_string()))
 }
 
 /// Updates an optional duration. Zero clears it.
@@ -143,7 +134,7 @@ pub fn is_within(own: Option<&[String]>, role: Option<&[String]>) -> bool {
 
 fn token_type(requested: &str) -> Result<TokenText, AuthError> {
     if !TOKEN_TYPES.contains(&requested) {
-        return Err(invalid("token_type", "must be service; other token types are not supported"));
+        return Err(invalid("token_type", "must be default, service or batch"));
     }
     TokenText::parse(requested).map_err(|error| invalid("token_type", error))
 }
@@ -176,7 +167,7 @@ mod tests {
         let second = |secs| Some(Seconds::new(secs));
         for bad in [
             TokenSettingsInput { policies: texts(&["app", "Root"]), ..Default::default() },
-            TokenSettingsInput { token_type: Some("batch".to_owned()), ..Default::default() },
+            TokenSettingsInput { token_type: Some("default-batch".to_owned()), ..Default::default() },
             TokenSettingsInput { allowed_ips: texts(&["host.example"]), ..Default::default() },
             TokenSettingsInput { allowed_ips: texts(&[""]), ..Default::default() },
             TokenSettingsInput { ttl: second(2), max_ttl: second(1), ..Default::default() },

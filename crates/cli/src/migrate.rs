@@ -1,6 +1,7 @@
 //! `hyperion-vault migrate`: copies a Vault or OpenBao server.
 
 mod report;
+mod transition;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -57,6 +58,9 @@ pub(crate) struct MigrateArgs {
     /// Resolve the conflict at this path with the source's state. A trailing * matches any suffix. Repeatable
     #[arg(long, value_name = "PATH")]
     overwrite: Vec<String>,
+    /// Accept that a login, entity or group from the report has other rights, and enable it; a trailing * matches any suffix (repeatable)
+    #[arg(long, value_name = "PATH")]
+    accept_rights: Vec<String>,
     /// Report the changes without making them
     #[arg(long)]
     dry_run: bool,
@@ -66,6 +70,8 @@ pub(crate) struct MigrateArgs {
     /// Copy even if the destination serves reads without a token, which bypass policies
     #[arg(long)]
     allow_tokenless_reads: bool,
+    #[command(flatten)]
+    transition: transition::TransitionArgs,
     #[command(flatten)]
     format: Format,
     #[command(flatten)]
@@ -96,7 +102,9 @@ pub(crate) fn run(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
             state_file: args.state.clone(),
             renames: args.rename_mount.clone(),
             overwrite: args.overwrite.clone(),
+            accepted_rights: args.accept_rights.clone(),
             allows_tokenless_reads: args.allow_tokenless_reads,
+            transition: transition::requested(args)?,
         },
         progress: &bar,
         entropy: &OsEntropy,

@@ -4,6 +4,7 @@
 use hyperion_vault_app::logins::{Entry, LoginError, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::service_tokens::IssuedServiceToken;
 use hyperion_vault_auth::{Credential, Purpose, Response, SignOn, SignOnCallback, required};
+use hyperion_vault_core::lockout::Guess;
 use hyperion_vault_pipeline::{Admission, Call, Freshness, RequestError, Route};
 use serde::Serialize;
 use serde_json::json;
@@ -18,7 +19,7 @@ use crate::route_match::RouteMatch;
 use crate::{VaultApi, fallback, query};
 
 /// Matches the paths of all auth methods except `token`, whose routes are in the main table.
-const PATTERN: &str = "/v1/auth/{*}";
+pub(crate) const PATTERN: &str = "/v1/auth/{*}";
 const LOGIN: &str = "login";
 
 const fn row(verb: Verb, method: &'static str, operation: Operation, admission: Admission) -> Row {
@@ -124,7 +125,7 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         Purpose::PasswordLogin => login.with_password(name, call).await?,
         Purpose::SignOn if route.verb == Verb::Write => return login.begin_sign_on(call).await,
         Purpose::SignOn => login.finish_sign_on(call).await?,
-        Purpose::Setting(_) | Purpose::SecretIds => return Ok(unsupported()),
+        Purpose::Setting(_) | Purpose::SecretIds | Purpose::Transition => return Ok(unsupported()),
     };
     match result {
         Err(LoginError::NotAdmitted { reason, .. })
@@ -153,6 +154,15 @@ impl Login<'_> {
         let (body, chain) = (call.bytes().await?, call.certificates.clone());
         let (fields, certificates) =
             (&Fields::parse(&body)?, chain.as_ref().map_or(&[][..], |chain| &chain.0));
+        if let Some(unknown) = self.api.logins.unknown_secret_id(self.mounted, fields, call.client)? {
+            call.admit_password(&unknown.guess)?;
+            let adopted =
+                self.api.logins.adopt_secret_id(self.mounted, &unknown, self.origin, &mut call.audit).await;
+            record_guess(call, &unknown.guess, &adopted)?;
+            if let Err(error) = adopted {
+                return Ok(Err(error));
+            }
+        }
         Ok(self.with(Credential::Request { fields, client: call.client, certificates }, call).await)
     }
 
@@ -162,9 +172,7 @@ impl Login<'_> {
         call.admit_password(&guess)?;
         let password = Zeroizing::new(required(Fields::parse(&body)?.text("password")?, "password")?);
         let result = self.with(Credential::Password { name, password }, call).await;
-        if !matches!(result, Err(LoginError::App(_))) {
-            call.record_password(&guess, !matches!(result, Err(LoginError::WrongCredentials(_))))?;
-        }
+        record_guess(call, &guess, &result)?;
         Ok(result)
     }
 
@@ -194,6 +202,14 @@ impl Login<'_> {
         let code = Zeroizing::new(required(Some(text("code").into_owned()), "code")?);
         let callback = SignOnCallback { state: &state, code, issuer: None, client_nonce: &client_nonce };
         Ok(self.with(Credential::SignOn(callback), call).await)
+    }
+}
+
+/// A credential that could not be checked is no guess.
+fn record_guess<T>(call: &Call, guess: &Guess, result: &Result<T, LoginError>) -> Result<(), RequestError> {
+    match result {
+        Err(LoginError::App(_)) => Ok(()),
+        _ => call.record_password(guess, !matches!(result, Err(LoginError::WrongCredentials(_)))),
     }
 }
 

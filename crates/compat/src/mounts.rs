@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_app::auth_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{MountChange, NamedMount, TOKEN_MOUNT};
-use hyperion_vault_core::auth::{AuthMount, KvMount, SecretsMount};
+use hyperion_vault_core::auth::{AuthMount, KvMount, SecretsMount, TokenType};
 use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, MountId};
 use hyperion_vault_core::policy::call::{
     DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneMount, TuneRoute,
@@ -39,7 +39,7 @@ const INERT_TUNING: &inert::Table = &[
     ("listing_visibility", Kind::Choice(&["", "hidden", "unauth"])),
     ("passthrough_request_headers", Kind::List),
 ];
-/// Every token is a service token.
+/// Stored among the inert fields, where [`TokenType`] reads it.
 const INERT_AUTH_TUNING: &inert::Table =
     &[("token_type", Kind::Choice(&["default-service", "default-batch", "service", "batch"]))];
 /// Set only when a mount is enabled.
@@ -314,6 +314,7 @@ pub(crate) fn mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestEr
 fn auth_mount_change(fields: &Fields<'_>) -> Result<MountChange, RequestError> {
     let mut change = mount_change(fields)?;
     change.inert.0.extend(inert::read(INERT_AUTH_TUNING, fields)?.0);
+    change.inert.0.extend(fields.text("token_type")?.iter().flat_map(|text| TokenType::marker(text).0));
     Ok(change)
 }
 

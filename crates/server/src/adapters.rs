@@ -8,5 +8,6 @@ pub mod executor;
 pub mod identity_provider;
 pub mod kms_metrics;
 pub mod membership;
+pub mod migration_source;
 pub mod peers;
 pub mod s3;

@@ -57,6 +57,10 @@ impl Host for MountHost<'_> {
         Ok(self.logins.settings.get(self.mount, kind, name)?)
     }
 
+    fn stored_name(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthName>, AuthError> {
+        Ok(self.logins.stored_name(self.mount, kind, name)?)
+    }
+
     fn names(&self, kind: AuthKind) -> Result<Vec<String>, AuthError> {
         Ok(self.logins.settings.names(self.mount, kind)?)
     }

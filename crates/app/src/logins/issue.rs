@@ -6,6 +6,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::token_input::allows;
 use hyperion_vault_auth::{INVALID_SECRET_ID, Verified};
 use hyperion_vault_core::auth::{AuthMount, AuthName, TokenSettings};
+use hyperion_vault_core::auth::{BATCH_TOKENS_SINCE, TokenType};
 use hyperion_vault_core::identity::{CallerEntity, IdentityConflict};
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
@@ -62,6 +63,14 @@ impl Logins {
         let token = marked_token(&self.grants, &self.sealing.generate())?;
         let accessor = Accessor::from_bytes(self.random());
         let grant = grant(mounted, origin, (&verified, groups.as_ref()), (accessor, &token), now)?;
+        let grant = match TokenType::of_login(mounted.mount(), &verified.token) {
+            // A web UI session is always a service token.
+            TokenType::Batch if origin.session_max.is_none() => {
+                self.replica.require_level(BATCH_TOKENS_SINCE).await?;
+                grant.into_batch()
+            }
+            TokenType::Batch | TokenType::Service => grant,
+        };
         // Audit the identity with the accessor, which links this login to the token's later requests.
         audit.actor(grant.identity.as_str());
         audit.set_name(&accessor.to_string());
@@ -156,7 +165,9 @@ impl Logins {
 fn login_alias<'a>(mounted: &MountedAuthMethod, verified: &'a Verified) -> LoginAlias<'a> {
     let alias = &verified.alias;
     // Access reviews need the role of the last login, which is otherwise in the alias metadata.
-    let needs_role = mounted.method().has_shared_roles() && !alias.has_metadata;
+    let is_in_metadata =
+        alias.has_metadata && mounted.method().role_kind().is_some_and(|(_, key)| key == "role");
+    let needs_role = mounted.method().has_shared_roles() && !is_in_metadata;
     LoginAlias {
         name: &alias.name,
         groups: verified.groups.as_deref().unwrap_or_default(),

@@ -47,21 +47,35 @@ impl Logins {
         let (method, mount) = (self.implementation(entry.mounted.method())?, entry.mounted.name());
         let route = method.declaration().route(verb, entry.pattern);
         let (route, kind) = route.zip(route.and_then(kind_of)).ok_or(AppError::NotFound("no such route"))?;
+        let stored = self.stored_parameter(mount, route, entry.name)?;
+        let entry = Entry { name: stored.as_deref().unwrap_or(entry.name), ..entry };
         let name = &route.row_name(entry.name)?;
         let path = format!("auth/{mount}/{}", route.path(entry.name));
         let permit = entry
             .caller
             .permit(call::CallAuthMethod((canonical(&path).into_owned(), requirement_of(route))))?;
+        if stored.is_none() {
+            return Err(AppError::Invalid(format!(
+                "several names differ from {name} only in case; use the exact one"
+            )));
+        }
         match (route.purpose, verb) {
             (Purpose::Setting(_), Verb::List) => return Ok((self.list(mount, kind, name)?, Vec::new())),
-            (Purpose::Setting(_), Verb::Delete) => {
+            (Purpose::Transition, Verb::Read) => {
+                return Ok((self.transition_status(mount).await?, Vec::new()));
+            }
+            (Purpose::Setting(_) | Purpose::Transition, Verb::Delete) => {
                 meter::charge_path(|| permit.path())?;
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
+                match route.purpose {
+                    Purpose::Transition => self.settings.end_transition(mount, audit).await?,
+                    _ => self.settings.end_fallback((mount, kind, name), audit).await?,
+                }
                 self.settings.remove(mount, kind, name, audit).await?;
                 return Ok((Response::Empty, Vec::new()));
             }
             // The write checks again. A denied caller must get no validation errors, and cause no hashing or connection.
-            (Purpose::Setting(_), Verb::Write) => {
+            (Purpose::Setting(_) | Purpose::Transition, Verb::Write) => {
                 permit.check_write(self.settings.get(mount, kind, name)?.is_some())?;
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
             }
@@ -72,10 +86,10 @@ impl Logins {
             RouteTarget { logins: self, permit, route, key, fields, mode, audit, warnings: Vec::new() };
         let mut request =
             Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut target };
-        let response = if kind == AuthKind::Group {
-            groups::manage(&mut request).await?
-        } else {
-            method.manage(&mut request).await?
+        let response = match route.purpose {
+            Purpose::Setting(AuthKind::Group) => groups::manage(&mut request).await?,
+            Purpose::Transition => self.write_transition(&mut request).await?,
+            _ => method.manage(&mut request).await?,
         };
         Ok((response, target.warnings))
     }
@@ -142,16 +156,19 @@ impl Logins {
 type Resolved<'a> = (MountedAuthMethod, Option<(&'static Route, &'a str)>);
 
 /// Returns `None` for a login, which addresses no row.
-fn kind_of(route: &Route) -> Option<AuthKind> {
+pub(super) fn kind_of(route: &Route) -> Option<AuthKind> {
     match route.purpose {
         Purpose::Setting(kind) => Some(kind),
+        Purpose::Transition => Some(AuthKind::MethodData),
         Purpose::SecretIds => Some(AuthKind::AppRole),
         Purpose::Login | Purpose::PasswordLogin | Purpose::SignOn => None,
     }
 }
 
 fn requirement_of(route: &Route) -> Requirement {
-    Requirement::Only(match route.verb {
+    let require =
+        if route.purpose == Purpose::Transition { Requirement::WithSudo } else { Requirement::Only };
+    require(match route.verb {
         Verb::Write if route.is_upsert => return Requirement::CreateOrUpdate,
         Verb::Write => Capability::Update,
         Verb::Read => Capability::Read,

@@ -90,6 +90,7 @@ impl Logins {
             }
             _ => Err(AppError::Conflict("the password has just been changed".to_owned())),
         };
+        self.settings.end_fallback((mounted.name(), AuthKind::User, &name), audit).await?;
         self.settings.put(mounted.name(), AuthKind::User, &name, change, audit).await
     }
 }

@@ -8,6 +8,7 @@ use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
 use hyperion_vault_core::state::command::{AddSecretId, RemoveSecretId};
+use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::secret_ids as table;
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -15,14 +16,15 @@ use hyperion_vault_core::token_limits::MountLimits;
 use zeroize::Zeroizing;
 
 use super::Logins;
+use super::transition::parse_accessor;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::quotas::meter;
 use crate::replica::ChangeError;
 
 /// Minimum length of a custom secret ID. A shorter one could be recovered from its stored hash.
-const CUSTOM_BYTES_MIN: usize = 16;
-const CUSTOM_BYTES_MAX: usize = 4_096;
+pub(super) const CUSTOM_BYTES_MIN: usize = 16;
+pub(super) const CUSTOM_BYTES_MAX: usize = 4_096;
 /// Page size for scanning secret IDs.
 const PAGE_SECRET_IDS: usize = 1_000;
 
@@ -75,9 +77,17 @@ impl Logins {
         let mut grant = self.secret_id_grant(&role, &input, &secret_id)?;
         let limits = self.settings.mount(name.mount())?.as_ref().map(MountLimits::from).unwrap_or_default();
         let latest = grant.created_at.plus(limits.effective_max_ttl());
+        if meta::feature_level(&*self.replica.view())? >= SecretIdGrant::REQUESTED_TTL_SINCE {
+            grant.requested_ttl =
+                grant.expires_at.filter(|end| *end > latest).map(|end| end.since(grant.created_at));
+        }
         grant.expires_at = grant.expires_at.map(|end| end.min(latest));
         let mac = self.grants.mac(&grant.mac_input()?)?;
         audit.set_credential(&grant.accessor);
+        if custom.is_some() {
+            // Once this one is revoked or has expired, the source's copy must not take its place.
+            self.settings.end_secret_id(&role, grant.fingerprint.as_bytes(), audit).await?;
+        }
         let (mount, role) = (name.mount().clone(), name.name().clone());
         let add = AddSecretId { mount, role, grant: grant.clone(), mac };
         match self.replica.change(Command::AddSecretId(add), audit).await {
@@ -123,6 +133,7 @@ impl Logins {
             created_at: now,
             metadata: TokenMetadata::parse(metadata).map_err(|error| invalid("metadata", error))?,
             expires_at: ttl.map(|ttl| now.plus(ttl)),
+            requested_ttl: None,
             uses_max,
             allowed_ips: own("cidr_list", &input.allowed_ips, &role.secret_id_allowed_ips)?,
             token_allowed_ips: own("token_bound_cidrs", &input.token_allowed_ips, &role.token.allowed_ips)?,
@@ -155,12 +166,12 @@ impl Logins {
         self.secret_id_at(permit.target())
     }
 
-    fn secret_id_at(&self, path: &SecretIdPath<'_>) -> Result<Option<AppRoleSecretId>, AppError> {
+    pub(super) fn secret_id_at(&self, path: &SecretIdPath<'_>) -> Result<Option<AppRoleSecretId>, AppError> {
         let Some(role) = self.settings.named(&path.role)? else { return Ok(None) };
         let view = self.replica.view();
         let accessor = match path.selector {
             SecretIdSelector::SecretId(secret_id) => return self.live_secret_id(&view, &role, secret_id),
-            SecretIdSelector::Accessor(accessor) => Accessor::parse(accessor),
+            SecretIdSelector::Accessor(accessor) => parse_accessor(accessor),
         };
         let Some(accessor) = accessor else { return Ok(None) };
         let now = self.replica.now(&view)?;
@@ -174,7 +185,8 @@ impl Logins {
         permit: &Permit<call::DestroySecretId<'_>>,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {
-        let Some(found) = self.secret_id_at(permit.target())? else { return Ok(false) };
+        let is_at_source = self.end_revoked(permit.target(), audit).await?;
+        let Some(found) = self.secret_id_at(permit.target())? else { return Ok(is_at_source) };
         let remove = RemoveSecretId { role: found.grant.role, accessor: found.grant.accessor };
         match self.replica.change(Command::RemoveSecretId(remove), audit).await {
             Ok(_) => Ok(true),

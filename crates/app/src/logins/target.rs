@@ -14,6 +14,9 @@ use hyperion_vault_engine::fields::Fields;
 use super::{Logins, Mode};
 use crate::error::AppError;
 
+/// The field with which `migrate` marks the users and roles that it creates.
+const AT_SOURCE: &str = "credentials_at_source";
+
 pub(super) struct RouteTarget<'a> {
     pub logins: &'a Logins,
     pub permit: Permit<call::CallAuthMethod>,
@@ -35,8 +38,15 @@ impl Target for RouteTarget<'_> {
         &mut self,
         change: &(dyn Fn(Option<AuthSetting>) -> Result<AuthSetting, AuthError> + Sync),
     ) -> Result<(), AuthError> {
-        let (mode, route) = (self.mode, self.route);
+        let (mode, route, logins, (mount, kind, name)) = (self.mode, self.route, self.logins, self.key);
+        let can_fall_back = route.is_upsert && matches!(kind, AuthKind::User | AuthKind::AppRole);
+        let at_source = if can_fall_back { self.fields.flag(AT_SOURCE)? } else { None };
         self.check_fields()?;
+        if let Some(old) = logins.settings.get(mount, kind, name)?.filter(|old| old.fallback().is_some())
+            && (resets_password(&old, &change(Some(old.clone()))?) || at_source == Some(false))
+        {
+            logins.settings.end_fallback(self.key, self.audit).await?;
+        }
         if matches!(mode, Mode::Create { .. })
             && let Some(old) = self.read()?
             && is_equivalent(old, change(None)?)
@@ -47,8 +57,11 @@ impl Target for RouteTarget<'_> {
             if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
                 return Err(AppError::Conflict(conflict.to_owned()));
             }
-            let new = change(old)?;
-            if (route.verb, route.purpose) != (Verb::Write, Purpose::Setting(new.kind())) {
+            let fallback = logins
+                .next_fallback(old.as_ref().and_then(AuthSetting::fallback), at_source == Some(true))?;
+            let mut new = change(old)?;
+            new.set_fallback(fallback);
+            if (route.verb, new.kind()) != (Verb::Write, kind) || route.purpose == Purpose::SecretIds {
                 return Err(AppError::internal("an auth method wrote a row that its route does not declare"));
             }
             Ok(new)
@@ -74,6 +87,11 @@ impl Target for RouteTarget<'_> {
             self.warnings.push(warning);
         }
     }
+}
+
+fn resets_password(old: &AuthSetting, new: &AuthSetting) -> bool {
+    let (AuthSetting::User(old), AuthSetting::User(new)) = (old, new) else { return false };
+    old.password_hash != new.password_hash
 }
 
 /// Ignores how the fields were spelled.

@@ -1,7 +1,7 @@
 //! Runs a login: the method verifies the credential, and the host issues the token.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_auth::{AuthError, Credential, Host, SignOn, Verified};
+use hyperion_vault_auth::{Credential, Host, SignOn, Verified};
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::lockout::Guess;
 
@@ -21,9 +21,9 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, LoginError> {
         let host = MountHost::new(self, mounted.name()).for_login(origin.path);
-        let issued = match self.verify(mounted, &host, credential, origin).await {
+        let issued = match self.verify(mounted, &host, credential, origin, audit).await {
             Ok(verified) => self.issue(mounted, origin, verified, audit).await,
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         };
         issued.inspect_err(|error| {
             // Naming the role would record which half of a wrong credential was right.
@@ -38,15 +38,17 @@ impl Logins {
         host: &dyn Host,
         credential: Credential<'_>,
         origin: Origin<'_>,
-    ) -> Result<Verified, AuthError> {
+        audit: &mut AuditContext,
+    ) -> Result<Verified, LoginError> {
         let method = self.implementation(mounted.method())?;
-        if let Credential::Password { password, .. } = &credential {
+        if let Credential::Password { name, password } = &credential {
             meter::charge_path(|| origin.path.to_owned())?;
             // A directory may accept an empty password as an anonymous login.
             if password.is_empty() {
-                return Err(AuthError::WrongCredentials("invalid username or password"));
+                return Err(LoginError::WrongCredentials("invalid username or password"));
             }
-            return method.verify(host, credential).await;
+            self.adopt_password(mounted, (name, password), origin.client, audit).await?;
+            return Ok(method.verify(host, credential).await?);
         }
         let verified = method.verify(host, credential).await?;
         // The role's rate limit applies even if the method did not name it. It is charged only once.

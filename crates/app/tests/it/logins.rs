@@ -2,6 +2,7 @@
 
 mod new_method;
 mod repeated_use;
+mod role_names;
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -59,6 +60,10 @@ impl IdentityProvider for FakeKubernetes {
     }
 
     async fn request(&self, _: ProviderRequest<'_>) -> Result<Zeroizing<Vec<u8>>, ProviderError> {
+        Err(ProviderError::Refused)
+    }
+
+    async fn namespace(&self, _: KubernetesApi<'_>, _: &str) -> Result<Vec<u8>, ProviderError> {
         Err(ProviderError::Refused)
     }
 
@@ -378,13 +383,13 @@ async fn altered_policy_is_withheld_and_can_be_replaced() {
     let path = || PolicyName::parse("shop").unwrap().into();
     let (read, write) = (permit(call::ReadPolicy(path())), permit(call::WritePolicy(path())));
     let text = r#"path "secret/data/shop" { capabilities = ["read"] }"#;
-    policies.write(&write, (text, None), false, &mut fixture.node.audit_context()).await.unwrap();
+    policies.write(&write, (text, None), None, false, &mut fixture.node.audit_context()).await.unwrap();
     let mut rows = fixture.env.disk.rows();
     let key = rows.keys().find(|key| key.ends_with(b"shop")).unwrap().clone();
     edit(&mut rows, &key, |row: &mut StoredPolicy| row.text = text.replace("shop", "*"));
     fixture.env.disk.overwrite(rows);
     assert_eq!(policies.read(&read), Err(AppError::internal("altered policy row")));
-    policies.write(&write, (text, None), false, &mut fixture.node.audit_context()).await.unwrap();
+    policies.write(&write, (text, None), None, false, &mut fixture.node.audit_context()).await.unwrap();
     assert_eq!(policies.read(&read).unwrap().as_deref(), Some(text));
 }
 

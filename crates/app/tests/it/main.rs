@@ -18,6 +18,7 @@ mod rewrap_fixture;
 mod rewrap_requests;
 mod rewrap_worker;
 mod rotation_attempt;
+mod sealed_rows;
 mod slow_kms;
 mod stale_tokens;
 mod supervisor;

@@ -28,6 +28,7 @@ async fn write_role(request: &mut Request<'_>) -> Result<Response, AuthError> {
         secret_id_ttl: None,
         secret_id_uses_max: None,
         secret_id_allowed_ips: None,
+        fallback: None,
     };
     request.change(|old| input.apply(old, &new)).await
 }
@@ -82,6 +83,7 @@ impl AppRoleInput {
         let old = old.unwrap_or_else(|| new.clone());
         let role = AppRole {
             id: old.id,
+            fallback: old.fallback,
             role_id: self.role_id.as_deref().map_or(Ok(old.role_id), |id| name("role_id", id))?,
             needs_secret_id: self.needs_secret_id.unwrap_or(old.needs_secret_id),
             token: self.token.apply(old.token)?,

@@ -15,6 +15,9 @@ pub(super) static DECLARATION: Declaration = Declaration {
 
 const ROUTES: &[Route] = &[
     Route::LOGIN,
+    Route::transition(Read, "transition"),
+    Route::transition(Write, "transition"),
+    Route::transition(Delete, "transition"),
     Route::new(List, "role", AuthKind::AppRole),
     Route::new(Read, "role/{}", AuthKind::AppRole),
     Route::new(Write, "role/{}", AuthKind::AppRole).upsert(),

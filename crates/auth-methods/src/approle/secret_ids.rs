@@ -146,7 +146,9 @@ impl LookupResponse<'_> {
             metadata: grant.metadata.iter().collect(),
             secret_id_accessor: grant.accessor.to_string(),
             secret_id_num_uses: found.uses_left().unwrap_or_default(),
-            secret_id_ttl: grant.expires_at.map_or(0, |end| end.since(grant.created_at).get()),
+            secret_id_ttl: grant
+                .expires_at
+                .map_or(0, |end| grant.requested_ttl.unwrap_or(end.since(grant.created_at)).get()),
             token_bound_cidrs: grant.token_allowed_ips.as_deref().unwrap_or_default(),
         }
     }

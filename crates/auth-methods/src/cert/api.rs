@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use super::CertificateRoleInput;
 use super::revocation::{CrlInput, decimal_serials};
 
-/// The OCSP options would apply only with `ocsp_enabled`, which is rejected.
+/// The OCSP options would apply only with `ocsp_enabled`, which is rejected. A login does read the extensions.
 const INERT: &inert::Table = &[
     ("allowed_metadata_extensions", Kind::List),
     ("ocsp_fail_open", Kind::Flag(false)),
@@ -85,10 +85,12 @@ fn read_config(request: &Request<'_>) -> Result<Response, AuthError> {
 async fn write_config(request: &mut Request<'_>) -> Result<Response, AuthError> {
     let (disables_binding, inert) =
         (request.fields.flag("disable_binding")?, inert::read(INERT_CONFIG, request.fields)?);
+    let alias_metadata = request.fields.flag("enable_identity_alias_metadata")?;
     let change = |old: Option<CertificateConfig>| {
         let old = old.unwrap_or_default();
         let disables_binding = disables_binding.unwrap_or(old.disables_binding);
-        Ok(CertificateConfig { disables_binding, inert: inert.apply(old.inert) })
+        let has_alias_metadata = alias_metadata.or(old.has_alias_metadata).filter(|is_on| *is_on);
+        Ok(CertificateConfig { disables_binding, inert: inert.apply(old.inert), has_alias_metadata })
     };
     request.change(change).await
 }

@@ -18,6 +18,7 @@ pub(super) struct CertificateNames {
     email_addresses: Vec<String>,
     uris: Vec<String>,
     serial_number: String,
+    decimal_serial_number: String,
     /// Inclusive bounds, in Unix seconds.
     valid: (i64, i64),
     pub(super) is_version_3: bool,
@@ -32,6 +33,7 @@ impl CertificateNames {
             common_names: certificate.subject().iter_common_name().filter_map(text).collect(),
             organizational_units: certificate.subject().iter_organizational_unit().filter_map(text).collect(),
             serial_number: certificate.raw_serial_as_string(),
+            decimal_serial_number: certificate.serial.to_string(),
             valid: (validity.not_before.timestamp(), validity.not_after.timestamp()),
             is_version_3: certificate.version() == X509Version::V3,
             ..CertificateNames::default()
@@ -80,11 +82,13 @@ impl CertificateNames {
         missing.map(|(field, ..)| field)
     }
 
-    pub(super) fn metadata(&self) -> Metadata {
+    /// Policy templates from Vault expect a decimal serial number in the alias metadata.
+    pub(super) fn metadata(&self, for_alias: bool) -> Metadata {
+        let serial_number = if for_alias { &self.decimal_serial_number } else { &self.serial_number };
         let common_name = self.common_name().unwrap_or_default().to_owned();
         Metadata::from([
             ("common_name".to_owned(), common_name),
-            ("serial_number".to_owned(), self.serial_number.clone()),
+            ("serial_number".to_owned(), serial_number.clone()),
         ])
     }
 }

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use super::config::{JwtConfigInput, KeySource, public_keys};
 use super::config_form;
 use super::issuer_keys::{IssuerKeys, Source};
-use super::role::JwtRoleInput;
+use super::role::{GROUPS_REQUIRED, JwtRoleInput};
 
 const INERT_CONFIG: &inert::Table = &[
     ("namespace_in_state", Kind::Flag(true)),
@@ -94,6 +94,8 @@ struct RoleResponse {
     claim_mappings: Option<BTreeMap<String, String>>,
     clock_skew_leeway: i64,
     groups_claim: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    groups_claim_required: Option<bool>,
     /// Always 0: a maximum authentication age is rejected.
     max_age: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -127,6 +129,11 @@ impl RoleResponse {
             bound_subject: role.bound_subject.unwrap_or_default(),
             claim_mappings: Some(role.claim_mappings).filter(|claims| !claims.is_empty()),
             groups_claim: role.groups_claim.unwrap_or_default(),
+            groups_claim_required: role
+                .token
+                .inert
+                .as_ref()
+                .and_then(|stored| stored.get(GROUPS_REQUIRED)?.parse().ok()),
             role_type: if role.is_interactive { "oidc" } else { "jwt" },
             user_claim: role.user_claim,
             clock_skew_leeway: match role.clock_skew.map(Seconds::get) {
@@ -225,6 +232,7 @@ fn config_input(fields: &Fields<'_>, keys: KeySource) -> Result<JwtConfigInput, 
 fn role_input(fields: &Fields<'_>) -> Result<JwtRoleInput, AuthError> {
     let bound = fields.object(BOUND_CLAIMS)?.map(|claims| bound_claims(&claims)).transpose()?;
     let mut token = token_fields::read(fields)?;
+    token.inert.0.extend(fields.flag(GROUPS_REQUIRED)?.map(|flag| (GROUPS_REQUIRED, Some(flag.to_string()))));
     if let Some(written) = fields.raw(BOUND_CLAIMS).filter(|_| bound.is_some()).map(|json| json.get()) {
         token
             .inert

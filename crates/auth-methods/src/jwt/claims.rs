@@ -7,6 +7,8 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::glob;
 use serde_json::{Map, Value};
 
+use super::role::requires_groups;
+
 /// Allowed clock skew between the issuer and the vault, unless the role sets one.
 const SKEW_DEFAULT: Seconds = Seconds::new(60);
 
@@ -52,6 +54,10 @@ pub(super) enum ClaimRefusal {
         "the issuer omitted claim {0:?} because the user has too many groups; configure it to send only the groups assigned to this application"
     )]
     GroupsOmitted(String),
+    #[error(
+        "claim {0:?} is missing; have the issuer send it, or set groups_claim_required=false on the role"
+    )]
+    GroupsMissing(String),
 }
 
 impl ClaimRefusal {
@@ -68,6 +74,7 @@ impl ClaimRefusal {
             ClaimRefusal::Nonce => "JWT nonce mismatch",
             ClaimRefusal::Bound(_) => "JWT bound claim mismatch",
             ClaimRefusal::User(_) => "JWT user claim missing or invalid",
+            ClaimRefusal::GroupsMissing(_) => "JWT groups claim missing",
             ClaimRefusal::GroupsOmitted(_) => "JWT groups claim omitted by the issuer",
         }
     }
@@ -109,6 +116,12 @@ pub(super) fn validate(
     let metadata = role.claim_mappings.iter();
     let metadata = metadata.filter_map(|(claim, key)| Some((key.clone(), text(find(claims, claim)?)?)));
     let groups = role.groups_claim.as_deref().map(|claim| groups(claims, claim)).transpose()?;
+    if let Some(claim) = &role.groups_claim
+        && requires_groups(role)
+        && find(claims, claim).is_none_or(Value::is_null)
+    {
+        return Err(ClaimRefusal::GroupsMissing(claim.clone()));
+    }
     Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
 }
 
@@ -188,8 +201,10 @@ pub(super) fn texts(value: &Value) -> Vec<String> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use hyperion_vault_auth::SettingInput;
     use serde_json::json;
 
+    use super::super::role::{GROUPS_REQUIRED, JwtRoleInput};
     use super::*;
 
     const NOW_SECS: u64 = 1_800_000_000;
@@ -284,6 +299,21 @@ mod tests {
                 "{skew} {age}"
             );
         }
+    }
+
+    /// Without the claim, a member of a group escaped its `deny` rules.
+    #[test]
+    fn only_older_or_exempt_roles_accept_a_missing_groups_claim() {
+        let mut input = JwtRoleInput { groups_claim: Some("groups".to_owned()), ..JwtRoleInput::default() };
+        let new = input.apply(Some(role())).unwrap();
+        let older = input.apply(Some(JwtRole { groups_claim: Some("groups".to_owned()), ..role() })).unwrap();
+        input.token.inert.0.push((GROUPS_REQUIRED, Some("false".to_owned())));
+        let exempt = input.apply(Some(new.clone())).unwrap();
+        for claims in [with("other", &json!(1)), with("groups", &Value::Null)] {
+            assert_eq!(check_claims(&new, &claims), Err(ClaimRefusal::GroupsMissing("groups".to_owned())));
+            assert!(check_claims(&older, &claims).is_ok() && check_claims(&exempt, &claims).is_ok());
+        }
+        assert!(check_claims(&new, &with("groups", &json!([]))).is_ok());
     }
 
     #[test]

@@ -233,6 +233,10 @@ mod tests {
             Err(ProviderError::Refused)
         }
 
+        async fn namespace(&self, _: KubernetesApi<'_>, _: &str) -> Result<Vec<u8>, ProviderError> {
+            Err(ProviderError::Refused)
+        }
+
         async fn review_token(
             &self,
             _: KubernetesApi<'_>,

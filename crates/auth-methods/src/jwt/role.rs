@@ -13,6 +13,16 @@ const CLAIMS_MAX: usize = 64;
 /// A larger leeway would in effect disable expiry.
 const CLOCK_SKEW_SECS_MAX: u64 = 86_400;
 
+/// Whether a JWT must have the role's groups claim, and the default for that. They are stored like inert fields, so that
+/// roles can be written during a rolling upgrade. A role from an earlier version has neither, and accepts such a JWT.
+pub(super) const GROUPS_REQUIRED: &str = "groups_claim_required";
+const GROUPS_REQUIRED_DEFAULT: &str = "groups_claim_required_default";
+
+pub(super) fn requires_groups(role: &JwtRole) -> bool {
+    let stored = |name| role.token.inert.as_ref()?.get(name);
+    stored(GROUPS_REQUIRED).or(stored(GROUPS_REQUIRED_DEFAULT)) == Some("true")
+}
+
 /// An update to a role. `None` leaves a field unchanged.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct JwtRoleInput {
@@ -57,7 +67,8 @@ impl SettingInput for JwtRoleInput {
             Some(input) => Some(input.clone()).filter(|input| !input.is_empty()),
             None => old,
         };
-        let role = JwtRole {
+        let had_groups = old.groups_claim.is_some();
+        let mut role = JwtRole {
             is_interactive,
             user_claim: self.user_claim.clone().unwrap_or(old.user_claim),
             bound_audiences: self.bound_audiences.clone().unwrap_or(old.bound_audiences),
@@ -77,6 +88,10 @@ impl SettingInput for JwtRoleInput {
             clock_skew: self.clock_skew.map_or(Ok(old.clock_skew), clock_skew)?,
             inert: self.inert.apply(old.inert),
         };
+        if role.groups_claim.is_some() && !had_groups {
+            let default = InertChange(vec![(GROUPS_REQUIRED_DEFAULT, Some(true.to_string()))]);
+            role.token.inert = default.apply(role.token.inert);
+        }
         check(&role)?;
         Ok(role)
     }

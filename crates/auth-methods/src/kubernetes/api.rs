@@ -38,6 +38,7 @@ struct ConfigResponse {
 struct RoleResponse {
     audience: String,
     bound_service_account_names: Vec<String>,
+    bound_service_account_namespace_selector: String,
     bound_service_account_namespaces: Vec<String>,
     #[serde(flatten)]
     token: TokenFields,
@@ -62,6 +63,7 @@ impl RoleResponse {
         RoleResponse {
             audience: role.audience.unwrap_or_default(),
             bound_service_account_names: role.service_accounts,
+            bound_service_account_namespace_selector: role.namespace_selector.unwrap_or_default(),
             bound_service_account_namespaces: role.namespaces,
             token: TokenFields::new(&role.token),
             inert: inert::values(INERT_ROLE, role.inert.as_ref()),
@@ -119,6 +121,7 @@ fn role_input(fields: &Fields<'_>) -> Result<KubernetesRoleInput, AuthError> {
     Ok(KubernetesRoleInput {
         service_accounts: fields.strings("bound_service_account_names")?,
         namespaces: fields.strings("bound_service_account_namespaces")?,
+        namespace_selector: fields.text(super::SELECTOR_FIELD)?,
         audience: fields.text("audience")?,
         token: token_fields::read(fields)?,
         inert: inert::read(INERT_ROLE, fields)?,

@@ -27,6 +27,8 @@ const ROUTES: &[Route] = &[
 const ROLE_INPUTS: &[Input] = &[
     Input::new("bound_service_account_names", "Service accounts", InputKind::List).key("accounts"),
     Input::new("bound_service_account_namespaces", "Namespaces", InputKind::List).key("namespaces"),
+    Input::new(super::SELECTOR_FIELD, "Namespace selector", InputKind::Document)
+        .hint("Also allows namespaces by label, as in matchLabels: {team: shop}."),
     Input::new("audience", "Audience", InputKind::Text),
 ];
 

@@ -28,7 +28,7 @@ async fn write_user(method: &dyn Method, request: &mut Request<'_>) -> Result<Re
     let change = |old: Option<User>| {
         let (old_hash, old_token) = old.map(|old| (old.password_hash, old.token)).unzip();
         let password_hash = hash.clone().or(old_hash).ok_or_else(|| invalid("password", "is missing"))?;
-        Ok(User { password_hash, token: token.apply(old_token.unwrap_or_default())? })
+        Ok(User { password_hash, fallback: None, token: token.apply(old_token.unwrap_or_default())? })
     };
     request.change(change).await
 }

@@ -15,6 +15,9 @@ pub(super) static DECLARATION: Declaration = Declaration {
 
 const ROUTES: &[Route] = &[
     Route::PASSWORD_LOGIN,
+    Route::transition(Read, "transition"),
+    Route::transition(Write, "transition"),
+    Route::transition(Delete, "transition"),
     Route::new(List, "users", AuthKind::User),
     Route::new(Read, "users/{}", AuthKind::User),
     Route::new(Write, "users/{}", AuthKind::User).upsert(),

@@ -2,6 +2,7 @@
 
 mod role;
 mod secret_id;
+mod transition;
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
@@ -33,6 +34,7 @@ enum AuthCommand {
     Disable(DisableMethod),
     Role(role::LoginRoleArgs),
     SecretId(secret_id::SecretIdArgs),
+    Transition(transition::TransitionArgs),
 }
 
 /// Enable and configure an auth method.
@@ -135,6 +137,7 @@ pub(super) fn run(args: &AuthArgs) -> anyhow::Result<()> {
         AuthCommand::Edit(args) => edit(admin, args).await,
         AuthCommand::Disable(args) => disable(admin, args).await,
         AuthCommand::Role(args) => role::run(admin, args).await,
+        AuthCommand::Transition(args) => transition::run(admin, args).await,
         AuthCommand::SecretId(args) => secret_id::run(admin, args).await,
     })
 }

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{GuardedBytes, TokenSettings};
+use super::{Fallback, GuardedBytes, TokenSettings};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct User {
@@ -11,4 +11,6 @@ pub struct User {
     pub password_hash: GuardedBytes,
     #[n(1)]
     pub token: TokenSettings,
+    #[n(2)]
+    pub fallback: Option<Fallback>,
 }

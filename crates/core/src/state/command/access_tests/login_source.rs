@@ -9,7 +9,11 @@ use crate::auth::{
 use crate::state::{find_bearer, has_valid_login_chain, login_source_exists};
 
 pub(super) fn user() -> AuthSetting {
-    AuthSetting::User(User { password_hash: GuardedBytes::new(vec![1]), token: TokenSettings::default() })
+    AuthSetting::User(User {
+        fallback: None,
+        password_hash: GuardedBytes::new(vec![1]),
+        token: TokenSettings::default(),
+    })
 }
 
 /// Helpers that create a setting or token first advance the clock by one second.
