@@ -31,6 +31,7 @@ def main() -> int:
                 "COMPAT_TOKEN": server.token,
                 "COMPAT_TLS_ADDR": server.tls_address,
                 "COMPAT_PKI": str(certificates.folder),
+                "COMPAT_PROGRAM": str(arguments.program.resolve()),
             }
             chosen = [str(HERE / GROUPS[group].path) for group in groups]
             return int(pytest.main(["-c", str(HERE / "pytest.ini"), "-q", "-rf", *chosen, *for_pytest]))

@@ -2,8 +2,11 @@
 
 import json
 import re
+import ssl
 from collections.abc import Mapping
 from typing import Any
+
+from pki import Pki
 
 from . import random_values
 from .connection import Connection
@@ -26,11 +29,13 @@ IDENTIFIERS = ((re.compile("identity/.*"), "id"), (re.compile("sys/auth/[^/]+"),
 class Client:
     """Keeps one connection per source address. `send` and `receive` are separate so both servers work at once."""
 
-    def __init__(self, address: str, constants: Mapping[str, str]) -> None:
+    def __init__(self, address: str, constants: Mapping[str, str], pki: Pki) -> None:
         """`constants` has the values of the root token and of the other symbols that outlive a sequence."""
         self._address = address
         self._constants = constants
-        self._connections: dict[str, Connection] = {}
+        self._tls = {each: ssl.create_default_context(cafile=pki.certificate("ca")) for each in (False, True)}
+        self._tls[True].load_cert_chain(pki.certificate("client"), pki.key("client"))
+        self._connections: dict[tuple[str, bool], Connection] = {}
         self.close()
 
     def close(self) -> None:
@@ -53,12 +58,13 @@ class Client:
         path = "/".join(_substitute((step.spelling or step.path).split("/"), self._values))
         target = f"/v1/{path}{'?' if query else ''}{query}"
         body = "" if step.body is None else json.dumps(_substitute(step.body, self._values))
-        if step.source not in self._connections or self._connections[step.source].closed:
-            self._connections[step.source] = Connection(self._address, step.source)
-        self._connections[step.source].send(method, target, self._headers(step), body.encode())
+        peer = step.source, step.has_certificate
+        if peer not in self._connections or self._connections[peer].closed:
+            self._connections[peer] = Connection(self._address, step.source, self._tls[step.has_certificate])
+        self._connections[peer].send(method, target, self._headers(step), body.encode())
 
     def receive(self, step: Step) -> Response:
-        status, content = self._connections[step.source].receive()
+        status, content = self._connections[step.source, step.has_certificate].receive()
         body: Object = json.loads(content) if content.startswith(b"{") else {}
         if isinstance(body.get("data"), list):
             # OpenBao repeats the aliases of a merge conflict here. It is part of the error text.

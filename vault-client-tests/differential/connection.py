@@ -1,6 +1,7 @@
 """A minimal keep-alive HTTP/1.1 client. With `http.client`, header parsing takes half of the harness's time."""
 
 import socket
+import ssl
 from collections.abc import Mapping
 from urllib.parse import urlsplit
 
@@ -8,10 +9,12 @@ TIMEOUT_SECS = 60
 
 
 class Connection:
-    def __init__(self, address: str, source: str) -> None:
+    def __init__(self, address: str, source: str, tls: ssl.SSLContext) -> None:
         url = urlsplit(address)
         self._host = url.netloc
-        self._socket = socket.create_connection((url.hostname, url.port or 80), TIMEOUT_SECS, (source, 0))
+        plain = socket.create_connection((url.hostname, url.port or 443), TIMEOUT_SECS, (source, 0))
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._socket = tls.wrap_socket(plain, server_hostname=url.hostname)
         self._reader = self._socket.makefile("rb")
 
     @property

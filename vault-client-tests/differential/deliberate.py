@@ -276,7 +276,7 @@ def used_up_wrapping_token(case: Case) -> bool:
 def shown_values(case: Case) -> bool:
     data = case.exchange.openbao.section("data")
     of_role = case.name in ("data.period", "data.explicit_max_ttl") and "role" in data
-    if of_role or (case.name == "data.secret_id_ttl" and "creation_time" in data):
+    if of_role:
         return bool(case.vault and case.vault <= (case.openbao or case.vault))
     if case.name == "auth.num_uses" and case.at(RENEWAL):
         return bool((case.vault or 0) < (case.openbao or 0))
@@ -289,3 +289,23 @@ def shown_values(case: Case) -> bool:
     if case.name == "wrap_info.wrapped_accessor":
         return case.at("sys/wrapping/(un|re)wrap") and not case.openbao
     return case.name == "data.display_name" and bool(case.openbao == str(case.vault).replace(" ", "-"))
+
+
+@_rule("Responses")
+def hexadecimal_serial_number(case: Case) -> bool:
+    if case.name not in ("auth.metadata.serial_number", "data.meta.serial_number"):
+        return False
+    return bool(case.vault and case.openbao) and int(case.vault.replace(":", ""), 16) == int(case.openbao)
+
+
+@_rule("Responses")
+def status_of_refused_identity(case: Case) -> bool:
+    # OpenBao checks the client's address before the JWT.
+    is_login = case.at("auth/jwt/login") and case.openbao_says("permission denied")
+    is_renewal = case.at(RENEWAL) and case.openbao_says("(service account name|namespace) not authorized")
+    return case.statuses(403, 400) and (is_login or is_renewal)
+
+
+@_rule("Lenient requests", end_sequence)
+def period_above_maximum(case: Case) -> bool:
+    return case.at("auth/(jwt|kubernetes)/role/.+") and case.openbao_says("period.* is greater than the backend's")

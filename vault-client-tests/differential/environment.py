@@ -9,7 +9,7 @@ from pathlib import Path
 import pki
 import servers
 
-from . import postgres
+from . import credentials, postgres
 from .client import Client
 from .session import Pair
 from .step import ROOT
@@ -29,13 +29,14 @@ def start(program: Path) -> Iterator[tuple[Pair, str]]:
         certificates = pki.make(home / "pki")
         with (
             servers.openbao(home, certificates, OPENBAO_SETTINGS) as openbao,
-            servers.vault(program.resolve(), home, certificates, with_tls=False) as vault,
+            servers.vault(program.resolve(), home, certificates, with_tls=True) as vault,
             postgres.start(parent) as database,
-            _client(openbao, database, postgres.TENANTS[0]) as openbao_client,
-            _client(vault, database, postgres.TENANTS[1]) as vault_client,
+            credentials.start(certificates) as logins,
+            _client(openbao, logins | database.add_tenant(postgres.TENANTS[0]), certificates) as openbao_client,
+            _client(vault, logins | database.add_tenant(postgres.TENANTS[1]), certificates) as vault_client,
         ):
             yield Pair(openbao_client, vault_client, database), certificates.certificate("ca").read_text()
 
 
-def _client(server: servers.Server, database: postgres.Postgres, tenant: str) -> contextlib.closing[Client]:
-    return contextlib.closing(Client(server.address, {ROOT: server.token} | database.add_tenant(tenant)))
+def _client(server: servers.Server, constants: dict[str, str], certificates: pki.Pki) -> contextlib.closing[Client]:
+    return contextlib.closing(Client(server.tls_address, {ROOT: server.token} | constants, certificates))

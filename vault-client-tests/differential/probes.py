@@ -16,6 +16,7 @@ READ_BACK = tuple(
         (r"(transit/keys/[^/]+|database/(config|roles|static-roles)/.+).*", r"\1"),
         (r"transit/restore/(.+)", r"transit/keys/\1"),
         (r"database/(?:static-roles|rotate-role)/(.+)", r"database/static-creds/\1"),
+        (r"(auth/(jwt/role|kubernetes/role|cert/certs)/.+)", r"\1"),
         (r"(auth/userpass/users/[^/]+).*", r"\1"),
         (r"(auth/approle/role/[^/]+)", r"\1"),
         (r"(auth/approle/role/[^/]+)(/role-id)?", r"\1/role-id"),

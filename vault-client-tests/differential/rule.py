@@ -87,7 +87,7 @@ def end_sequence(_: Case) -> None:
 def discard(case: Case) -> list[Step]:
     """Revokes the token and the secret ID that the step issued or acted on."""
     step = case.step
-    issues = case.at(r"auth/token/create.*|auth/(approle|userpass)/.*")
+    issues = case.at(r"auth/token/create.*|auth/(approle|userpass|jwt|kubernetes|cert)/.*")
     token = f"${'wrapping' if step.wrap_ttl else 'token'}:{step.number}" if issues else subject(step)
     body = {"secret_id": step.field("secret_id") or f"$secret_id:{step.number}"}
     roles = case.world.role_ids if case.at("auth/approle/.*") else {}

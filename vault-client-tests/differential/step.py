@@ -38,6 +38,8 @@ class Step:
     number: int = 0
     # The method and path pattern under which the step's generator is registered.
     route: str = ""
+    # Whether the connection presents the client certificate.
+    has_certificate: bool = False
 
     def field(self, name: str) -> Any:
         return (self.body or {}).get(name)
@@ -48,6 +50,7 @@ class Step:
             "" if self.body is None else json.dumps(self.body),
             f"as {self.caller or 'nobody'}",
             "" if self.source == LOCALHOST else f"from {self.source}",
+            "with a certificate" if self.has_certificate else "",
             self.wrap_ttl and f"wrapped for {self.wrap_ttl}",
         ]
         return " ".join(filter(None, parts))

@@ -84,6 +84,10 @@ class World:
         path = self.origins[token].path if token in self.origins else ""
         if path == "auth/approle/login":
             return f"auth/approle/role/{self.issued[token]['metadata']['role_name']}"
+        if path in ("auth/jwt/login", "auth/kubernetes/login"):
+            return path.replace("login", f"role/{self.issued[token]['metadata']['role']}")
+        if path == "auth/cert/login":
+            return f"auth/cert/certs/{self.issued[token]['metadata']['cert_name']}"
         source = path.replace("/create/", "/roles/").replace("/login/", "/users/")
         return "" if source == path else source
 

@@ -11,7 +11,9 @@ use crate::journal::Item;
 use crate::mounts::{self, AUTH_METHODS, Mount, Table};
 use crate::report::{Category, Kind};
 use crate::resource::Resource;
+use crate::rights::{Comparison, MethodReview};
 use crate::run::Run;
+use crate::transition::report_left_behind;
 
 /// The supported types, with the folder that holds their roles or users.
 const ROLE_FOLDERS: [(&str, &str); 7] = [
@@ -39,7 +41,7 @@ const DEPRECATED: [(&str, &str); 8] = [
 const READ_ONLY: [&str; 3] = ["name", "status", REVIEWER_IS_SET];
 const REVIEWER_IS_SET: &str = "token_reviewer_jwt_set";
 const BOUNDS: [&str; 3] = ["bound_audiences", "bound_claims", "bound_subject"];
-const CERT_CONFIG: [&str; 2] = ["disable_binding", "enable_identity_alias_metadata"];
+pub(crate) const CERT_CONFIG: [&str; 2] = ["disable_binding", "enable_identity_alias_metadata"];
 
 /// The source's auth methods by their accessor there.
 pub(crate) type Methods = BTreeMap<String, Method>;
@@ -67,6 +69,8 @@ pub(crate) async fn enable_methods(run: &Run<'_>) -> Result<Option<Methods>, Mig
     };
     let methods = run.each(table, async |(path, mount)| {
         let path = path.trim_end_matches('/').to_owned();
+        let mut mount = mount;
+        crate::ttls::inherit(run, &format!("auth/{path}"), &mut mount).await?;
         let copy = run.recover(enable(run, &path, &mount).await)?.unwrap_or(MethodCopy::Missing);
         Ok((mount.accessor.clone(), Method { path, kind: mount.kind().to_owned(), copy }))
     });
@@ -110,8 +114,9 @@ pub(crate) async fn copy_settings(
     methods: Option<&Methods>,
     entropy: &dyn Entropy,
 ) -> Result<(), MigrationError> {
-    let methods = methods.into_iter().flat_map(Methods::values);
-    for method in methods.filter(|method| !matches!(method.copy, MethodCopy::Missing)) {
+    let Some(methods) = methods else { return Ok(()) };
+    let comparison = Comparison::new(run, methods).await?;
+    for method in methods.values().filter(|method| !matches!(method.copy, MethodCopy::Missing)) {
         let (mount, kind) = (format!("auth/{}", method.path), method.kind.as_str());
         let config_path = format!("{mount}/config");
         let config = match kind {
@@ -128,8 +133,11 @@ pub(crate) async fn copy_settings(
         }
         let (folder, config) =
             (format!("{mount}/{}", role_folder(kind).unwrap_or_default()), config.unwrap_or_default());
-        let copy =
-            async |name: String| copy_role(run, &format!("{folder}/{name}"), (kind, &config), entropy).await;
+        let review = MethodReview::new(run, &comparison, method, &config).await?;
+        let copy = async |name: String| {
+            let path = format!("{folder}/{name}");
+            review.guard(run, &path, copy_role(run, &path, (kind, &config), entropy)).await
+        };
         run.each(run.list(&folder).await?, copy).await?;
     }
     Ok(())
@@ -165,8 +173,7 @@ fn credential(config: &Fields) -> Option<&'static str> {
 
 async fn report_revocation_lists(run: &Run<'_>, mount: &str) -> Result<(), MigrationError> {
     for name in run.list(&format!("{mount}/crls")).await? {
-        let problem =
-            "The source does not return CRLs, so revoked certificates can log in at the destination.";
+        let problem = "The source does not return CRLs.";
         run.report(Category::Manual.at(&format!("{mount}/crls/{name}"), problem, "Upload each CRL again."));
     }
     Ok(())
@@ -193,12 +200,18 @@ async fn copy_role(
         "approle" => copy_app_role(run, resource).await,
         "userpass" => {
             let problem = "Passwords can't be read. A copied user has a random one until it is replaced.";
-            run.report(Category::Manual.at(path, problem, "Write a new password to PATH/password."));
+            report_left_behind(run, path, problem, "Write a new password to PATH/password.");
             let mut password = [0; 32];
             entropy.fill(&mut password);
-            resource.created_with(path, json!({"password": hex::encode(password)})).copy(run).await
+            resource
+                .created_with(path, json!({"password": hex::encode(password), "credentials_at_source": true}))
+                .copy(run)
+                .await
         }
         _ => {
+            if fields::is_set(&resource.wanted, "groups_claim") {
+                resource.wanted.insert("groups_claim_required".to_owned(), json!(true));
+            }
             bind_audience(run, &mut resource, config);
             resource.copy(run).await
         }
@@ -227,12 +240,14 @@ async fn copy_app_role(run: &Run<'_>, role: Resource) -> Step<()> {
     let id = fields::select(&id, &["role_id"]);
     if fields::is_set(&role.wanted, "bind_secret_id") {
         let next_step = "Issue new ones, or register the existing ones with PATH/custom-secret-id.";
-        run.report(Category::Manual.at(&path, "Secret IDs can't be read.", next_step));
+        report_left_behind(run, &path, "Secret IDs can't be read.", next_step);
     }
     let read = async || run.destination.read::<Fields>(&path).await;
     let found = read().await?;
     let is_new = found.is_none();
-    role.created_with(&path, json!(id)).copy_over(run, found, read).await?;
+    role.created_with(&path, json!({"role_id": id.get("role_id"), "credentials_at_source": true}))
+        .copy_over(run, found, read)
+        .await?;
     let id = Resource {
         is_confidential: true,
         ..Resource::new(Item::dependent(&id_path), Kind::AuthSettings, id)
@@ -244,7 +259,7 @@ async fn copy_app_role(run: &Run<'_>, role: Resource) -> Step<()> {
 }
 
 /// Converts a response to the fields of a request.
-fn settings(mut response: Fields) -> Fields {
+pub(crate) fn settings(mut response: Fields) -> Fields {
     for (deprecated, replacement) in DEPRECATED {
         let is_used = fields::is_set(&response, deprecated) && !fields::is_set(&response, replacement);
         if let Some(value) = response.remove(deprecated).filter(|_| is_used) {

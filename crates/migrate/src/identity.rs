@@ -18,9 +18,8 @@ const ENTITY: &str = "entity";
 const GROUP: &str = "group";
 
 const ENTITY_FIELDS: [&str; 4] = ["name", "disabled", "metadata", "policies"];
-const EXTERNAL_GROUP_FIELDS: [&str; 4] = ["name", "type", "metadata", "policies"];
-/// Logins determine the members of an external group.
-const MEMBER_FIELDS: [&str; 2] = ["member_entity_ids", "member_group_ids"];
+const GROUP_FIELDS: [&str; 6] =
+    ["name", "type", "metadata", "policies", "member_entity_ids", "member_group_ids"];
 
 #[derive(Deserialize)]
 struct Alias {
@@ -44,11 +43,7 @@ pub(crate) async fn copy(run: &Run<'_>, methods: Option<&Methods>) -> Result<(),
     let read_group = async |id: String| run.source.read::<Fields>(&format!("identity/group/id/{id}")).await;
     let groups = run.each(run.list("identity/group/id").await?, read_group).await?;
     let copy_group = async |group: Fields| {
-        let mut wanted = fields::select(&group, &EXTERNAL_GROUP_FIELDS);
-        if fields::text(&group, "type") != "external" {
-            wanted.extend(fields::select(&group, &MEMBER_FIELDS));
-        }
-        copy_with_aliases(run, GROUP, &group, wanted, methods).await
+        copy_with_aliases(run, GROUP, &group, fields::select(&group, &GROUP_FIELDS), methods).await
     };
     for level in members_first(groups.into_iter().flatten().collect()) {
         run.each(level, &copy_group).await?;
@@ -84,6 +79,7 @@ async fn copy_with_aliases(
 ) -> Step<()> {
     let (id, name) = (fields::text(source, "id"), fields::text(source, "name"));
     let path = format!("identity/{kind}/id/{id}");
+    run.observed.borrow_mut().identities.insert(path.clone(), source.clone());
     let read = async || run.destination.read::<Fields>(&path).await;
     let found = read().await?;
     // Creating with a name that is in use would update the owner of that name.
@@ -95,7 +91,9 @@ async fn copy_with_aliases(
             .into());
     }
     let counted = if kind == ENTITY { Kind::Entities } else { Kind::Groups };
-    let resource = Resource::new(Item::at(&path), counted, wanted);
+    // Only an import may set the members of an external group.
+    let update_extra = fields::object(json!({ "import_id": id }));
+    let resource = Resource { update_extra, ..Resource::new(Item::at(&path), counted, wanted) };
     let resource = resource.created_with(&format!("identity/{kind}"), json!({ "import_id": id }));
     resource.copy_over(run, found, read).await?;
     for alias in aliases(source) {
@@ -124,7 +122,11 @@ async fn copy_alias(run: &Run<'_>, kind: &str, alias: &Alias, methods: Option<&M
         }
     };
     let read = async || match accessor {
-        Some(accessor) => find_alias(run, kind, &alias.name, accessor).await,
+        Some(accessor) => match find_alias(run, kind, &alias.name, accessor).await? {
+            // It may have been renamed at the source.
+            None => run.destination.read::<Alias>(&by_id(&alias.id)).await,
+            found => Ok(found),
+        },
         None => Ok(None),
     };
     let wanted = |alias: &Alias| {
@@ -138,7 +140,7 @@ async fn copy_alias(run: &Run<'_>, kind: &str, alias: &Alias, methods: Option<&M
     let is_confidential = method.kind == "approle";
     let path =
         format!("{creation_path}/{}/{}", method.path, if is_confidential { &alias.id } else { &alias.name });
-    // The destination assigns its own ID, which is known once the alias exists.
+    // An alias that a login or an earlier release created has another ID.
     let item = |copy: Option<&Alias>| {
         copy.map_or(Item::dependent(&path), |copy| Item::new(path.clone(), by_id(&alias.id), by_id(&copy.id)))
     };
@@ -151,7 +153,7 @@ async fn copy_alias(run: &Run<'_>, kind: &str, alias: &Alias, methods: Option<&M
     };
     let read_back = async || Ok(read().await?.as_ref().map(wanted));
     resource
-        .created_with(&creation_path, Value::Null)
+        .created_with(&creation_path, json!({"import_id": alias.id}))
         .copy_over(run, found.as_ref().map(wanted), read_back)
         .await?;
     if found.is_none() && !run.options.is_dry_run {

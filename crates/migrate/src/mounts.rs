@@ -122,11 +122,10 @@ impl Mount {
     }
 
     fn creation(&self) -> Value {
-        let version = if self.is_versioned() { "2" } else { "1" };
         json!({
             "type": self.kind(),
             "description": self.description,
-            "options": (self.kind() == "kv").then(|| json!({ "version": version })),
+            "options": self.options.as_ref().filter(|_| self.kind() == "kv"),
             "config": fields::update(&self.tuning(), &Fields::new()),
             "local": self.local,
             "seal_wrap": self.seal_wrap,
@@ -210,9 +209,10 @@ pub(crate) async fn discover(run: &Run<'_>) -> Result<Vec<SourceMount>, Migratio
         return Ok(Vec::new());
     };
     let (renames, mut mounts) = (&run.options.renames, Vec::new());
-    for (path, mount) in table {
+    for (path, mut mount) in table {
         let source = path.trim_end_matches('/').to_owned();
         if let Some(engine) = mount.engine() {
+            crate::ttls::inherit(run, &source, &mut mount).await?;
             let rename = renames.iter().find(|rename| rename.from == source);
             let destination = rename.map_or(&source, |rename| &rename.to).clone();
             mounts.push(SourceMount { engine, source, destination, mount });

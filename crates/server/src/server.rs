@@ -41,8 +41,8 @@ use hyperion_vault_native::endpoints::ROUTES;
 use hyperion_vault_raft::{
     DataDir, Fault, Node, NodeConfig, OnFault, StartError as NodeStartError, tls as node_tls,
 };
-use hyperion_vault_sql::postgres::CaFileError;
-use hyperion_vault_sql::{CredentialTarget, DatabaseTargets};
+use hyperion_vault_sql::CaFileError;
+use hyperion_vault_sql::accounts::{DatabaseServers, Passwords};
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
 use keys::KeyManagement;
@@ -134,7 +134,7 @@ struct Components {
     uses: Arc<TokenUses>,
     metrics: Arc<Metrics>,
     grants: Arc<GrantVerifier>,
-    target: Arc<dyn CredentialTarget>,
+    target: Arc<dyn Passwords>,
     backups: Arc<Backups>,
     backup_stores: Vec<Arc<dyn BackupStore>>,
 }
@@ -247,7 +247,8 @@ impl Components {
         engines: Vec<Arc<dyn Engine>>,
         on_fault: OnFault,
     ) -> Result<Components, StartError> {
-        let target = DatabaseTargets::new(Arc::clone(&entropy), settings.workers.target_ca_file.as_deref())?;
+        let target = DatabaseServers::new(Arc::clone(&entropy))
+            .with_target_ca_file(settings.workers.target_ca_file.as_deref())?;
         let backup_stores = backups::stores(&settings.backup)?;
         let disk =
             Arc::new(DataDir::for_state_file(&settings.storage.state_file).map_err(NodeStartError::from)?);
@@ -267,14 +268,13 @@ impl Components {
         let secrets =
             Secrets::new(Arc::clone(&replica), Arc::clone(&sealing), settings.workers.rotation_enabled)
                 .with_deleted_retention(settings.workers.deleted_keep);
-        let backups = Arc::new(backups::backups(settings, &replica, &grants, &keys.ring, &entropy));
+        let backups = Arc::new(backups::backups(settings, &replica, &grants, &keys.ring, &entropy, &engines));
         let request_ids = RequestIds::new(Arc::clone(&entropy));
-        let retention = secrets.deleted_retention();
         let kv_mounts = Arc::new(KvMounts::new(
             Arc::clone(&replica),
             Arc::clone(&grants),
             Arc::clone(&entropy),
-            retention,
+            secrets.deleted_retention(),
         ));
         let records = (&kv_mounts, &grants);
         let host =
@@ -289,7 +289,7 @@ impl Components {
         Ok(Components {
             backups,
             backup_stores,
-            secrets: Arc::new(secrets),
+            secrets: Arc::new(secrets.with_engines(Arc::clone(&engines))),
             metrics: Arc::new(metrics),
             request_ids,
             kv_mounts,

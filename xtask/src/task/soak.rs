@@ -148,6 +148,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "--no-capture", "engines::database::faults"],
     },
     Soak {
+        name: "databases",
+        description: "accounts are rotated and revoked safely on PostgreSQL 18 and MySQL, by superusers and limited admins",
+        needs: needs::DATABASES,
+        step: TESTS,
+        args: &["--package", "hyperion-vault-database", "--run-ignored", "only", "production::"],
+    },
+    Soak {
         name: "lease-crash",
         description: "a crash between creating an account and confirming its lease leaves no account",
         needs: NEEDS,

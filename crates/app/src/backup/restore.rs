@@ -26,6 +26,7 @@ use super::rotations::{RotationSummary, rescheduled};
 use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::failpoint::reached;
+use crate::roles::assignment::check_own_admin_role;
 
 /// How long to retry each step while the cluster is unavailable.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -69,6 +70,7 @@ impl Backups {
         audit: &mut AuditContext,
     ) -> Result<Vec<RequiredKmsKey>, AppError> {
         caller.authorize_admin()?;
+        check_own_admin_role(&*self.dependencies.replica.view(), caller)?;
         let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
         let (checked, needs) = self.examine(file, request).await?;
         if !request.overrides.unreadable {

@@ -113,7 +113,7 @@ impl KeyProvider for FakeKms {
 pub(crate) struct TestEnv {
     pub(crate) disk: Arc<Disk>,
     pub(crate) kms: Arc<FakeKms>,
-    audit: Arc<AuditLog>,
+    pub(crate) audit: Arc<AuditLog>,
     audit_path: PathBuf,
     _dir: TempDir,
 }

@@ -58,7 +58,7 @@ async fn wraps_older_than_the_baseline_are_pending_until_a_pass() {
     }
     assert_eq!(cluster.kms.calls(), 0);
     cluster.kms.rotate_at(ROTATED_MS + 1);
-    tokio::time::advance(POLL).await;
+    advance(POLL).await;
     node.work().await;
     assert!(node.overview().await.pending.is_empty());
 }

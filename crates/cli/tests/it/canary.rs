@@ -397,6 +397,12 @@ async fn cluster(run: &mut Run) {
 }
 
 async fn rewrap(run: &mut Run) {
+    run.send_public(
+        run.admin(Method::POST, "/v1/admin/kms/keys/replace").json(&json!({"integrity_key": true})),
+        202,
+    )
+    .await;
+    run.send_public(run.admin(Method::GET, "/v1/admin/kms/keys"), 200).await;
     run.send_public(run.admin(Method::POST, "/v1/admin/kms/verify"), 200).await;
     run.send_public(run.admin(Method::GET, "/v1/admin/kms/verify"), 200).await;
     run.send_public(run.admin(Method::POST, "/v1/admin/kms/rewrap"), 200).await;
@@ -423,7 +429,13 @@ async fn people(run: &mut Run) {
         run.send_public(post(run, &format!("/v1/admin/people/{action}"), json!({"name": "ada"})), status)
             .await;
     }
-    for path in ["/v1/admin/people", "/v1/admin/access?name=a", "/v1/admin/access/holders?role=admin"] {
+    for path in [
+        "/v1/admin/people",
+        "/v1/admin/groups",
+        "/v1/tokens/bootstrap-admin",
+        "/v1/admin/access?name=a",
+        "/v1/admin/access/holders?role=admin",
+    ] {
         run.send_public(run.admin(Method::GET, path), 200).await;
     }
     run.send_revealing("share", post(run, "/v1/shares", json!({"value": new})), 201).await;

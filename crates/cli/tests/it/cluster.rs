@@ -19,6 +19,7 @@ mod formation;
 mod full_disk;
 mod idempotency;
 mod key_move;
+mod key_replacement;
 mod key_retirement;
 mod lagging;
 mod lagging_engines;

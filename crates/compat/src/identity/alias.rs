@@ -40,6 +40,7 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
 fn input(api: &VaultApi, kind: IdentityKind, fields: &Fields<'_>) -> Result<AliasInput, RequestError> {
     let mut input = AliasInput {
         id: text(fields, "id")?,
+        import_id: text(fields, "import_id")?,
         name: text(fields, "name")?,
         owner: text(fields, "canonical_id")?,
         ..AliasInput::default()

@@ -126,6 +126,7 @@ pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut
         Command::KeepChanges(command) => command.apply(rows),
         Command::RequestCompaction(command) => command.apply(rows),
         Command::AddSecretId(command) => command.apply(rows),
+        Command::EndFallback(command) => command.apply(rows),
         Command::RemoveSecretId(command) => command.apply(now, rows),
         Command::LoginWithSecretId(command) => command.apply(now, rows),
     }

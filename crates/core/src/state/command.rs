@@ -22,6 +22,7 @@ mod delete_policy;
 mod delete_role;
 mod delete_secret;
 mod enable_engine;
+mod end_fallback;
 mod end_rewrap;
 mod engine_command;
 mod expedite_rotation;
@@ -104,6 +105,7 @@ pub use delete_policy::DeletePolicy;
 pub use delete_role::DeleteRole;
 pub use delete_secret::DeleteSecret;
 pub use enable_engine::EnableEngine;
+pub use end_fallback::EndFallback;
 pub use end_rewrap::EndRewrap;
 pub use engine_command::{EngineCommand, RowPurpose};
 pub use expedite_rotation::ExpediteRotation;
@@ -144,7 +146,7 @@ pub use rotate_secret::RotateSecret;
 pub use set_engine_pause::SetEnginePause;
 pub use set_history::{MetadataChange, SetHistory};
 pub use set_rules::SetRules;
-pub use settle_engines::displaced_mounts;
+pub use settle_engines::{displaced_mounts, outlives_restore};
 pub use stage_copy::{CopiedVersion, StageCopy};
 pub use stage_records::StageRecords;
 pub use store_recovery_copies::{StoreRecoveryCopies, VersionRecoveryCopy};
@@ -297,6 +299,8 @@ pub enum Command {
     Engine(#[n(0)] EngineCommand),
     #[n(101)]
     Usage(#[n(0)] UsageCommand),
+    #[n(130)]
+    EndFallback(#[n(0)] EndFallback),
     #[n(140)]
     RequestCompaction(#[n(0)] RequestCompaction),
     #[n(145)]

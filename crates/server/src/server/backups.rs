@@ -26,6 +26,7 @@ pub(super) fn backups(
         keys: Arc::clone(keys) as Arc<_>,
         entropy: Arc::clone(entropy),
         spool_dir: settings.storage.dir().to_owned(),
+        engines: engines.to_vec(),
     })
     .with_deleted_retention(settings.workers.deleted_keep)
 }

@@ -46,7 +46,9 @@ impl Components {
                 stop: stop.clone(),
             });
         } else {
-            tracing::warn!("VAULT_ROTATION_ENABLED is false: scheduled rotation is disabled");
+            tracing::warn!(
+                "VAULT_ROTATION_ENABLED is false: scheduled rotation is disabled, and no database is contacted"
+            );
         }
         workers.run(Expiry {
             replica: Arc::clone(&self.replica),

@@ -8,6 +8,9 @@ pub(crate) mod machine;
 #[expect(unreachable_pub)]
 #[path = "../../../server/src/adapters/membership.rs"]
 mod membership;
+#[expect(unreachable_pub, dead_code)]
+#[path = "../../../server/src/adapters/peers.rs"]
+mod peers;
 pub(crate) mod server;
 
 use std::sync::Arc;

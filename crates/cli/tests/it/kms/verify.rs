@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{AwsVault, create, expect_value, metric, readiness, rewrap, until};
-use crate::terminal::{expect_code, run};
+use crate::terminal::run;
 use crate::vault::{ADMIN, MASTER_KEY, Vault};
 
 const UNREADABLE: &str = "hyperion_vault_kms_unreadable_keys";

@@ -1,0 +1,47 @@
+//! What logins and Terraform state depend on, beyond the fields of roles.
+
+use hyperion_vault_fixtures::openbao::OpenBao;
+use reqwest::Method;
+use serde_json::json;
+
+use super::source::Source;
+use super::{Servers, total};
+use crate::vault::expect;
+
+/// Regression: logins fell back to one hour, aliases got new IDs, and a version was added to the mount's options.
+#[tokio::test]
+async fn inherited_ttls_alias_ids_and_quotas_are_kept() {
+    let servers = Servers::start(Source::start(OpenBao::program())).await;
+    let post = |path: &str, body| servers.source.server.post(path, &body);
+    post("sys/auth/machines", json!({"type": "approle", "config": {"max_lease_ttl": "24h"}}));
+    post(
+        "auth/machines/role/a",
+        json!({"role_id": "a-role-id", "bind_secret_id": false, "token_bound_cidrs": "127.0.0.0/8"}),
+    );
+    post("sys/mounts/plain", json!({"type": "kv"}));
+    post("sys/quotas/rate-limit/slow", json!({"path": "plain/", "rate": 100.5}));
+    let credential = json!({"role_id": "a-role-id"});
+    let before = post("auth/machines/login", credential.clone())["auth"].take();
+    let entity = format!("identity/entity/id/{}", before["entity_id"].as_str().unwrap());
+    let alias = servers.source.server.request(&entity, None).unwrap()["data"]["aliases"][0].take();
+
+    servers.migrate(&["--rename-mount=plain=moved"], 0);
+    let after =
+        expect(servers.vault.request(Method::POST, "/v1/auth/machines/login").json(&credential), 200).await;
+    assert_eq!(after["auth"]["lease_duration"], 86_400);
+    let copy = servers.read(&format!("identity/entity-alias/id/{}", alias["id"].as_str().unwrap())).await;
+    assert_eq!(copy["canonical_id"], before["entity_id"]);
+    assert!(servers.read("sys/mounts/moved").await["options"].is_null());
+    assert_eq!(servers.read("sys/quotas/rate-limit/slow").await["path"], "moved/");
+    let again = servers.migrate(&["--rename-mount=plain=moved"], 0);
+    assert_eq!(total(&again, "created") + total(&again, "updated"), 0);
+
+    let twin = json!({"name": "twin", "mount_accessor": copy["mount_accessor"], "import_id": alias["id"]});
+    assert!(servers.post("identity/entity-alias", twin, 400).await.to_string().contains("another alias"));
+    let issued =
+        servers.post("auth/machines/role/a/secret-id", json!({"ttl": "48h"}), 200).await["data"].take();
+    let found = servers
+        .post("auth/machines/role/a/secret-id/lookup", json!({"secret_id": issued["secret_id"]}), 200)
+        .await;
+    assert_eq!([&issued["secret_id_ttl"], &found["data"]["secret_id_ttl"]], [86_400, 172_800]);
+}
