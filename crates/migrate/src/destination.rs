@@ -1,12 +1,14 @@
 //! The server to copy to.
 
+use std::collections::BTreeSet;
+
 use hyperion_vault_api::client::{Client, ClientError, PathVerb};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
 use crate::error::{MigrationError, Step, Stop, one_line};
-use crate::fields::Fields;
+use crate::fields::{self, Fields};
 use crate::report::Category;
 use crate::source::{Envelope, is_absent};
 
@@ -39,6 +41,21 @@ impl Destination {
             Ok(envelope) => Ok(Some(envelope.data)),
             Err(error) if is_absent(&error, path) => Ok(None),
             Err(error) => Err(stop(error, path)),
+        }
+    }
+
+    /// Lists a folder, until a page brings nothing new.
+    pub(crate) async fn list(&self, path: &str) -> Step<BTreeSet<String>> {
+        let mut names = BTreeSet::<String>::new();
+        loop {
+            let after = names.last().map(|last| ("after", last.as_str()));
+            let query: Vec<_> = [("list", "true")].into_iter().chain(after).collect();
+            let (page, known) =
+                (self.read_with::<Fields>(path, &query).await?.unwrap_or_default(), names.len());
+            names.extend(fields::list(&page, "keys").map(str::to_owned));
+            if names.len() == known {
+                return Ok(names);
+            }
         }
     }
 

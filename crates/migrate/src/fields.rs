@@ -11,11 +11,13 @@ use crate::journal::Fingerprint;
 pub(crate) type Fields = Map<String, Value>;
 
 /// The fields that a server omits from a response while they are unset.
-const OMITTED_WHILE_UNSET: [&str; 7] = [
+const OMITTED_WHILE_UNSET: [&str; 9] = [
+    "allow_slashes_in_identity_templates",
     "allowed_redirect_uris",
     "allowed_response_headers",
     "audit_non_hmac_request_keys",
     "audit_non_hmac_response_keys",
+    "groups_claim_required",
     "listing_visibility",
     "oidc_scopes",
     "passthrough_request_headers",
@@ -36,6 +38,10 @@ pub(crate) fn object(value: Value) -> Fields {
 
 pub(crate) fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.get(name).and_then(Value::as_str).unwrap_or_default()
+}
+
+pub(crate) fn list<'a>(fields: &'a Fields, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    fields.get(name).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str)
 }
 
 pub(crate) fn is_set(fields: &Fields, name: &str) -> bool {

@@ -1,8 +1,9 @@
 //! Copies ACL policies.
 
+mod adapt;
 mod rewrite;
 
-use hyperion_vault_core::policy::{DEFAULT_POLICY, Policy, ROOT_POLICY};
+use hyperion_vault_core::policy::{DEFAULT_POLICY, Placeholder, Policy, ROOT_POLICY};
 use serde_json::json;
 
 use self::rewrite::Rewritten;
@@ -12,24 +13,43 @@ use crate::fields::{self, Fields};
 use crate::journal::Item;
 use crate::report::{Category, Kind};
 use crate::resource::Resource;
+use crate::rights::{Difference, Rules};
 use crate::run::Run;
 
-const FOLDER: &str = "sys/policies/acl";
+pub(crate) const ALLOWS_SLASHES: &str = "allow_slashes_in_identity_templates";
+const ALLOWS_WILDCARDS: &str = "allow_wildcards_in_identity_templates";
+pub(crate) const FOLDER: &str = "sys/policies/acl";
 /// Precedes the accessor of an auth method in a template.
 const ALIAS_TEMPLATE: &str = "identity.entity.aliases.";
 
 pub(crate) async fn copy(run: &Run<'_>, methods: Option<&Methods>) -> Result<(), MigrationError> {
     let mut names = run.list(FOLDER).await?;
     names.retain(|name| name != ROOT_POLICY);
-    run.each(names, async |name| copy_policy(run, &name, methods).await).await.map(drop)
+    let copy = async |name: String| {
+        // A policy that can't be read or parsed keeps an empty text, which equals no copy.
+        let mut rules = Rules::default();
+        let copied = copy_policy(run, &name, methods, &mut rules).await;
+        run.observed.borrow_mut().policies.insert(name, rules);
+        copied
+    };
+    run.each(names, copy).await.map(drop)
 }
 
-async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>) -> Step<()> {
+async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules: &mut Rules) -> Step<()> {
     let path = format!("{FOLDER}/{name}");
     let Some(policy) = run.source.read::<Fields>(&path).await? else { return Ok(()) };
+    // Only OpenBao has these fields. Go's zero time means that the policy doesn't expire.
+    let accepts = |field| !policy.contains_key(field) || fields::is_set(&policy, field);
+    rules.source_accepts = (accepts(ALLOWS_SLASHES), accepts(ALLOWS_WILDCARDS));
+    if fields::is_set(&policy, "expiration") && !fields::text(&policy, "expiration").starts_with("0001-") {
+        rules.differences.push(Difference::Gain(format!("the policy {name} expires only at the source")));
+    }
     let Rewritten { text, ambiguous } =
         rewrite::rename_mounts(fields::text(&policy, "policy"), &run.options.renames);
     for pattern in ambiguous {
+        rules
+            .differences
+            .push(Difference::Gain(format!("the policy {name} matches other mounts after the rename")));
         let problem = format!(
             "After renaming the mounts, the rule for \"{pattern}\" matches other secrets than before."
         );
@@ -39,23 +59,42 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>) -> St
             "Name the mount in the rule at the source, and run again.",
         ));
     }
-    let text = replace_accessors(run, &path, text, methods)?;
+    let text = replace_accessors(run, &path, adapt::rules(run, &path, &text, methods), methods, rules)?;
     let policy = Policy::parse(&text).map_err(|error| {
         let problem =
             format!("These policies were not copied, so their deny rules don't apply either: {error}");
         Category::Limit.at(&path, problem, "Change them at the source and run again.")
     })?;
     if policy.has_templated_denial() {
+        rules
+            .differences
+            .push(Difference::Other(format!("the policy {name} denies more if a template has no value")));
         let problem = "A templated deny rule without a value denies every path that it could match. The source ignores it.";
         run.report(Category::Manual.at(&path, problem, "Check that every holder has the value."));
     }
-    let as_fields = |text: &str| fields::object(json!({ "policy": text }));
-    let initial = (name == DEFAULT_POLICY).then(|| as_fields(Policy::built_in_default().text()));
-    Resource { initial, ..Resource::new(Item::at(&path), Kind::Policies, as_fields(&text)) }.copy(run).await
+    rules.placeholders = policy.placeholders().cloned().collect();
+    rules.allows_slashes = rules.source_accepts.0 && policy.placeholders().any(Placeholder::is_issuer_claim);
+    if rules.allows_slashes {
+        let problem = format!(
+            "These get {ALLOWS_SLASHES}, so that a claim can fill several path segments, as at the source."
+        );
+        run.report(Category::Manual.at(&path, problem, "Check that users can't choose those claims."));
+    }
+    let wanted = fields::object(json!({"policy": text, ALLOWS_SLASHES: rules.allows_slashes}));
+    rules.text = text;
+    let initial = (name == DEFAULT_POLICY)
+        .then(|| fields::object(json!({"policy": Policy::built_in_default().text()})));
+    Resource { initial, ..Resource::new(Item::at(&path), Kind::Policies, wanted) }.copy(run).await
 }
 
 /// Makes templates refer to the destination's auth methods.
-fn replace_accessors(run: &Run<'_>, path: &str, text: String, methods: Option<&Methods>) -> Step<String> {
+fn replace_accessors(
+    run: &Run<'_>,
+    path: &str,
+    text: String,
+    methods: Option<&Methods>,
+    rules: &mut Rules,
+) -> Step<String> {
     let Some((start, rest)) = text.split_once(ALIAS_TEMPLATE) else { return Ok(text) };
     let Some(methods) = methods else {
         let problem = "The templates in these policies name auth methods, which could not be listed.";
@@ -68,6 +107,8 @@ fn replace_accessors(run: &Run<'_>, path: &str, text: String, methods: Option<&M
             Some(MethodCopy::Enabled(accessor)) => accessor,
             Some(MethodCopy::Planned) => accessor,
             Some(MethodCopy::Missing) | None => {
+                let reason = format!("a template in {path} names an auth method that was not copied");
+                rules.differences.extend(methods.contains_key(accessor).then_some(Difference::Other(reason)));
                 let problem =
                     "A template names an auth method that was not copied, so its rule never applies.";
                 run.report(Category::Manual.at(path, problem, "Add a rule for the method that replaces it."));

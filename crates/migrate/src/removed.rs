@@ -8,6 +8,7 @@ use crate::error::{MigrationError, Step, Stop};
 use crate::journal::{Item, Location};
 use crate::mounts::SourceMount;
 use crate::report::Category;
+use crate::rights::{self, Difference};
 use crate::run::Run;
 
 pub(crate) async fn report(run: &Run<'_>, mounts: &[SourceMount]) -> Result<(), MigrationError> {
@@ -34,6 +35,11 @@ async fn check(run: &Run<'_>, item: &Item) -> Step<()> {
     }
     if run.destination.read::<JsonText>(destination).await?.is_none() {
         return run.record(item, None);
+    }
+    // A token role is of no use without a token that may call it.
+    if destination.starts_with("auth/") && !destination.starts_with("auth/token/") {
+        let reason = Difference::Gain("they were deleted at the source".to_owned());
+        rights::report(run, destination, "These allow logins only at the destination", [reason]);
     }
     let problem = "These were deleted at the source, and still exist at the destination.";
     Err(Category::Removed

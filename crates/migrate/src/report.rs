@@ -67,6 +67,8 @@ pub enum Category {
     Denied,
     /// A request or the verification failed.
     Failed,
+    /// A login, entity or group has other rights or token limits than at the source.
+    Rights,
     /// An earlier run copied the item, and it has since been deleted at the source.
     Removed,
     /// No migration can copy this.

@@ -17,6 +17,8 @@ pub(crate) struct Resource {
     /// The path and body that create it. Defaults to an update.
     pub(crate) creation: Option<(String, Value)>,
     pub(crate) update_path: String,
+    /// Sent with an update, but not read back.
+    pub(crate) update_extra: Fields,
     /// Its fields on a new server, where it exists from the start. They are overwritten without a conflict.
     pub(crate) initial: Option<Fields>,
     /// Whether the fields are credentials, whose fingerprint must be keyed.
@@ -27,7 +29,16 @@ impl Resource {
     /// A resource that is read, created and updated at its item's path.
     pub(crate) fn new(item: Item, kind: Kind, wanted: Fields) -> Resource {
         let update_path = item.path.clone();
-        Resource { item, kind, wanted, creation: None, update_path, initial: None, is_confidential: false }
+        Resource {
+            item,
+            kind,
+            wanted,
+            creation: None,
+            update_path,
+            update_extra: Fields::new(),
+            initial: None,
+            is_confidential: false,
+        }
     }
 
     /// Creates the resource at `path`, with `extra` in addition to its fields.
@@ -59,6 +70,7 @@ impl Resource {
         found: Option<Fields>,
         read_back: impl AsyncFn() -> Step<Option<Fields>>,
     ) -> Step<()> {
+        crate::rights::report_unused(run, &self.item.path, &self.wanted);
         if let Some(found) = found.as_ref().filter(|found| fields::differing(&self.wanted, found).is_empty())
         {
             return self.verify(run, found, Change::Unchanged);
@@ -67,14 +79,16 @@ impl Resource {
         let fingerprint = found.as_ref().filter(|_| !is_new).map(|found| self.fingerprint(run, found));
         run.check_unchanged(&self.item, fingerprint.as_ref())?;
         if run.options.is_dry_run {
+            run.observed.borrow_mut().planned.insert(self.item.path.clone(), self.wanted.clone());
             run.count(&self.item, self.kind, Change::of_write(!is_new));
             return Ok(());
         }
         match (&found, &self.creation) {
             (None, Some((path, body))) => run.destination.write(&self.item.path, path, body).await?,
             _ => {
-                let body = json!(fields::update(&self.wanted, &found.unwrap_or_default()));
-                run.destination.write(&self.item.path, &self.update_path, &body).await?;
+                let mut body = fields::update(&self.wanted, &found.unwrap_or_default());
+                body.extend(self.update_extra.clone());
+                run.destination.write(&self.item.path, &self.update_path, &json!(body)).await?;
             }
         }
         let written = read_back().await?.ok_or_else(|| mismatch(&self.item, "every field"))?;

@@ -125,7 +125,8 @@ impl KeyCopy<'_> {
             let command =
                 format!("vault write {} exportable=true allow_plaintext_backup=true", path("config"));
             (
-                "The source does not allow a backup of this key, so it was not copied.",
+                "The source does not allow a backup of this key, so it was not copied. If Terraform manages it, the \
+                 next apply creates it with new material, which decrypts and verifies nothing from the source.",
                 format!("Run `{command}` at the source, which can't be undone, and run again."),
             )
         } else {

@@ -35,10 +35,13 @@ impl Members {
             [(IdentityKind::Group, &input.member_groups), (IdentityKind::Entity, &input.member_entities)];
         for (kind, requested) in requests.into_iter().filter(|_| group.kind == IdentityKind::Group) {
             let ids = requested.as_deref().unwrap_or_default();
-            if group.is_external && !ids.is_empty() {
+            // Logins determine the members of an external group, but a migration brings those of earlier logins.
+            let is_settable =
+                !group.is_external || (kind == IdentityKind::Entity && input.import_id.is_some());
+            if !is_settable && !ids.is_empty() {
                 return Err(invalid("members can't be set manually for external groups"));
             }
-            if is_new || (requested.is_some() && !group.is_external) {
+            if is_new || (requested.is_some() && is_settable) {
                 sets.push((kind, existing(reader, kind, ids)?));
             }
         }

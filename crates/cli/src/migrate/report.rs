@@ -55,6 +55,7 @@ fn label(category: Category) -> String {
         Category::Limit => coloured("Limit:", Colour::Red),
         Category::Denied => coloured("Denied:", Colour::Red),
         Category::Failed => coloured("Failed:", Colour::Red),
+        Category::Rights => coloured("Rights:", Colour::Red),
         Category::Removed => coloured("Removed:", Colour::Yellow),
         Category::Manual => coloured("Manual:", Colour::Yellow),
     }

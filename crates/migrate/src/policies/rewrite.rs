@@ -27,19 +27,30 @@ pub(super) struct Rewritten {
 }
 
 pub(super) fn rename_mounts(policy: &str, renames: &[Rename]) -> Rewritten {
-    let (mut text, mut ambiguous, mut copied) = (String::new(), Vec::new(), 0);
-    for range in rule_paths(policy) {
-        let old = policy.get(range.clone()).unwrap_or_default();
+    let mut ambiguous = Vec::new();
+    let text = replace_paths(policy, |old| {
         let new = renames.iter().find_map(|rename| renamed(old, rename));
-        let new = new.as_deref().unwrap_or(old);
-        if renames.iter().any(|rename| below(old, &rename.from) != below(new, &rename.to)) {
+        if renames
+            .iter()
+            .any(|rename| below(old, &rename.from) != below(new.as_deref().unwrap_or(old), &rename.to))
+        {
             ambiguous.push(old.to_owned());
         }
-        text.extend([policy.get(copied..range.start).unwrap_or_default(), new]);
-        copied = range.end;
-    }
-    text.push_str(policy.get(copied..).unwrap_or_default());
+        new
+    });
     Rewritten { text, ambiguous }
+}
+
+/// Replaces the path of each rule for which `replacement` returns one.
+pub(super) fn replace_paths(policy: &str, mut replacement: impl FnMut(&str) -> Option<String>) -> String {
+    let (mut text, mut copied) = (String::new(), 0);
+    for range in rule_paths(policy) {
+        if let Some(new) = policy.get(range.clone()).and_then(&mut replacement) {
+            text.extend([policy.get(copied..range.start).unwrap_or_default(), new.as_str()]);
+            copied = range.end;
+        }
+    }
+    text + policy.get(copied..).unwrap_or_default()
 }
 
 /// Returns `None` unless the pattern names the mount literally.

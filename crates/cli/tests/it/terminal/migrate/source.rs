@@ -32,6 +32,10 @@ impl Source {
         self.http.request(method, format!("{}/v1/{path}", self.server.address())).bearer_auth(ROOT_TOKEN)
     }
 
+    pub(super) fn anonymous(&self, method: Method, path: &str) -> RequestBuilder {
+        self.http.request(method, format!("{}/v1/{path}", self.server.address()))
+    }
+
     /// Returns the response, or null if it has no body.
     pub(super) async fn send(&self, method: Method, path: &str, body: String) -> Value {
         let response = self.request(method, path).body(body).send().await.unwrap();

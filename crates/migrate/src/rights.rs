@@ -1,0 +1,90 @@
+//! Compares what each login may do at the source and at the destination, and holds back those that could gain rights.
+//!
+//! The comparison runs after policies and identities were copied and before any login is. It reads the destination again,
+//! so it also sees what failed, what conflicts and what exists only there. A dry run adds the writes that it skipped.
+
+mod directory;
+mod holders;
+mod logins;
+mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(crate) use self::directory::Rules;
+pub(crate) use self::holders::Comparison;
+pub(crate) use self::logins::MethodReview;
+pub(crate) use self::settings::report_unused;
+use crate::error::Step;
+use crate::fields::Fields;
+use crate::report::Category;
+use crate::run::Run;
+
+/// The reasons reported for one path. Each entity and group also has its own finding.
+const REASONS_MAX: usize = 8;
+const NEXT_STEP: &str = "Remove the cause and run again, or accept the difference with --accept-rights PATH.";
+
+/// What the earlier steps of a run have seen.
+#[derive(Default)]
+pub(crate) struct Observed {
+    /// The source's policies by name.
+    pub(crate) policies: BTreeMap<String, Rules>,
+    /// The source's entities and groups by path.
+    pub(crate) identities: BTreeMap<String, Fields>,
+    /// What a dry run would have written, by path.
+    pub(crate) planned: BTreeMap<String, Fields>,
+}
+
+/// One reason why rights differ. Gains sort first.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Difference {
+    /// The destination may allow more. Losing a policy is such a case, because its rules can override wider ones.
+    Gain(String),
+    Other(String),
+}
+
+type Differences = BTreeSet<Difference>;
+
+impl Difference {
+    fn is_gain(&self) -> bool {
+        matches!(self, Difference::Gain(_))
+    }
+
+    fn of_holder(&self, holder: &str) -> Difference {
+        match self {
+            Difference::Gain(reason) => Difference::Gain(format!("for {holder}, {reason}")),
+            Difference::Other(reason) => Difference::Other(format!("for {holder}, {reason}")),
+        }
+    }
+}
+
+fn is_accepted(run: &Run<'_>, path: &str) -> bool {
+    crate::run::selects(&run.options.accepted_rights, path)
+}
+
+/// `outcome` is the start of a sentence about several paths.
+pub(crate) fn report(
+    run: &Run<'_>,
+    path: &str,
+    outcome: &str,
+    differences: impl IntoIterator<Item = Difference>,
+) {
+    for Difference::Gain(reason) | Difference::Other(reason) in differences.into_iter().take(REASONS_MAX) {
+        let problem = format!("{outcome}: {reason}.");
+        run.report(match is_accepted(run, path) {
+            true => Category::Manual.at(path, problem, "Nothing, because --accept-rights covers them."),
+            false => Category::Rights.at(path, problem, NEXT_STEP),
+        });
+    }
+}
+
+/// Adds the write that a dry run has skipped to what the destination has at `path`.
+fn with_plan(run: &Run<'_>, path: &str, mut found: Option<Fields>) -> Option<Fields> {
+    if let Some(planned) = run.observed.borrow().planned.get(path) {
+        found.get_or_insert_default().extend(planned.clone());
+    }
+    found
+}
+
+async fn at_destination(run: &Run<'_>, path: &str) -> Step<Option<Fields>> {
+    Ok(with_plan(run, path, run.destination.read(path).await?))
+}

@@ -1,0 +1,197 @@
+//! Compares sets of policies, and what entities and external groups add to a login.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_core::policy::DEFAULT_POLICY;
+
+use super::Difference::{Gain, Other};
+use super::directory::{AliasKey, Directory, method_at};
+use super::{Differences, is_accepted, report};
+use crate::auth::{Method, MethodCopy, Methods};
+use crate::error::{MigrationError, Step, Stop};
+use crate::fields::{self, Fields};
+use crate::policies::FOLDER;
+use crate::report::Category;
+use crate::run::Run;
+
+const MFA_RULES: &str = "identity/mfa/login-enforcement";
+const REFUSES: &str = "refuses a value with a slash or wildcard";
+const NEEDS_MFA: &str = "the source requires MFA";
+
+pub(crate) struct Comparison<'a> {
+    methods: &'a Methods,
+    pub(super) source: Directory,
+    destination: Directory,
+    mfa_rules: Vec<Fields>,
+    /// What concerns every login.
+    general: Differences,
+    /// The aliases whose owners differ, unless that was accepted.
+    pub(super) by_alias: BTreeMap<AliasKey, Differences>,
+}
+
+impl<'a> Comparison<'a> {
+    /// Reports the entities, groups and whole auth methods that differ.
+    pub(crate) async fn new(run: &Run<'_>, methods: &'a Methods) -> Result<Comparison<'a>, MigrationError> {
+        let (source, destination) =
+            (Directory::of_source(run, methods), Directory::of_destination(run, methods).await?);
+        let mut general = Differences::new();
+        if run.failed_at(|path| path.starts_with("identity/") || path.trim_end_matches('/') == FOLDER) {
+            general.insert(Gain("not all policies, entities and groups could be compared".to_owned()));
+        }
+        let mfa_rules = match read_mfa_rules(run).await {
+            Ok(rules) => rules,
+            Err(Stop::Item(finding)) => {
+                let is_denied = finding.category == Category::Denied;
+                general
+                    .extend(is_denied.then(|| Gain(format!("the source's token may not read {MFA_RULES}"))));
+                Vec::new()
+            }
+            Err(Stop::Run(error)) => return Err(*error),
+        };
+        for method in methods.values().filter(|method| matches!(method.copy, MethodCopy::Missing)) {
+            let reason = Other("the auth method was not copied".to_owned());
+            report(run, &format!("auth/{}", method.path), "Nobody can log in here", [reason]);
+        }
+        let comparison =
+            Comparison { methods, source, destination, mfa_rules, general, by_alias: BTreeMap::new() };
+        Ok(Comparison { by_alias: comparison.report_holders(run), ..comparison })
+    }
+
+    fn report_holders(&self, run: &Run<'_>) -> BTreeMap<AliasKey, Differences> {
+        let aliases: BTreeSet<_> =
+            self.source.aliases.keys().chain(self.destination.aliases.keys()).collect();
+        let is_copied = |alias: &&AliasKey| {
+            self.methods
+                .values()
+                .any(|method| method.path == alias.method && !matches!(method.copy, MethodCopy::Missing))
+        };
+        let differing = aliases.into_iter().filter(is_copied).filter_map(|alias| {
+            let (differences, path) = (self.of_alias(alias), self.holder_path(alias));
+            let named: Differences =
+                differences.iter().map(|difference| difference.of_holder(&path)).collect();
+            report(run, &path, "These have other rights than at the source", differences);
+            (!named.is_empty() && !is_accepted(run, &path)).then(|| (alias.clone(), named))
+        });
+        differing.collect()
+    }
+
+    /// The name of an alias can be a role ID, so findings name its owner.
+    pub(super) fn holder_path(&self, alias: &AliasKey) -> String {
+        let owner = [&self.source, &self.destination]
+            .into_iter()
+            .find_map(|side| side.holder(alias).0.first().copied());
+        let kind = if alias.is_group { "group" } else { "entity" };
+        format!("identity/{kind}/name/{}", owner.map_or("", |owner| fields::text(owner, "name")))
+    }
+
+    fn of_alias(&self, alias: &AliasKey) -> Differences {
+        let (before, after) = (self.source.holder(alias), self.destination.holder(alias));
+        match (before.is_disabled(), after.is_disabled()) {
+            (true, true) => return Differences::new(),
+            (true, false) => return [Gain("the entity is disabled only at the source".to_owned())].into(),
+            (false, true) => {
+                return [Other("the entity is disabled only at the destination".to_owned())].into();
+            }
+            (false, false) => {}
+        }
+        let mut policies = before.names("policies");
+        let mut found = self.of_policies(&policies, &after.names("policies"));
+        found.extend(
+            after.names("roles").iter().map(|role| Gain(format!("the destination adds the role {role}"))),
+        );
+        let mut covered =
+            self.mfa_targets("identity_entity_ids").chain(self.mfa_targets("identity_group_ids"));
+        if covered.any(|id| before.0.iter().any(|identity| fields::text(identity, "id") == id)) {
+            found.insert(Gain(NEEDS_MFA.to_owned()));
+        }
+        policies.insert(DEFAULT_POLICY.to_owned());
+        found.extend(self.of_templates(alias, &policies));
+        found
+    }
+
+    pub(super) fn of_method(&self, method: &Method) -> Differences {
+        let mut paths = self
+            .mfa_targets("auth_method_accessors")
+            .filter_map(|accessor| method_at(self.methods, accessor));
+        let needs_mfa = paths.any(|path| path == method.path)
+            || self.mfa_targets("auth_method_types").any(|kind| kind == method.kind);
+        self.general.iter().cloned().chain(needs_mfa.then(|| Gain(NEEDS_MFA.to_owned()))).collect()
+    }
+
+    fn mfa_targets(&self, field: &'static str) -> impl Iterator<Item = &str> {
+        self.mfa_rules.iter().flat_map(move |rule| fields::list(rule, field))
+    }
+
+    /// Compares the policies that someone holds on each side. A name without a policy grants nothing.
+    pub(super) fn of_policies(&self, before: &BTreeSet<String>, after: &BTreeSet<String>) -> Differences {
+        let differences = before.union(after).flat_map(|name| {
+            let old = self.source.policies.get(name).filter(|_| before.contains(name));
+            let new = self.destination.policies.get(name).filter(|_| after.contains(name));
+            let reason = match (old, new) {
+                (None, None) => return Vec::new(),
+                (Some(old), Some(new))
+                    if (old.text.trim(), old.allows_slashes) == (new.text.trim(), new.allows_slashes) =>
+                {
+                    return old.differences.clone();
+                }
+                (Some(_), Some(_)) => "is not a copy of the source's",
+                (Some(_), None) => "and its restrictions apply only at the source",
+                (None, Some(_)) => "applies only at the destination",
+            };
+            vec![Gain(format!("the policy {name} {reason}"))]
+        });
+        differences.collect()
+    }
+
+    /// Compares the values that an entity gives to the templates in `policies`.
+    pub(super) fn of_templates(&self, alias: &AliasKey, policies: &BTreeSet<String>) -> Differences {
+        let (before, after, mut found) =
+            (self.source.holder(alias), self.destination.holder(alias), Differences::new());
+        let policies = policies
+            .iter()
+            .filter(|_| !alias.is_group)
+            .filter_map(|name| self.source.policies.get_key_value(name));
+        for (name, rules) in policies {
+            for placeholder in &rules.placeholders {
+                let (old, new) =
+                    (before.value(placeholder, self.methods), after.value(placeholder, self.methods));
+                let method = old.or(new).and_then(|(_, method)| method);
+                let [old, new] = [old, new].map(|found| found.map_or("", |(value, _)| value));
+                let spans_segments = rules.allows_slashes && placeholder.is_issuer_claim();
+                let (accepts_slashes, accepts_wildcards) = rules.source_accepts;
+                let is_refused = (accepts_slashes && old.contains('/') && !spans_segments)
+                    || (accepts_wildcards
+                        && (old.contains('*') || old.split('/').any(|segment| segment == "+")));
+                let reason = |what: &str| format!("a template in the policy {name} {what}");
+                found.extend(match (method, placeholder.login_metadata_key()) {
+                    _ if is_refused && name == DEFAULT_POLICY => Some(Other(reason(REFUSES))),
+                    // The rule then no longer overrides a wider one.
+                    _ if is_refused => Some(Gain(reason(REFUSES))),
+                    // An entity that a login has created on only one side would get its own ID and name on the other.
+                    _ if old == new
+                        || (name == DEFAULT_POLICY && after.0.is_empty())
+                        || before.0.is_empty() =>
+                    {
+                        None
+                    }
+                    (Some(method), Some(_)) if method == alias.method => None,
+                    (Some(method), Some(_)) => {
+                        Some(Other(reason(&format!("needs a login at auth/{method} first"))))
+                    }
+                    // The alias is either planned by a dry run, or has its own finding.
+                    (Some(_), None) if new.is_empty() => None,
+                    _ => Some(Gain(reason("gets another value"))),
+                });
+            }
+        }
+        found
+    }
+}
+
+async fn read_mfa_rules(run: &Run<'_>) -> Step<Vec<Fields>> {
+    let mut rules = Vec::new();
+    for name in run.source.list(MFA_RULES).await? {
+        rules.extend(run.source.read::<Fields>(&format!("{MFA_RULES}/{name}")).await?);
+    }
+    Ok(rules)
+}

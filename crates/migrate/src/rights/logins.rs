@@ -1,0 +1,157 @@
+//! Decides whether each user, login role and token role of an auth method may be copied.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_core::policy::DEFAULT_POLICY;
+
+use super::Difference::{Gain, Other};
+use super::directory::AliasKey;
+use super::{Comparison, Difference, Differences, at_destination, is_accepted, report, settings, with_plan};
+use crate::auth::{self, Method};
+use crate::error::{MigrationError, Step, Stop};
+use crate::fields::{self, Fields};
+use crate::mounts::{self, AUTH_METHODS};
+use crate::run::Run;
+
+pub(crate) struct MethodReview<'a> {
+    comparison: &'a Comparison<'a>,
+    method: &'a Method,
+    /// What concerns every login of the method.
+    shared: Differences,
+    /// The tuning at the source and at the destination.
+    tuning: Option<(Fields, Fields)>,
+}
+
+impl<'a> MethodReview<'a> {
+    /// `config` is the method's configuration at the source, which has been copied if possible.
+    pub(crate) async fn new(
+        run: &Run<'_>,
+        comparison: &'a Comparison<'a>,
+        method: &'a Method,
+        config: &Fields,
+    ) -> Result<MethodReview<'a>, MigrationError> {
+        let mut review =
+            MethodReview { comparison, method, shared: comparison.of_method(method), tuning: None };
+        let config_path = format!("auth/{}/config", method.path);
+        let compared = run.recover(review.compare_settings(run, &config_path, config).await)?;
+        if compared.is_none() || run.failed_at(|path| path == config_path) {
+            review.shared.insert(Gain("the settings of the auth method could not be compared".to_owned()));
+        }
+        Ok(review)
+    }
+
+    async fn compare_settings(&mut self, run: &Run<'_>, config_path: &str, config: &Fields) -> Step<()> {
+        let path = &self.method.path;
+        let before = run.source.read::<Fields>(&format!("sys/mounts/auth/{path}/tune")).await?;
+        let after = mounts::read(run, AUTH_METHODS, path).await?.map(|mount| mount.config);
+        self.tuning = before.zip(with_plan(run, &format!("{AUTH_METHODS}/{path}"), after));
+        if !config.is_empty() {
+            let copy = at_destination(run, config_path).await?;
+            self.shared.extend(settings::of_config(&self.method.kind, &auth::settings(config.clone()), copy));
+        }
+        if self.method.kind == "cert" {
+            let folder = format!("auth/{path}/crls");
+            for name in run.source.list(&folder).await? {
+                if run.destination.read::<Fields>(&format!("{folder}/{name}")).await?.is_none() {
+                    self.shared
+                        .insert(Gain(format!("the CRL {name} has not been uploaded to the destination")));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs `copy` unless the login at `path` could gain rights, and reports how it differs.
+    pub(crate) async fn guard(
+        &self,
+        run: &Run<'_>,
+        path: &str,
+        copy: impl Future<Output = Step<()>>,
+    ) -> Step<()> {
+        let Some(role) = run.source.read(path).await?.map(auth::settings) else { return Ok(()) };
+        let mut differences = self.compare(&role, self.only_alias(run, path, &role).await?);
+        if differences.iter().any(Difference::is_gain) && !is_accepted(run, path) {
+            let outcome = match run.destination.read::<Fields>(path).await? {
+                Some(_) => "These logins already work at the destination, and could have more rights there",
+                None => "These logins are not enabled, because they could gain rights",
+            };
+            report(run, path, outcome, differences);
+            return Ok(());
+        }
+        let copied = copy.await;
+        if !matches!(copied, Err(Stop::Run(_))) {
+            differences.extend(match at_destination(run, path).await? {
+                Some(found) => settings::of_copy(&role, &found, copied.is_ok()),
+                None => [Other("the destination does not have them".to_owned())].into(),
+            });
+            report(run, path, "These logins differ from the source", differences);
+        }
+        copied
+    }
+
+    /// Returns the alias of a role that only one entity can use.
+    async fn only_alias(&self, run: &Run<'_>, path: &str, role: &Fields) -> Step<Option<String>> {
+        Ok(match self.method.kind.as_str() {
+            "userpass" => path.rsplit('/').next().map(str::to_lowercase),
+            "approle" => {
+                let id = run.source.read::<Fields>(&format!("{path}/role-id")).await?;
+                id.map(|id| fields::text(&id, "role_id").to_lowercase())
+            }
+            "token" if !fields::is_set(role, "allowed_entity_aliases") => Some(String::new()),
+            _ => Some(fields::text(role, "bound_subject").to_lowercase())
+                .filter(|subject| !subject.is_empty() && fields::text(role, "user_claim") == "sub"),
+        })
+    }
+
+    fn compare(&self, role: &Fields, only_alias: Option<String>) -> Differences {
+        let (comparison, mut policies) = (self.comparison, self.policies(role));
+        let mut found = &self.shared | &comparison.of_policies(&policies, &policies);
+        found.extend(settings::of_role(role));
+        found.extend(
+            self.tuning
+                .iter()
+                .flat_map(|(before, after)| settings::of_limits(&self.method.kind, role, before, after)),
+        );
+
+        let key = |is_group, name| AliasKey { method: self.method.path.clone(), is_group, name };
+        let entities = match only_alias {
+            Some(name) => key(false, name.clone())..=key(false, name),
+            None => key(false, String::new())..=key(true, String::new()),
+        };
+        let groups = comparison.by_alias.range(key(true, String::new())..);
+        let groups = groups.take_while(|(alias, _)| {
+            alias.method == self.method.path && fields::is_set(role, "groups_claim")
+        });
+        found.extend(
+            comparison
+                .by_alias
+                .range(entities.clone())
+                .chain(groups)
+                .flat_map(|(_, of_holder)| of_holder.clone()),
+        );
+
+        // The templates of the default policy were compared once for each entity.
+        let has_templates = |name: &String| {
+            comparison.source.policies.get(name).is_some_and(|rules| !rules.placeholders.is_empty())
+        };
+        policies.retain(|name| name != DEFAULT_POLICY && has_templates(name));
+        for (alias, _) in comparison.source.aliases.range(entities).take_while(|_| !policies.is_empty()) {
+            let differences = comparison.of_templates(alias, &policies);
+            found.extend(
+                differences.iter().map(|difference| difference.of_holder(&comparison.holder_path(alias))),
+            );
+        }
+        found
+    }
+
+    /// Returns the policies that a token of the role can have.
+    fn policies(&self, role: &Fields) -> BTreeSet<String> {
+        let globs = || fields::list(role, "allowed_policies_glob");
+        let all = self.comparison.source.policies.keys().map(String::as_str);
+        // This may include too many, which errs on the safe side.
+        let matching = all.filter(|name| globs().any(|glob| glob.split('*').all(|part| name.contains(part))));
+        let default = (!fields::is_set(role, "token_no_default_policy")).then_some(DEFAULT_POLICY);
+        let named = fields::list(role, "token_policies").chain(fields::list(role, "allowed_policies"));
+        named.chain(matching).chain(default).map(str::to_lowercase).collect()
+    }
+}
