@@ -85,7 +85,7 @@ endpoints! {
     PageTarget          GET  "/ui/target/{name}"       200 Applied      Token   SecretVersions      target::show,
     PageTargetDo        POST "/ui/target/{name}"       303 Applied      Token   SecretUpdate        target::submit,
     PageCompare         GET  "/ui/compare"             200 Applied      Token   SecretBatchRead     compare::show,
-    PageCopyOver        POST "/ui/compare"             303 Applied      Token   SecretCopy          compare::copy_over,
+    PageCopyOver        POST "/ui/compare"             303 Applied      Token   SecretCopy          compare::fill,
     PageAskShare        GET  "/ui/share"               200 Applied      Token   SecretList          share::show_form,
     PageShare           POST "/ui/share"               200 Applied      Token   ShareCreate         share::create,
     PageAskOnce         GET  "/ui/once"                200 Unneeded     Probe   Unknown             share::receive,

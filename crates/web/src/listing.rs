@@ -55,6 +55,12 @@ pub(crate) fn relative_name<'a>(name: &'a str, folder: &str) -> Option<&'a str> 
     if folder.is_empty() { Some(name) } else { name.strip_prefix(folder)?.strip_prefix('/') }
 }
 
+/// Joins two parts of a name, either of which may be empty.
+pub(crate) fn join(folder: &str, relative: &str) -> String {
+    let is_joined = folder.is_empty() || folder.ends_with('/') || relative.is_empty();
+    [folder, if is_joined { "" } else { "/" }, relative].concat()
+}
+
 /// Whether `name` is a direct child of `folder`.
 pub(crate) fn is_direct_child(name: &str, folder: &str) -> bool {
     relative_name(name, folder).is_some_and(|rest| !rest.contains('/'))

@@ -34,6 +34,7 @@ const CHILD_TOKEN_PREFIX: &str = "token-";
 const FORM_DOMAIN: &[u8] = b"hyperion-vault form\0";
 
 /// The authenticated user of a request.
+#[derive(Clone)]
 pub(crate) struct User {
     /// Carries the user's name instead of the session's, if it is a valid token name.
     pub(crate) principal: Principal,
@@ -42,7 +43,7 @@ pub(crate) struct User {
     pub(crate) now: Timestamp,
     roles: Vec<String>,
     /// The paths of the additional KV mounts in which the user has some access.
-    mounts: Vec<String>,
+    pub(crate) mounts: Vec<String>,
     has_engines: bool,
     has_password: bool,
     form_token: TokenFingerprint,
@@ -269,13 +270,8 @@ fn with_user_name(person: Option<&str>, principal: Principal) -> Principal {
 }
 
 fn role_names(bearer: &Bearer) -> Vec<String> {
-    match bearer {
-        Bearer::Named(token) => vec![token.role.to_string()],
-        Bearer::Service(token) => {
-            let policies = token.grant.policies.iter().map(ToString::to_string);
-            token.grant.roles.iter().map(ToString::to_string).chain(policies).collect()
-        }
-    }
+    let policies = bearer.policies().iter().map(ToString::to_string);
+    bearer.roles().iter().map(ToString::to_string).chain(policies).collect()
 }
 
 #[cfg(test)]

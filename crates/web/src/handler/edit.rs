@@ -3,7 +3,7 @@
 mod buttons;
 mod draft;
 mod import;
-mod pairs;
+pub(super) mod pairs;
 mod save;
 mod settings;
 
@@ -52,7 +52,7 @@ pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Err(problem) => Err(SaveError::Rejected(problem)),
     };
     match created {
-        Ok(name) => ui.redirect_to_secret(&user, NoticeKind::Created, &name, call),
+        Ok((user, name)) => ui.redirect_to_secret(&user, NoticeKind::Created, &name, call),
         Err(error) => render_errors(edit, error, call),
     }
 }
@@ -76,8 +76,15 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let mut edit = draft::from_form(user.frame(call), &form, Some(edited));
     edit.format = editor_format(described.secret.format);
     edit.may = permissions(&user, &name, call);
+    let is_compared = import::has_text(&edit) && may_open(&user, &described, call);
+    if is_compared {
+        match read_secret(ui, &user, &name, None, call).await {
+            Ok(stored) => import::find_unchanged(&mut edit, &stored),
+            Err(failure) => return render_errors(edit, SaveError::Failed(failure), call),
+        }
+    }
     if buttons::handle_button(&mut edit, &form, &*ui.entropy) {
-        call.audit.set_action(AuditAction::SecretVersions, 200);
+        audit_unsaved(is_compared, 200, call);
         return show(&edit, call);
     }
     if let Some(label) = form.button("open") {
@@ -96,10 +103,19 @@ pub(crate) async fn update(ui: &WebUi, call: &mut Call) -> HandlerResult {
     match updated {
         Ok(true) => ui.redirect_to_secret(&user, NoticeKind::Saved, &name, call),
         Ok(false) => {
-            call.audit.set_action(AuditAction::SecretVersions, 303);
+            audit_unsaved(is_compared, 303, call);
             response::redirect(&response::secret_url(call.mount().path(), name.as_str()))
         }
         Err(error) => render_errors(edit, error, call),
+    }
+}
+
+/// Classifies a submission that changes nothing. Comparing an import with the stored values is a read.
+fn audit_unsaved(is_compared: bool, status: u16, call: &mut Call) {
+    call.audit
+        .set_action(if is_compared { AuditAction::SecretRead } else { AuditAction::SecretVersions }, status);
+    if is_compared {
+        call.audit.detail("compared with an import");
     }
 }
 

@@ -12,6 +12,7 @@ use hyperion_vault_core::secret::Secret;
 use hyperion_vault_pipeline::Call;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::locate::Location;
 use crate::display::pluralize;
 use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::frontend::WebUi;
@@ -55,9 +56,8 @@ pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if let Some(problem) = rejection(&page, form.text("seen")) {
         return show_problem(page, problem, call);
     }
-    let destinations = folder.secrets.iter().map(|secret| folder.destination(ui, &user, secret, to));
-    let destinations: Vec<SecretName> = match destinations.collect() {
-        Ok(destinations) => destinations,
+    let (target, destinations) = match folder.destinations(ui, &user, to) {
+        Ok(found) => found,
         Err(reason) => {
             let page = FolderChange { to: Some(Field::with_error(to, reason)), ..page };
             return render_view(StatusCode::BAD_REQUEST, &page, render_mode(&call.headers));
@@ -65,11 +65,13 @@ pub(crate) async fn relocate(ui: &WebUi, call: &mut Call) -> HandlerResult {
     };
     for (done, (secret, destination)) in folder.secrets.iter().zip(&destinations).enumerate() {
         call.audit.set_name(secret.name.as_str());
-        if let Err(failure) = ui.relocate(&user, (&secret.name, destination), Relocation::Move, call).await {
+        if let Err(failure) =
+            ui.relocate((&user, &secret.name), (&target.user, destination), Relocation::Move, call).await
+        {
             return folder.show_remainder(ui, &user, page.to, (done, failure), call);
         }
     }
-    let address = secret_url(call.mount().path(), &format!("{to}/"));
+    let address = secret_url(target.mount(), &target.name);
     ui.redirect_with_notice(call, &Notice::new(NoticeKind::Moved, to), &address)
 }
 
@@ -178,11 +180,25 @@ impl Folder {
         })
     }
 
+    fn destinations(&self, ui: &WebUi, user: &User, to: &str) -> Result<(Location, Vec<SecretName>), String> {
+        if to.is_empty() {
+            return Err("Enter a folder.".to_owned());
+        }
+        let target =
+            ui.locate_destination(user, &format!("{to}/")).map_err(|error| sentence(&error.to_string()))?;
+        let names: Result<_, _> =
+            self.secrets.iter().map(|secret| self.destination(ui, secret, &target)).collect();
+        Ok((target, names?))
+    }
+
     /// Returns the secret's name in the folder `to`, or the reason why it cannot be moved there.
-    fn destination(&self, ui: &WebUi, user: &User, secret: &Secret, to: &str) -> Result<SecretName, String> {
-        let name = user.principal.mount.name(&format!("{to}/{}", self.relative_name(secret)));
-        let name = name.map_err(|error| sentence(&format!("name {error}")))?;
-        if !user.may(Operation::Create, &name) {
+    fn destination(&self, ui: &WebUi, secret: &Secret, to: &Location) -> Result<SecretName, String> {
+        let name = to.secret(self.relative_name(secret)).map_err(|error| sentence(&error.to_string()))?;
+        let has_login_secret = secret.target.as_ref().is_some_and(|target| target.login_secret.is_some());
+        if has_login_secret && name.mount() != secret.name.mount() {
+            return Err(format!("The secret {} must stay in the mount of its login secret.", secret.name));
+        }
+        if !to.user.may(Operation::Create, &name) {
             return Err(format!("You do not have permission to create {name}."));
         }
         match ui.secrets.state(&name) {

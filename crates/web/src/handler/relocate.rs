@@ -2,14 +2,17 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_app::secrets::MoveCopyPermits;
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::history::VersionState;
+use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::Operation;
+use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_pipeline::Call;
 
 use super::secret_name;
-use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
+use crate::display::folder_and_name;
+use crate::failure::{HandlerError, HandlerResult, Problem};
 use crate::frontend::WebUi;
 use crate::listing::all_folders;
 use crate::notice::NoticeKind;
@@ -49,15 +52,15 @@ async fn submit(ui: &WebUi, relocation: Relocation, call: &mut Call) -> HandlerR
     let from = secret_name(call)?;
     let form = user.form(call).await?;
     let input = form.text("to").trim();
-    let done = match call.mount().name(input) {
-        Ok(to) => ui.relocate(&user, (&from, &to), relocation, call).await.map(|()| to),
-        Err(error) => {
-            let invalid = Field::with_error(input, sentence(&format!("name {error}")));
-            return show(ui, &user, &from, relocation, (StatusCode::BAD_REQUEST, invalid), call).await;
-        }
+    let done = async {
+        let destination = ui.locate_destination(&user, input)?;
+        let is_folder = FullPath::is_full(input) && (destination.name.is_empty() || input.ends_with('/'));
+        let to = destination.secret(if is_folder { folder_and_name(from.as_str()).1 } else { "" })?;
+        ui.relocate((&user, &from), (&destination.user, &to), relocation, call).await?;
+        Ok::<_, HandlerError>((destination.user, to))
     };
-    match done {
-        Ok(to) => {
+    match done.await {
+        Ok((user, to)) => {
             let done = if relocation == Relocation::Move { NoticeKind::Moved } else { NoticeKind::Copied };
             ui.redirect_to_secret(&user, done, &to, call)
         }
@@ -107,22 +110,31 @@ impl WebUi {
         is_possible
             && call.is_read_address_allowed()
             && user.may(Operation::Read, name)
-            && user.principal.can_create_any()
+            && self.may_create_somewhere(user)
             && (user.may(Operation::Restore, name) || has_no_deleted_version())
+    }
+
+    fn may_create_somewhere(&self, user: &User) -> bool {
+        let may_create = |mount| Principal { mount, ..user.principal.clone() }.can_create_any();
+        let mut others = user.mounts.iter().filter_map(|path| self.kv_mounts.at(path).ok().flatten());
+        user.principal.can_create_any() || may_create(Mount::default()) || others.any(may_create)
     }
 
     /// Moves or copies a secret. Requires read access to the source, since the user may be able to read the
     /// destination.
     pub(super) async fn relocate(
         &self,
-        user: &User,
-        (from, to): (&SecretName, &SecretName),
+        (user, from): (&User, &SecretName),
+        (at_destination, to): (&User, &SecretName),
         relocation: Relocation,
         call: &mut Call,
     ) -> Result<(), HandlerError> {
         user.is_read_address_allowed(call)?;
-        call.audit.set_secrets(&[from.clone(), to.clone()]);
-        let permits = MoveCopyPermits::authorize(&user.principal, from, to, relocation == Relocation::Move)?;
+        let (source, destination) = (&user.principal, &at_destination.principal);
+        call.audit.set_mount(source.mount.additional_path());
+        call.audit.set_secrets_in([(&source.mount, from), (&destination.mount, to)]);
+        let permits =
+            MoveCopyPermits::authorize((source, from), (destination, to), relocation == Relocation::Move)?;
         self.secrets.relocate(&permits, None, &mut call.audit).await?;
         Ok(())
     }

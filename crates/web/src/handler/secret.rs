@@ -270,7 +270,7 @@ impl WebUi {
         self.redirect_with_notice(
             call,
             &Notice::new(done, name.as_str()),
-            &secret_url(call.mount().path(), next),
+            &secret_url(user.principal.mount.path(), next),
         )
     }
 
@@ -355,13 +355,13 @@ impl WebUi {
         call: &Call,
     ) -> Result<Option<Vec<Reader>>, HandlerError> {
         let Ok(permit) = user.admin() else { return Ok(None) };
-        // Roles and tokenless reads cover only the built-in mount.
+        // Tokenless reads cover only the built-in mount.
         let is_built_in = call.mount().is_built_in();
-        let mut roles = self.roles.list(permit)?;
-        roles.retain(|role| role.is_admin || is_built_in);
+        let roles = self.roles.list(permit)?;
         let reader = |role: &Role| {
             let granting = role.rules.iter().find(|rule| {
-                matches!(rule.action, Action::Read | Action::Any) && covers(rule.path.as_str(), name.as_str())
+                matches!(rule.action, Action::Read | Action::Any)
+                    && rule.path.covers(call.mount().path(), name.as_str())
             });
             let path = granting.map(|rule| rule.path.as_str().to_owned());
             (role.is_admin || path.is_some())
@@ -378,11 +378,6 @@ impl WebUi {
         readers.extend((policies.len() > POLICIES_MAX).then_some(Reader::Others));
         Ok(Some(readers))
     }
-}
-
-/// Whether a role's path pattern matches `name`.
-fn covers(path: &str, name: &str) -> bool {
-    path.strip_suffix('*').map_or(path == name, |prefix| name.starts_with(prefix))
 }
 
 fn version(user: &User, secret: &Secret, ListedVersion { metadata, state }: &ListedVersion) -> Version {

@@ -8,6 +8,7 @@ use axum::http::header::ACCEPT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{DeletedQuery, VISIBLE_SCANNED_MAX, too_many_to_list};
 use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, PAGE_ITEMS_MAX};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
@@ -16,6 +17,7 @@ use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::folder;
 use super::secret::{parse_id, read_secret};
@@ -89,6 +91,14 @@ impl ListQuery {
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let params = parse_query(call)?;
+    // A search that is not a path in a visible mount, such as `/db`, is an ordinary part of a name.
+    if let ListScope::Search(query) = &params.scope
+        && let Ok(at) = ui.locate(&user, query)
+        && query.starts_with(FullPath::of(at.mount(), "").as_str())
+    {
+        let name = utf8_percent_encode(&at.name, NON_ALPHANUMERIC);
+        return response::redirect(&format!("{}?q={name}", response::secret_url(at.mount(), "")));
+    }
     let secrets = ui.build_listing(&user, params, None, call).await?;
     render_view(StatusCode::OK, &secrets, render_mode(&call.headers))
 }

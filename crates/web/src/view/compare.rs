@@ -6,18 +6,27 @@ use askama::Template;
 
 use super::audit::query_string;
 use super::frame::{self, Framed, Section};
-use super::{Field, Frame};
+use super::{Field, Frame, Plaintext};
 use crate::html::{Html, RenderError, RenderMode, View};
+use crate::listing::join;
+use crate::response::secret_url;
 use crate::{display, filters};
 
-/// `GET /ui/compare?left=&right=`, with one `also` for each further side, and with `show` and `after`.
+/// `GET /ui/compare?project=`, or `?left=&right=` with one `also` for each further side. Both take `show` and `after`.
 ///
-/// Posting `copy_<from>_<to>=<relative name>` to the same URL copies a secret between the sides with these indexes.
-/// `copy_over` is short for `copy_0_1`.
+/// Posting `copy_<from>_<to>=<relative name>` to a URL with sides copies a secret between the sides with these indexes,
+/// and `set_<to>=<relative name>` stores `value`. With `key`, both add that key to a map. `copy_over` is `copy_0_1`.
 #[derive(Template)]
 #[template(path = "compare.html", blocks = ["part"])]
 pub struct Compare {
     pub frame: Frame,
+    /// The folder whose environments are compared, or empty.
+    pub project: String,
+    /// Offered until something is selected.
+    pub projects: Vec<Project>,
+    /// The environments of the project that are not among the sides.
+    pub omitted: Vec<String>,
+    pub unsaved: Option<UnsavedValue>,
     /// The paths of at least two folders or secrets.
     pub sides: Vec<Field>,
     pub problem: Option<String>,
@@ -27,8 +36,23 @@ pub struct Compare {
     pub comparison: Option<Comparison>,
 }
 
+pub struct Project {
+    pub path: String,
+    pub environments: Vec<String>,
+}
+
+/// A value that could not be stored, which is shown again so that the user keeps it.
+pub struct UnsavedValue {
+    pub side: usize,
+    pub name: String,
+    pub key: String,
+    pub value: Plaintext,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Comparison {
+    /// The mount of each side, and its name there.
+    pub columns: Vec<(String, String)>,
     pub shown: ComparisonFilter,
     /// The number of rows that match each filter.
     pub counts: Vec<(ComparisonFilter, u64)>,
@@ -40,6 +64,7 @@ pub struct Comparison {
 /// The row filter selected by `?show=`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ComparisonFilter {
+    All,
     /// All entries that are not known to be identical.
     Unequal,
     /// Entries that the side with this index lacks.
@@ -53,7 +78,7 @@ impl ComparisonFilter {
     /// Returns the filters for a comparison of `sides` sides.
     pub fn all(sides: usize) -> impl Iterator<Item = ComparisonFilter> {
         let missing = (0..sides).map(ComparisonFilter::MissingIn);
-        [ComparisonFilter::Unequal]
+        [ComparisonFilter::All, ComparisonFilter::Unequal]
             .into_iter()
             .chain(missing)
             .chain([ComparisonFilter::Unreadable, ComparisonFilter::Same])
@@ -62,7 +87,8 @@ impl ComparisonFilter {
     /// Returns the query value. `left` and `right` select what only that one of two sides has.
     pub(crate) fn code(self) -> Cow<'static, str> {
         match self {
-            ComparisonFilter::Unequal => "".into(),
+            ComparisonFilter::All => "all".into(),
+            ComparisonFilter::Unequal => "different".into(),
             ComparisonFilter::MissingIn(0) => "right".into(),
             ComparisonFilter::MissingIn(1) => "left".into(),
             ComparisonFilter::MissingIn(side) => format!("missing-{side}").into(),
@@ -73,6 +99,7 @@ impl ComparisonFilter {
 
     pub(crate) fn matches(self, row: &ComparisonRow) -> bool {
         match self {
+            ComparisonFilter::All => true,
             ComparisonFilter::Unequal => !row.is_same(),
             ComparisonFilter::MissingIn(side) => row.cells.get(side).is_some_and(Cell::is_missing),
             ComparisonFilter::Unreadable => row.cells.iter().any(Cell::is_unreadable),
@@ -100,8 +127,10 @@ pub enum Cell {
     /// Equal values in a row have the same number. Numbers start at 0.
     Value(u8),
     Missing {
-        /// A side from which the user may copy the secret here.
+        /// A side from which the user may copy the secret or key here.
         copy_from: Option<usize>,
+        /// Whether the user may enter a value.
+        may_set: bool,
     },
     /// The user may not read the secret, or may not know whether it exists.
     NoAccess,
@@ -126,6 +155,17 @@ impl Cell {
 impl Comparison {
     fn count(&self, filter: ComparisonFilter) -> u64 {
         self.counts.iter().find(|(known, _)| *known == filter).map_or(0, |(_, count)| *count)
+    }
+
+    fn missing_in(&self, side: &usize) -> u64 {
+        self.count(ComparisonFilter::MissingIn(*side))
+    }
+
+    fn secret_address(&self, row: &ComparisonRow, side: &usize) -> String {
+        self.columns
+            .get(*side)
+            .map(|(mount, name)| secret_url(mount, &join(name, &row.name)))
+            .unwrap_or_default()
     }
 
     fn is_unequal(&self) -> bool {
@@ -178,6 +218,7 @@ impl Compare {
         let tabs = comparison.counts.iter().filter_map(|&(filter, count)| {
             let is_current = filter == comparison.shown;
             let label = match filter {
+                ComparisonFilter::All => "All".to_owned(),
                 ComparisonFilter::Unequal => "Not identical".to_owned(),
                 ComparisonFilter::Same => "Identical".to_owned(),
                 _ if count == 0 && !is_current => return None,
@@ -193,17 +234,25 @@ impl Compare {
         let sides =
             self.sides.iter().enumerate().map(|(at, side)| (Compare::parameter(&at), side.value.as_str()));
         let show = filter.code();
-        query_string(&sides.chain([("show", &*show), ("after", after)]).collect::<Vec<_>>())
+        query_string(
+            &sides
+                .chain([("project", self.project.as_str()), ("show", &*show), ("after", after)])
+                .collect::<Vec<_>>(),
+        )
     }
 
     fn next_page_url(&self, comparison: &Comparison, after: &str) -> String {
         self.address(comparison.shown, after)
     }
 
-    /// Returns the full name of the row's secret.
-    fn secret_name(&self, row: &ComparisonRow) -> String {
-        let side = self.sides.get(row.linked_side).map_or("", |side| &side.value);
-        if row.name.is_empty() { side.to_owned() } else { format!("{side}/{}", row.name) }
+    /// Names the sides, so that a new environment cannot change what a button refers to.
+    fn form_address(&self) -> String {
+        let shown = self.comparison.as_ref().map_or(ComparisonFilter::All, |comparison| comparison.shown);
+        format!("{}/compare{}", self.frame.base(), self.address(shown, ""))
+    }
+
+    pub(crate) fn is_start(&self) -> bool {
+        self.sides.iter().all(|side| side.value.is_empty())
     }
 }
 
@@ -211,7 +260,12 @@ impl Framed for Compare {
     const SECTION: Section = Section::Compare;
 
     fn title(&self) -> Cow<'_, str> {
-        "Compare".into()
+        match self.project.as_str() {
+            "" if self.is_start() => "Projects",
+            "" => "Compare",
+            project => project,
+        }
+        .into()
     }
 }
 

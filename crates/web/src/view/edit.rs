@@ -52,6 +52,8 @@ pub struct Edit {
     pub env_notes: Vec<String>,
     /// Identifies the latest preview. Empty if there was none.
     pub env_digest: String,
+    /// The keys whose stored value equals the one to import.
+    pub env_unchanged: Vec<String>,
     pub generator: Generator,
     pub description: Field,
     /// Rotation interval. Zero disables automatic rotation.

@@ -136,7 +136,7 @@ impl Frame {
         let base = self.base();
         let entries = [
             (true, Section::Secrets, format!("{base}/secrets/"), "key", "Secrets"),
-            (true, Section::Compare, format!("{base}/compare"), "pair", "Compare"),
+            (true, Section::Compare, format!("{base}/compare"), "pair", "Projects"),
             (share, Section::Share, format!("{base}/share"), "link", "Share"),
             (engines, Section::Engines, "/ui/engines".to_owned(), "stack", "Engines"),
             (access, Section::Access, "/ui/access".to_owned(), "lock", "Access"),

@@ -238,6 +238,11 @@ impl Secrets {
         display::folder_and_name(self.folder()).1
     }
 
+    fn has_environments(&self) -> bool {
+        let maps = self.secrets.iter().filter(|secret| secret.value_format == ValueFormat::Pairs);
+        self.shows_all() && self.folders.len().max(maps.count()) > 1
+    }
+
     /// Whether to display the empty state instead of a list.
     fn is_all_empty(&self) -> bool {
         let has_deleted = self.counts.is_some_and(|counts| counts.deleted > 0);

@@ -1,7 +1,8 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
     Alphabet, Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Edit, EditPermissions, Entry,
-    EnvLine, ExistingSecret, Field, Format, Frame, Generated, Generator, ImportEffect, Pair, Settings,
+    EnvLine, ExistingSecret, Field, Format, Frame, Generated, Generator, ImportEffect, Pair, Project,
+    Settings,
 };
 
 use super::{DAY, Sample, Text, frame, plain, sample, strings, toast};
@@ -47,6 +48,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample("04-edit-target", with_target),
         sample("05-compare", compare(text, Some(comparison(text)))),
         sample("05-compare-nothing-asked", compare(text, None)),
+        sample("05-projects", projects(text)),
         sample("05-compare-same", compare(text, Some(same))),
     ]
 }
@@ -69,6 +71,7 @@ fn new(text: Text) -> Edit {
         env_lines: Vec::new(),
         env_notes: Vec::new(),
         env_digest: String::new(),
+        env_unchanged: Vec::new(),
         generator: Generator {
             target_field: text("value"),
             length: Field::new(text("43")),
@@ -139,6 +142,10 @@ fn edit(text: Text) -> Edit {
 fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
     Compare {
         frame: Frame { toast: toast(text, "PRICE_GUARD_TOKEN copied to prod"), ..frame(text) },
+        project: if comparison.is_some() { text("orders-api") } else { String::new() },
+        projects: Vec::new(),
+        omitted: strings(text, &["sandbox"]),
+        unsaved: None,
         sides: vec![
             Field::new(text("orders-api/dev")),
             Field::new(text("orders-api/staging")),
@@ -160,7 +167,10 @@ fn comparison(text: Text) -> Comparison {
         ComparisonRow { name: text(name), key: text(key), cells: cells.into(), linked_side: 0 }
     };
     let [a, b, c] = [0, 1, 2].map(Cell::Value);
-    let (missing, copyable) = (Cell::Missing { copy_from: None }, Cell::Missing { copy_from: Some(0) });
+    let (missing, copyable) = (
+        Cell::Missing { copy_from: None, may_set: false },
+        Cell::Missing { copy_from: Some(0), may_set: true },
+    );
     let rows = [
         ("QUEUE_PREFETCH", [a, a, copyable]),
         (
@@ -173,9 +183,20 @@ fn comparison(text: Text) -> Comparison {
         ("tls/orders.internal.pem", [a, Cell::NoValue, b]),
     ];
     Comparison {
+        columns: ["dev", "staging", "prod"].map(|name| ("secret".to_owned(), text(name))).into(),
         shown: ComparisonFilter::Unequal,
-        counts: ComparisonFilter::all(3).zip([6, 0, 2, 2, 2, 46]).collect(),
+        counts: ComparisonFilter::all(3).zip([52, 6, 0, 2, 2, 2, 46]).collect(),
         rows: rows.into_iter().map(row).collect(),
         after: Some(text("50")),
+    }
+}
+
+fn projects(text: Text) -> Compare {
+    let project =
+        |path| Project { path: text(path), environments: strings(text, &["dev", "staging", "prod"]) };
+    Compare {
+        projects: vec![project("orders-api"), project("team/storefront")],
+        sides: vec![Field::default(), Field::default()],
+        ..compare(text, None)
     }
 }

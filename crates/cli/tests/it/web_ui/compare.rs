@@ -1,5 +1,7 @@
 //! Comparing environments.
 
+use serde_json::json;
+
 use super::tab::Tab;
 use super::{put, read_secret};
 use crate::callers::token_with_permissions;
@@ -27,7 +29,7 @@ async fn compares_several_environments() {
     tab.open("/ui/compare?left=dev&right=test&also=prod&also=").await.lacks(">same</a>");
     assert_eq!(row(&tab, "db"), "|A|B|A");
     tab.press("copy_1_2=new", &[]).await;
-    assert_eq!(row(&tab, "new"), "|missingCopy from test to dev: new|A|A");
+    assert_eq!(row(&tab, "new"), "|missingCopy from test to dev: newSet\nSave|A|A");
     assert_eq!(read_secret(&vault, "prod/new").await, "n");
 
     // Regression test: secrets that were unreadable on one side were omitted, which looked like no differences.
@@ -42,4 +44,70 @@ async fn compares_several_environments() {
         ["|A|no access", "|A|no access", "|missing|A"]
     );
     tab.open("/ui/compare?left=dev/db&right=prod/db").await.shows("is incomplete").lacks("No differences");
+}
+
+#[tokio::test]
+async fn project_view_fills_missing_keys() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    for (name, data) in [
+        ("dev", json!({"HOST": "h", "PORT": 5432, "TOKEN": "canary"})),
+        ("staging", json!({"HOST": "h", "TOKEN": "t"})),
+        ("prod", json!({"HOST": "h", "PORT": 1})),
+    ] {
+        tab.api.json(&format!("POST /v1/secret/data/shop/{name} {}", json!({"data": data}))).await;
+    }
+    let page = "/ui/compare?project=shop";
+    tab.open("/ui/secrets/shop/").await.shows(page);
+    tab.open("/ui/compare").await.shows(page).shows("dev · staging · prod");
+
+    let rules = [("read", "shop/dev"), ("read", "shop/staging"), ("update", "shop/prod")];
+    let mut reader = Tab::new(&vault, &token_with_permissions(&vault, "dev", &rules).await).await;
+    assert_eq!(row(reader.open(page).await, "PORT"), "|A|missing|no access");
+    for body in ["copy_0_1=&key=PORT", "set_1=&key=PORT&value=1", "copy_2_1=&key=PORT"] {
+        reader
+            .api
+            .expect(&format!("POST /ui/compare?left=shop/dev&right=shop/staging&also=shop/prod {body}"), 403)
+            .await;
+    }
+
+    let mut stale = Tab::admin(&vault).await;
+    stale.open(page).await;
+    assert_eq!(row(tab.open(page).await.lacks("canary"), "HOST"), "|A|A|A");
+    // A new first column must not change what the buttons of an open page do.
+    tab.api.json(r#"POST /v1/secret/data/shop/base {"data":{"PORT":2}}"#).await;
+    tab.press("copy_0_1=", &[]).await.press("set_2=", &[("value", "typed")]).await.shows("not shown: base");
+    stale
+        .press("set_2=", &[("value", "too late")])
+        .await
+        .expect(400, "not overwritten")
+        .expect(400, "too late");
+    for (name, data) in [
+        ("staging", json!({"HOST": "h", "PORT": 5432, "TOKEN": "t"})),
+        ("prod", json!({"HOST": "h", "PORT": 1, "TOKEN": "typed"})),
+    ] {
+        assert_eq!(tab.api.json(&format!("GET /v1/secrets/shop/{name}")).await["data"], data);
+    }
+}
+
+#[tokio::test]
+async fn forms_take_full_paths() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    tab.api.json(r#"POST /v1/sys/mounts/live {"type":"kv-v2"}"#).await;
+    tab.open("/ui/new")
+        .await
+        .press("save", &[("name", "live/app/a"), ("value", "1")])
+        .await
+        .expect(400, "/live/app/a");
+    tab.press("save", &[("name", "/live/app/a")]).await;
+    assert_eq!(tab.path, "/ui/mounts/live/-/secrets/app/a");
+    tab.open("/ui/secrets/?q=/live/app").await.shows("/ui/mounts/live/-/secrets/app/a");
+
+    put(&vault, "app/b", "2").await;
+    tab.open("/ui/compare?left=app&right=/live/app&show=all").await;
+    tab.press("copy_1_0=a", &[]).await.press("set_1=b", &[("value", "3")]).await;
+    assert_eq!([row(&tab, "a"), row(&tab, "b")], ["|A|A", "|A|B"]);
+    tab.open("/ui/mounts/live/-/move-folder/app/").await.press("", &[("to", "/secret/moved")]).await;
+    assert_eq!((tab.path.as_str(), read_secret(&vault, "moved/b").await), ("/ui/secrets/moved/", json!("3")));
 }

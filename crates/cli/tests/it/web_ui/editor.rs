@@ -136,3 +136,18 @@ async fn destroys_past_version_after_confirmation() {
     let versions = tab.api.json("GET /v1/kv/metadata/db").await["data"]["versions"].clone();
     assert_eq!([&versions["1"]["destroyed"], &versions["2"]["destroyed"]], [true, false]);
 }
+
+#[tokio::test]
+async fn import_preview_marks_unchanged_values_for_readers() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    tab.api.json(r#"POST /v1/secret/data/env {"data":{"A":"1","B":"2","C":3}}"#).await;
+    tab.open("/ui/edit/env").await.press("preview", &[("env", "A=1\nB=x\nC=3")]).await;
+    tab.shows(r#"A</th><td class="soft">unchanged"#).shows("Import 2 keys");
+    tab.open("/ui/edit/env").await.press("save", &[("env", "A=1")]).await.shows("History");
+    assert_eq!(tab.api.json("GET /v1/secrets/env").await["version"], 1);
+
+    let token = crate::callers::token_with_permissions(&vault, "writer", &[("update", "env")]).await;
+    let mut writer = Tab::new(&vault, &token).await;
+    writer.open("/ui/edit/env").await.press("preview", &[("env", "A=1")]).await.shows("Import 1 key");
+}

@@ -9,11 +9,14 @@ use crate::view::{Cell, ComparisonRow};
 
 /// Fills in the cells of the `opened` sides, where `None` is a secret that has just lost its value.
 ///
-/// Returns one row per key, ignoring key order, if all sides were opened and have the same format. Secrets that are equal
-/// in a folder comparison stay one row.
+/// Returns one row per key, ignoring key order, if no side lacks the secret and the opened ones have the same format.
+/// Secrets that are equal in a folder comparison stay one row, unless `lists_keys` is set. The user can add keys on the
+/// `editable` sides.
 pub(super) fn compare(
     mut row: ComparisonRow,
     opened: &BTreeMap<usize, Option<SecretPayload>>,
+    editable: &[usize],
+    lists_keys: bool,
 ) -> Vec<ComparisonRow> {
     let by_key =
         |payload: &SecretPayload| values(payload).into_iter().collect::<BTreeMap<String, StoredValue>>();
@@ -25,21 +28,38 @@ pub(super) fn compare(
             *cell = number.map_or(Cell::NoValue, Cell::Value);
         }
     }
-    let contents: Vec<_> = contents.into_iter().flatten().collect();
-    let keys: BTreeSet<&String> = contents.iter().flat_map(|(_, values)| values.keys()).collect();
-    let has_keys = contents.len() == row.cells.len()
-        && contents.windows(2).all(|pair| matches!(pair, [one, other] if one.0 == other.0))
+    let contents: BTreeMap<_, _> =
+        opened.keys().zip(contents).filter_map(|(side, content)| Some((*side, content?))).collect();
+    let keys: BTreeSet<&String> = contents.values().flat_map(|(_, values)| values.keys()).collect();
+    let has_keys = !row.cells.iter().any(Cell::is_missing)
+        && contents.values().zip(contents.values().skip(1)).all(|(one, other)| one.0 == other.0)
         && keys.first().is_some_and(|key| !key.is_empty());
-    if !has_keys || (row.is_same() && !row.name.is_empty()) {
+    if !has_keys || !(lists_keys || row.name.is_empty() || row.cells.contains(&Cell::Value(1))) {
         return vec![row];
     }
     let key_row = |key: &String| {
-        let numbers = number_equal_values(contents.iter().map(|(_, values)| values.get(key)));
-        let cells =
-            numbers.into_iter().map(|number| number.map_or(Cell::Missing { copy_from: None }, Cell::Value));
+        let numbers = number_equal_values((0..row.cells.len()).map(|side| contents.get(&side)?.1.get(key)));
+        let cells = row.cells.iter().zip(&numbers).enumerate().map(|(side, pair)| match pair {
+            (_, Some(number)) => Cell::Value(*number),
+            (Cell::Value(_), None) => {
+                let may_set = editable.contains(&side);
+                Cell::Missing {
+                    copy_from: nearest(side, numbers.iter().map(Option::is_some)).filter(|_| may_set),
+                    may_set,
+                }
+            }
+            (unreadable, None) => *unreadable,
+        });
         ComparisonRow { key: key.clone(), cells: cells.collect(), ..row.clone() }
     };
     keys.into_iter().map(key_row).collect()
+}
+
+/// Returns the candidate that is closest to `side`, and the earlier of two.
+pub(super) fn nearest(side: usize, is_candidate: impl Iterator<Item = bool>) -> Option<usize> {
+    let candidates =
+        is_candidate.enumerate().filter_map(|(other, is_candidate)| is_candidate.then_some(other));
+    candidates.min_by_key(|other| other.abs_diff(side))
 }
 
 /// Gives equal values the same number, in order of first appearance.
@@ -79,7 +99,7 @@ mod tests {
         };
         let text =
             |row: ComparisonRow| format!("{}:{}", row.key, row.cells.iter().map(cell).collect::<String>());
-        compare(row, &opened).into_iter().map(text).collect()
+        compare(row, &opened, &[], false).into_iter().map(text).collect()
     }
 
     #[test]

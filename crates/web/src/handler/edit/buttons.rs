@@ -13,7 +13,7 @@ use super::save::conflict_message;
 use crate::failure::sentence;
 use crate::form::Form;
 use crate::payload::value_of;
-use crate::view::{Alphabet, Edit, Entry, Field, Format, Generated, Pair, Plaintext};
+use crate::view::{Alphabet, Edit, Entry, Field, Generated, Pair, Plaintext};
 
 /// Applies the submitted button's action. Returns `false` if the caller must handle the button.
 pub(super) fn handle_button(edit: &mut Edit, form: &Form, entropy: &dyn Entropy) -> bool {
@@ -76,8 +76,7 @@ pub(super) fn open(edit: &mut Edit, label: &str, opened: &OpenedSecret) -> Resul
 /// Imports pending text before saving. Fails if it is invalid or conflicts with a typed value, or if a generated
 /// value is unused.
 pub(super) fn prepare_save(edit: &mut Edit) -> Result<(), Option<String>> {
-    let has_text = edit.env.as_ref().is_some_and(|env| !env.as_input().trim().is_empty());
-    if edit.format == Format::Pairs && has_text && !import::take_before_save(edit) {
+    if import::has_text(edit) && !import::take_before_save(edit) {
         return Err(None);
     }
     if has_unused_generated_value(edit) {
@@ -197,6 +196,7 @@ fn generate(edit: &mut Edit, entropy: &dyn Entropy) {
 mod tests {
     use super::super::draft;
     use super::*;
+    use crate::view::Format;
     use crate::view::{Format, Frame, Identity, ImportEffect, Sections};
 
     struct FixedEntropy;

@@ -37,6 +37,7 @@ pub(super) fn blank(frame: Frame, folder: &str, format: Format) -> Edit {
         env_lines: Vec::new(),
         env_notes: Vec::new(),
         env_digest: String::new(),
+        env_unchanged: Vec::new(),
         generator: Generator {
             target_field: String::new(),
             length: Field::new(LENGTH),

@@ -1,8 +1,9 @@
 //! Previews pasted text and imports it into the editor's key-value pairs.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use hyperion_vault_app::secrets::SecretMap;
+use hyperion_vault_app::secrets::{OpenedSecret, SecretMap};
 use hyperion_vault_formats::{
     Entries, File, OutputFormat, ReadError, ReadOptions, Warning, read_file, write,
 };
@@ -12,10 +13,30 @@ use super::draft::blank_pair;
 use super::pairs;
 use crate::failure::sentence;
 use crate::form::FIELDS_MAX;
-use crate::view::{Edit, Entry, EnvLine, Field, ImportEffect, Pair, Plaintext};
+use crate::payload::values;
+use crate::view::{Edit, Entry, EnvLine, Field, Format, ImportEffect, Pair, Plaintext};
 
 /// The number of pairs that the form can submit. Each takes up to five fields, and the settings take fewer than 100.
 const PAIRS_MAX: usize = (FIELDS_MAX - 100) / 5;
+
+pub(super) fn has_text(edit: &Edit) -> bool {
+    edit.format == Format::Pairs && edit.env.as_ref().is_some_and(|env| !env.as_input().trim().is_empty())
+}
+
+/// Notes the untouched keys for which the text has the stored value. The user must be allowed to read `stored`.
+pub(super) fn find_unchanged(edit: &mut Edit, stored: &OpenedSecret) {
+    let is_edited_version = edit.edited.as_ref().is_some_and(|edited| edited.version == stored.version.get());
+    let Some(File { entries, .. }) = parse(edit).ok().filter(|_| is_edited_version) else { return };
+    let stored: BTreeMap<_, _> = values(&stored.payload).into_iter().collect();
+    let unchanged = edit.pairs.iter().filter_map(|pair| {
+        let Entry::Unchanged { reference } = &pair.value else { return None };
+        let (old, new) = (stored.get(reference)?, entries.get(&pair.key.value)?);
+        let is_same =
+            old.is_json == new.json().is_some() && *old.bytes == new.json().unwrap_or(new.text()).as_bytes();
+        is_same.then(|| pair.key.value.clone())
+    });
+    edit.env_unchanged = unchanged.collect();
+}
 
 pub(super) fn preview(edit: &mut Edit) {
     drop(parse_and_preview(edit));
@@ -66,7 +87,9 @@ fn parse_and_preview(edit: &mut Edit) -> Option<Entries> {
     let File { entries, notes } = parse(edit).map_err(|reason| edit.env_error = Some(reason)).ok()?;
     let effect = |imported: Pair| match edit.pairs.iter().find(|pair| pair.key.value == imported.key.value) {
         None => ImportEffect::New,
-        Some(pair) if has_same_input(pair, &imported) => ImportEffect::Same,
+        Some(pair) if has_same_input(pair, &imported) || edit.env_unchanged.contains(&pair.key.value) => {
+            ImportEffect::Same
+        }
         Some(_) => ImportEffect::Changed,
     };
     let lines = entries.iter().map(|(key, entry)| EnvLine {
@@ -126,6 +149,7 @@ fn apply(edit: &mut Edit, entries: &Entries) {
     for (key, entry) in entries.iter() {
         let imported = imported_pair(key, entry);
         match edit.pairs.iter_mut().find(|pair| pair.key.value == key) {
+            Some(pair) if edit.env_unchanged.contains(&pair.key.value) => {}
             Some(pair) => *pair = imported,
             None => edit.pairs.push(imported),
         }

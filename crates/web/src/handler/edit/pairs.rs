@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
 use super::draft::to_plaintext;
-use crate::payload::value_of;
+use crate::payload::{StoredValue, value_of};
 use crate::view::{Entry, Pair, Plaintext};
 
 /// Puts a value into the pair's field. A textarea cannot preserve CR or NUL, so such a string is edited as JSON.
@@ -79,6 +79,13 @@ pub(super) fn changes(
         return Ok(None);
     }
     Ok(Some(KeyChanges { set: to_map(&set)?, removed }))
+}
+
+/// Returns the change that sets one key.
+pub(crate) fn set_key(key: &str, value: &StoredValue) -> Result<KeyChanges, AppError> {
+    let text = std::str::from_utf8(&value.bytes)
+        .map_err(|_| AppError::Invalid("a key cannot hold binary data".to_owned()))?;
+    Ok(KeyChanges { set: to_map(&[(key, as_json(text, value.is_json))])?, removed: BTreeSet::new() })
 }
 
 fn as_json(text: &str, is_json: bool) -> Zeroizing<Vec<u8>> {

@@ -45,15 +45,22 @@ pub(super) fn conflict_message(current: impl std::fmt::Display) -> String {
     )
 }
 
-/// Creates the secret and returns its name.
+/// Creates the secret and returns its name, with the user in its mount.
 pub(super) async fn create(
     ui: &WebUi,
     user: &User,
     edit: &mut Edit,
     call: &mut Call,
-) -> Result<SecretName, SaveError> {
-    let parsed = call.mount().name(edit.name.value.trim());
-    let name = parsed.map_err(|error| field_error(&mut edit.name, sentence(&format!("name {error}"))))?;
+) -> Result<(User, SecretName), SaveError> {
+    let located =
+        ui.locate_destination(user, edit.name.value.trim()).and_then(|at| Ok((at.secret("")?, at.user)));
+    let (name, user) = located.map_err(|error| match error {
+        AppError::Invalid(_) | AppError::Denied { .. } => {
+            field_error(&mut edit.name, sentence(&error.to_string()))
+        }
+        other => other.into(),
+    })?;
+    call.audit.set_mount(user.principal.mount.additional_path());
     call.audit.set_name(name.as_str());
     let permit = user.principal.authorize(Action::Create, &name);
     permit.map_err(|_| {
@@ -65,7 +72,7 @@ pub(super) async fn create(
     let new = new_secret(edit)?;
     let permit = user.principal.authorize_all(new.operations(), &name)?;
     ui.secrets.create(permit, new, &mut call.audit).await?;
-    Ok(name)
+    Ok((user, name))
 }
 
 fn field_error(field: &mut Field, reason: String) -> SaveError {

@@ -1,0 +1,92 @@
+//! Finds projects: folders with one subfolder or one map for each environment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::secret::{Secret, SecretFormat};
+
+use crate::listing::LIST_SECRETS_MAX;
+use crate::view::Project;
+
+const PROJECTS_MAX: usize = 200;
+/// Common names of environments, in the order in which a change reaches them. Other names sort at the empty entry.
+const STAGES: [&str; 18] = [
+    "base",
+    "common",
+    "local",
+    "dev",
+    "development",
+    "ci",
+    "test",
+    "testing",
+    "qa",
+    "",
+    "uat",
+    "stg",
+    "stage",
+    "staging",
+    "preprod",
+    "prd",
+    "prod",
+    "production",
+];
+
+#[derive(Default)]
+pub(super) struct Children<'a> {
+    folders: BTreeSet<&'a str>,
+    maps: BTreeSet<&'a str>,
+}
+
+impl<'a> Children<'a> {
+    /// Returns the environments in order. Folders and maps cannot be compared, so the less likely kind is returned
+    /// separately.
+    pub(super) fn environments(&self) -> (Vec<&'a str>, Vec<&'a str>) {
+        let folders: Vec<_> = self.folders.iter().copied().collect();
+        let maps: Vec<_> = self.maps.difference(&self.folders).copied().collect();
+        let score = |names: &[&str]| {
+            (names.len() > 1, names.iter().filter_map(|name| stage(name)).count(), names.len())
+        };
+        let (mut chosen, others) =
+            if score(&maps) > score(&folders) { (maps, folders) } else { (folders, maps) };
+        chosen.sort_by_key(|name| stage(name).or(STAGES.iter().position(|stage| stage.is_empty())));
+        (chosen, others)
+    }
+}
+
+/// Also recognizes names such as `prod-eu`.
+fn stage(name: &str) -> Option<usize> {
+    let mut words = name.split(['-', '_', '.']).filter(|word| !word.is_empty());
+    words.find_map(|word| STAGES.iter().position(|stage| stage.eq_ignore_ascii_case(word)))
+}
+
+/// Returns the children of every folder. The root of the mount has an empty path.
+pub(super) fn children(secrets: &[Secret]) -> BTreeMap<&str, Children<'_>> {
+    fn split(name: &str) -> (&str, &str) {
+        name.rsplit_once('/').unwrap_or(("", name))
+    }
+    let mut all = BTreeMap::<_, Children<'_>>::new();
+    for secret in secrets {
+        let (mut folder, name) = split(secret.name.as_str());
+        if secret.format == SecretFormat::Map {
+            all.entry(folder).or_default().maps.insert(name);
+        }
+        while !folder.is_empty() {
+            let (parent, name) = split(folder);
+            all.entry(parent).or_default().folders.insert(name);
+            folder = parent;
+        }
+    }
+    all
+}
+
+/// Returns the first folders that have an environment with a common name.
+pub(super) fn suggested(mount: &str, secrets: &[Secret]) -> Vec<Project> {
+    let projects = children(secrets).into_iter().filter_map(|(path, children)| {
+        let (names, _) = children.environments();
+        (names.len() > 1 && names.iter().any(|name| stage(name).is_some())).then(|| Project {
+            path: if path.is_empty() { FullPath::of(mount, "").to_string() } else { path.to_owned() },
+            environments: names.into_iter().take(LIST_SECRETS_MAX).map(str::to_owned).collect(),
+        })
+    });
+    projects.take(PROJECTS_MAX).collect()
+}
