@@ -3,6 +3,7 @@
 use std::fmt;
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_core::full_path::FullPath;
 use serde::de::DeserializeOwned;
 
 use crate::error::{invalid, not_found};
@@ -22,6 +23,23 @@ pub(crate) struct Engine<'a> {
 pub(crate) struct Named<'a> {
     pub(crate) noun: &'static str,
     pub(crate) name: &'a str,
+}
+
+impl<'a> Named<'a> {
+    /// Returns the mount and name of `/MOUNT/FOLDER/NAME`. The folder must be that of such items or of `route`, because
+    /// items of different kinds can have the same name.
+    fn split_full_path(self, route: &str) -> Result<(&'a str, &'a str)> {
+        let home = match self.noun {
+            "connection" => "config".to_owned(),
+            noun => noun.replace(' ', "-") + "s",
+        };
+        match self.name.rsplitn(3, '/').collect::<Vec<_>>().as_slice() {
+            [name, folder, mount] if *folder == home || route.split('/').next() == Some(*folder) => {
+                Ok((*mount, *name))
+            }
+            _ => Err(invalid(format!("the full path of a {} is /MOUNT/{home}/NAME", self.noun))),
+        }
+    }
 }
 
 impl fmt::Display for Named<'_> {
@@ -80,6 +98,10 @@ impl<'a> Engine<'a> {
     }
 
     pub(crate) fn path(&self, route: &str, item: Named<'_>) -> Result<String> {
+        if FullPath::is_full(item.name) {
+            let (mount, name) = item.split_full_path(route)?;
+            return Engine::new(self.admin, self.kind, mount)?.path(route, Named { name, ..item });
+        }
         // A slash would select another route, such as `keys/NAME/rotate`.
         if item.name.contains('/') || matches!(item.name, "" | "." | "..") {
             return Err(invalid(format!("the name of a {} must be a single path segment", item.noun)));

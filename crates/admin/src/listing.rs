@@ -5,7 +5,6 @@ use hyperion_vault_api::client::PathVerb;
 use serde::{Deserialize, Serialize};
 
 use crate::error::unless_denied;
-use crate::paths::vault_path;
 use crate::request::{Query, data};
 use crate::{Admin, Fields, Result};
 
@@ -34,7 +33,7 @@ pub struct Record {
 impl Admin {
     /// Lists a path and follows its pages. If `query` has a `limit`, returns one page, with a warning if more follow.
     pub async fn list(&self, path: &str, query: Query<'_>) -> Result<Listing> {
-        let (path, mut all) = (vault_path(path)?, Listing::default());
+        let (path, mut all) = (&self.route_of(PathVerb::List, path).await?, Listing::default());
         let pages = if query.iter().any(|(name, _)| *name == "limit") { 1 } else { PAGES_MAX };
         for _ in 0..pages {
             let mut query = query.to_vec();

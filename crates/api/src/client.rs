@@ -17,11 +17,14 @@ mod endpoints;
 mod error;
 mod history;
 mod idempotency;
+mod locate;
 mod login;
 mod migration;
 mod path;
+mod permissions;
 mod refusal;
 mod retry;
+mod row_keys;
 mod session;
 mod stream;
 mod usage;
@@ -42,6 +45,7 @@ use zeroize::Zeroizing;
 
 pub use config::{ClientConfig, ConfigError};
 pub use error::{ClientError, Unreached};
+pub use locate::Located;
 pub use login::{Credentials, GivenToken, SignOn, TokenLife};
 pub use refusal::NO_REASON;
 pub use session::Login;
@@ -82,6 +86,7 @@ pub struct Client {
     is_linearizable: bool,
     /// The path of the KV mount, if one was selected.
     mount: Option<String>,
+    on_lookalike: Option<locate::LookalikeHandler>,
 }
 
 struct Shared {
@@ -92,6 +97,7 @@ struct Shared {
     /// The highest `X-Vault-Index` seen.
     index: AtomicU64,
     key_support: KeySupport,
+    mounts: locate::KnownMounts,
 }
 
 /// A request with an optional JSON body.
@@ -229,6 +235,7 @@ impl Client {
                 preferred,
                 index,
                 key_support: KeySupport::default(),
+                mounts: locate::KnownMounts::default(),
             }),
             retry_policy,
             authorization,
@@ -236,6 +243,7 @@ impl Client {
             if_match: None,
             is_linearizable: false,
             mount: None,
+            on_lookalike: None,
         })
     }
 
@@ -492,6 +500,7 @@ impl Client {
             Ok(response) => {
                 self.shared.key_support.note(&response);
                 self.note_index(&response, freshness);
+                self.note_lookalike(&response);
                 classify(response, call.is_idempotent).await
             }
             Err(error) if error.is_connect() || error::was_never_read(&error) => {

@@ -73,6 +73,7 @@ pub struct UndeleteRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RelocateRequest {
+    /// A name in the same mount, or a full path such as `/payroll/key`.
     pub to: String,
 }
 

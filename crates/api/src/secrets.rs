@@ -14,6 +14,10 @@ use crate::rotation::{GeneratorInfo, RotationInfo, TargetInfo, nullable};
 use crate::text::SecretText;
 use crate::time::{parse_rfc3339, rfc3339};
 
+/// Response header with the percent-encoded full path that a name in the built-in mount resembles: `/payroll/key` for
+/// `payroll/key`, if there is a mount at `payroll`.
+pub const LOOKALIKE_HEADER: &str = "x-vault-did-you-mean";
+
 /// Whether a secret is updated manually or rotated automatically.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -1,6 +1,7 @@
 //! Looks up KV and engine mounts, which share one table. `kv_mounts/manage.rs` changes them.
 
 mod manage;
+mod resolve;
 
 use std::sync::Arc;
 
@@ -15,6 +16,7 @@ use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::time::Seconds;
 
 pub use manage::{Disabled, KvMountChange, NewKvMount};
+pub use resolve::Resolved;
 
 use crate::auth_settings::AuthSettings;
 use crate::derived::{DerivedCache, Recording};

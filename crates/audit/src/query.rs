@@ -5,6 +5,7 @@ use std::io::{self, BufReader};
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -43,7 +44,7 @@ pub struct Query {
     pub actor: Option<String>,
     /// Case-insensitive substring of the actor, or of its entity's ID, name or login. Empty matches all records.
     pub actor_part: String,
-    /// Exact resource name. Also matches secrets within a batch.
+    /// Exact resource name or full path. Also matches secrets within a batch.
     pub name: Option<String>,
     /// Exact mount path. `secret` matches the records that name no mount.
     pub mount: Option<String>,
@@ -90,15 +91,25 @@ impl Query {
                 .actor
                 .as_ref()
                 .is_none_or(|actor| record.actor_names().any(|name| is_same_actor(name, actor)))
-            && self.name.as_ref().is_none_or(|name| refers_to(record, name))
-            && self
-                .mount
-                .as_ref()
-                .is_none_or(|mount| mount == record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT))
+            && self.matches_name_and_mount(record)
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
             && (self.actor_part.is_empty() || matches_actor_or_entity(record, &self.actor_part))
             && (self.about.is_empty() || matches_name_or_client(record, &self.about))
+    }
+
+    fn matches_name_and_mount(&self, record: &Record) -> bool {
+        match (self.name.as_deref(), self.mount.as_deref()) {
+            (None, None) => true,
+            (Some(name), _) if FullPath::is_full(name) => {
+                full_paths(record).any(|path| path.as_str() == name)
+            }
+            (Some(name), None) => refers_to(record, name),
+            (Some(name), Some(mount)) => full_paths(record).any(|path| path.within(mount) == Some(name)),
+            (None, Some(mount)) => {
+                mount == mount_of(record) || foreign_paths(record).any(|path| path.within(mount).is_some())
+            }
+        }
     }
 
     /// Returns whether `record` is so old that no earlier record can match.
@@ -129,12 +140,34 @@ fn matches_name_or_client(record: &Record, part: &str) -> bool {
     record.name.as_deref().is_some_and(|name| contains_ignore_case(name, part))
         || record.mount.as_deref().is_some_and(|mount| contains_ignore_case(mount, part))
         || record.secrets.iter().any(|secret| contains_ignore_case(&secret.name, part))
+        || (FullPath::is_full(part)
+            && full_paths(record).any(|path| contains_ignore_case(path.as_str(), part)))
         || record.client.is_some_and(|client| client.to_string().starts_with(part))
 }
 
 /// Returns whether the record refers to `name`, directly or within a batch.
 fn refers_to(record: &Record, name: &str) -> bool {
     record.name.as_deref() == Some(name) || record.secrets.iter().any(|secret| secret.name == name)
+}
+
+fn mount_of(record: &Record) -> &str {
+    record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT)
+}
+
+/// Returns the full path of everything that the record names.
+fn full_paths(record: &Record) -> impl Iterator<Item = FullPath> {
+    let batch = record.secrets.iter().map(|secret| &secret.name).filter(|name| !FullPath::is_full(name));
+    record
+        .name
+        .iter()
+        .chain(batch)
+        .map(|name| FullPath::of(mount_of(record), name))
+        .chain(foreign_paths(record))
+}
+
+/// Returns the secrets outside the record's own mount.
+fn foreign_paths(record: &Record) -> impl Iterator<Item = FullPath> {
+    record.secrets.iter().filter_map(|secret| FullPath::parse(&secret.name).ok())
 }
 
 /// A page of query results.

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyperion_vault_core::identity::CallerEntity;
-use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -65,10 +64,11 @@ fn strip_redundant_prefix(actor: &str) -> &str {
     actor.strip_prefix(TOKEN_PREFIX).filter(|name| !is_ambiguous(name)).unwrap_or(actor)
 }
 
-/// One secret in a batch request. `Name` is a parsed name in an [`Event`] and a string in a [`Record`].
+/// One secret of a request that concerns several.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BatchSecret<Name> {
-    pub name: Name,
+pub struct BatchSecret {
+    /// A valid name in the record's mount, or a full path for a secret in another mount.
+    pub name: String,
     /// The version accessed, or `None` if the secret was not found or the batch was rejected.
     pub version: Option<u64>,
 }
@@ -115,7 +115,7 @@ pub struct Event {
     /// Path of the secrets' mount, unless it is the built-in one.
     pub mount: Option<String>,
     /// The secrets in a batch, in request order. At most `BATCH_NAMES_MAX`.
-    pub secrets: Vec<BatchSecret<SecretName>>,
+    pub secrets: Vec<BatchSecret>,
     /// Secret version, or `None` for a batch.
     pub version: Option<u64>,
     /// The rewrap pass that the operation started or finished.
@@ -150,7 +150,7 @@ pub struct Record {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mount: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub secrets: Vec<BatchSecret<String>>,
+    pub secrets: Vec<BatchSecret>,
     pub version: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pass: Option<PassRecord>,
@@ -181,7 +181,7 @@ impl Record {
             action: event.action,
             name: event.name.map(truncate),
             mount: event.mount.map(truncate),
-            secrets: event.secrets.iter().map(to_batch_record).collect(),
+            secrets: event.secrets,
             version: event.version,
             pass: event.pass,
             status: event.status,
@@ -217,10 +217,6 @@ impl Record {
         };
         Record { detail: Some(detail), ..Record::of(event, seq, time, node) }
     }
-}
-
-fn to_batch_record(secret: &BatchSecret<SecretName>) -> BatchSecret<String> {
-    BatchSecret { name: secret.name.to_string(), version: secret.version }
 }
 
 fn truncate(mut text: String) -> String {

@@ -84,7 +84,7 @@ struct TailArgs {
     /// Filter by actor: a token name or `system:<worker>`
     #[arg(long)]
     actor: Option<String>,
-    /// Filter by secret, role or token name
+    /// Filter by secret, role or token name, or by a full path such as /payroll/key
     #[arg(long)]
     name: Option<String>,
     /// Filter by the path of a KV mount

@@ -1,9 +1,10 @@
 //! Waits until secrets may have changed. Uses a watch where it can, and the caller's polling interval otherwise.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
+use futures::future::select_all;
 use hyperion_vault_api::client::{Client, ClientError, Watch};
 use hyperion_vault_backoff::Backoff;
 use tokio::sync::watch;
@@ -25,8 +26,10 @@ const BURST_MAX: Duration = Duration::from_secs(2);
 /// The secrets that a caller has read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Selection {
-    pub(crate) names: BTreeSet<String>,
-    pub(crate) prefixes: BTreeSet<String>,
+    /// The secrets and folders of each mount, which needs its own watch. Only the name of a folder ends in a slash.
+    pub(crate) mounts: BTreeMap<String, BTreeSet<String>>,
+    /// Whether the caller has also read something that cannot be watched.
+    pub(crate) needs_polling: bool,
 }
 
 /// Tells a caller when to read its secrets again. It only polls until [`ChangeWaiter::track`] is called.
@@ -55,7 +58,9 @@ impl ChangeWaiter {
             follower.selection == selection
                 && (!follower.task.is_finished() || follower.started.elapsed() < REFUSAL_PAUSE)
         };
-        if !self.follower.as_ref().is_some_and(is_kept) {
+        if selection.mounts.is_empty() {
+            self.follower = None;
+        } else if !self.follower.as_ref().is_some_and(is_kept) {
             let (sender, is_watching) = watch::channel(false);
             let task = tokio::spawn(follow(client.clone(), selection.clone(), sender));
             self.follower = Some(Follower { selection, started: Instant::now(), task, is_watching });
@@ -66,8 +71,8 @@ impl ChangeWaiter {
     /// read, that is at `poll_at`. Cancelling the future loses no change.
     pub(crate) async fn changed(&mut self, poll_at: Instant) {
         match &mut self.follower {
-            Some(Follower { is_watching, .. }) => {
-                let is_covered = self.is_current && *is_watching.borrow();
+            Some(Follower { is_watching, selection, .. }) => {
+                let is_covered = self.is_current && !selection.needs_polling && *is_watching.borrow();
                 let poll_at = if is_covered { poll_at + WATCHED_POLL_DELAY } else { poll_at };
                 if let Ok(Err(_)) = timeout_at(poll_at, is_watching.changed()).await {
                     sleep_until(poll_at).await;
@@ -88,7 +93,10 @@ impl Drop for Follower {
 impl Selection {
     /// The server selects by prefix, so it also reports longer names.
     fn contains(&self, name: &str) -> bool {
-        self.names.contains(name) || self.prefixes.iter().any(|prefix| name.starts_with(prefix))
+        self.mounts
+            .values()
+            .flatten()
+            .any(|read| read == name || (read.ends_with('/') && name.starts_with(read)))
     }
 }
 
@@ -113,25 +121,36 @@ async fn report_changes(
     is_watching: &watch::Sender<bool>,
 ) -> Result<Infallible, ClientError> {
     // A name under a prefix is kept, because the token may be allowed to read it but not to list it.
-    let prefixes: Vec<_> = selection.names.union(&selection.prefixes).map(String::as_str).collect();
-    let mut watch = client.watch(&prefixes, None).await?;
+    let mut watches = Vec::new();
+    for names in selection.mounts.values() {
+        let prefixes: Vec<_> = names.iter().map(String::as_str).collect();
+        watches.push(client.watch(&prefixes, None).await?);
+    }
     loop {
         // The first update covers the time between the caller's read and the start of the watch.
         is_watching.send_replace(true);
-        next_change(&mut watch, selection).await?;
+        next_change(&mut watches, selection).await?;
         let burst_end = Instant::now() + BURST_MAX;
         while Instant::now() < burst_end
             && let Ok(next) =
-                timeout_at(Instant::now() + QUIET_PERIOD, next_change(&mut watch, selection)).await
+                timeout_at(Instant::now() + QUIET_PERIOD, next_change(&mut watches, selection)).await
         {
             next?;
         }
         // Otherwise the caller could read from a node that does not have the change yet.
-        watch.reconnect().await?;
+        for watch in &mut watches {
+            watch.reconnect().await?;
+        }
     }
 }
 
-async fn next_change(watch: &mut Watch, selection: &Selection) -> Result<(), ClientError> {
+/// `watches` must not be empty.
+async fn next_change(watches: &mut [Watch], selection: &Selection) -> Result<(), ClientError> {
+    let changes: Vec<_> = watches.iter_mut().map(|watch| Box::pin(next_selected(watch, selection))).collect();
+    select_all(changes).await.0
+}
+
+async fn next_selected(watch: &mut Watch, selection: &Selection) -> Result<(), ClientError> {
     while !selection.contains(&watch.next().await?.name) {}
     Ok(())
 }

@@ -1,6 +1,9 @@
 //! Converts a folder or map to environment variables or file entries.
 
+mod engine;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use hyperion_vault_api::client::{Client, ClientError};
@@ -30,12 +33,17 @@ impl ReadError {
 
 /// A secret or a folder. `app/staging` is the secret if it exists and otherwise the folder; `app/staging/` is always
 /// the folder.
+#[derive(Default)]
 pub(crate) struct Collection {
     /// Includes the trailing `/`. `None` for a single secret.
     folder: Option<String>,
     pub(crate) secrets: Vec<SecretMaterial>,
     /// The names of the secrets that are marked with [`KEEP_CASE`].
     keep_case: BTreeSet<String>,
+    /// The start of the full path, such as `/payroll/`. Empty for a bare name.
+    pub(crate) root: String,
+    /// Set for the route of an engine, which has no versions and cannot be watched: the longest time between polls.
+    pub(crate) poll_within: Option<Duration>,
 }
 
 /// One value in a collection, which may be binary.
@@ -58,15 +66,38 @@ enum Naming {
 impl Collection {
     pub(crate) async fn read(client: &Client, name: &str) -> Result<Collection, ReadError> {
         let read_error = |error| ReadError { secret: name.to_owned(), error };
+        let at = client.locate(name).await.map_err(read_error)?;
+        if at.engine().is_some() {
+            return Collection::read_one(client, name).await.map_err(read_error);
+        }
+        let name = [at.root(), at.name()].concat();
+        Ok(Collection { root: at.root().to_owned(), ..Collection::read_kv(client, &name).await? })
+    }
+
+    /// Reads a secret or the route of an engine, but never a folder.
+    pub(crate) async fn read_one(client: &Client, name: &str) -> Result<Collection, ClientError> {
+        let at = client.locate(name).await?;
+        let (secret, poll_within) = match at.engine() {
+            Some(_) => engine::read(&at).await.map(|(secret, time)| (secret, Some(time)))?,
+            None => (client.read_material(name, None).await?, None),
+        };
+        Ok(Collection {
+            secrets: vec![secret],
+            root: at.root().to_owned(),
+            poll_within,
+            ..Collection::default()
+        })
+    }
+
+    async fn read_kv(client: &Client, name: &str) -> Result<Collection, ReadError> {
+        let read_error = |error| ReadError { secret: name.to_owned(), error };
         if name.ends_with('/') {
             return Collection::read_folder(client, name)
                 .await?
                 .ok_or_else(|| read_error(not_found("no such folder")));
         }
-        let error = match client.read_material(name, None).await {
-            Ok(secret) => {
-                return Ok(Collection { folder: None, secrets: vec![secret], keep_case: BTreeSet::new() });
-            }
+        let error = match Collection::read_one(client, name).await {
+            Ok(secret) => return Ok(secret),
             Err(error) => error,
         };
         // A token may have access to the folder but not to a secret with the same name.
@@ -90,6 +121,12 @@ impl Collection {
         self.folder.as_deref().unwrap_or_else(secret)
     }
 
+    /// Whether this is a username and password from an engine.
+    pub(crate) fn is_engine_login(&self) -> bool {
+        self.poll_within.is_some()
+            && self.secrets.iter().all(|secret| matches!(secret.material, Material::UserPass { .. }))
+    }
+
     /// Returns `None` for an empty folder. Skips secrets whose current version is deleted.
     async fn read_folder(client: &Client, folder: &str) -> Result<Option<Collection>, ReadError> {
         let listed = client.describe_secrets(folder, "").await;
@@ -101,7 +138,12 @@ impl Collection {
         let read = bulk::run(&names, |name| read_if_exists(client, name)).await;
         let read = read.map_err(|BulkError { item, error, .. }| ReadError { secret: item.clone(), error })?;
         let secrets: Vec<_> = read.into_iter().flatten().collect();
-        Ok((!secrets.is_empty()).then(|| Collection { folder: Some(folder.to_owned()), secrets, keep_case }))
+        Ok((!secrets.is_empty()).then(|| Collection {
+            folder: Some(folder.to_owned()),
+            secrets,
+            keep_case,
+            ..Collection::default()
+        }))
     }
 
     /// Returns all values, keyed by their relative names.
@@ -151,8 +193,9 @@ pub(crate) fn keeps_case(secret: &DescribedSecret) -> bool {
     secret.custom_metadata.get(KEEP_CASE.0).is_some_and(|value| value == KEEP_CASE.1)
 }
 
-pub(crate) async fn read_secret(client: Client, secret: String) -> Result<SecretMaterial, ReadError> {
-    client.read_material(&secret, None).await.map_err(|error| ReadError { secret, error })
+/// Reads the current value of a secret, or the route of an engine.
+pub(crate) async fn read_value(client: &Client, name: &str) -> Result<SecretMaterial, ClientError> {
+    Collection::read_one(client, name).await?.secrets.pop().ok_or(ClientError::Unreadable)
 }
 
 /// Returns `None` if the secret was deleted after the listing, or an older server listed a deleted secret.

@@ -16,14 +16,14 @@ fn secret(name: &str, material: Material) -> SecretMaterial {
 }
 
 fn folder(name: &str, secrets: Vec<SecretMaterial>) -> Collection {
-    Collection { folder: Some(name.to_owned()), secrets, keep_case: BTreeSet::new() }
+    Collection { folder: Some(name.to_owned()), secrets, ..Collection::default() }
 }
 
 fn map(json: &str) -> Collection {
     Collection {
         folder: None,
         secrets: vec![secret("app/staging", Material::Map(text(json)))],
-        keep_case: BTreeSet::new(),
+        ..Collection::default()
     }
 }
 

@@ -15,6 +15,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::Material;
 use zeroize::Zeroizing;
 
+use crate::collection::read_value;
 use crate::failure::with_hint;
 use crate::field::{find_field, primary_value};
 use crate::http_status::{DENIED, NOT_FOUND};
@@ -105,6 +106,10 @@ impl CredentialRequest {
 
 /// Reads the secret `from/id`, falling back to the key `id` of the map `from`.
 async fn read(client: &Client, from: &str, id: &str) -> anyhow::Result<Zeroizing<Vec<u8>>> {
+    if client.locate(from).await.map_err(with_hint)?.engine().is_some() {
+        let response = read_value(client, from).await.map_err(with_hint)?;
+        return find_field(&response, id)?.with_context(|| format!("{from} has no field {id}"));
+    }
     let missing = match client.read_material(&format!("{from}/{id}"), None).await {
         Ok(secret) => return Ok(primary_value(&secret)),
         // A token may have access to the map but not to a folder with the same name.

@@ -95,6 +95,9 @@ fn hint_for(error: &ClientError) -> Option<String> {
         (_, Some(429)) => Some(
             "try again later, or ask an admin to lift the lockout for this address or raise the rate limit",
         ),
+        (ClientError::Refused { message, .. }, Some(404)) if message == "no such mount" => Some(
+            "a full path starts with a mount, as in /secret/shop/db; `hyperion-vault mount list` shows the mounts",
+        ),
         (ClientError::Unreachable(tried), _) => connection_hint(tried),
         _ => None,
     };

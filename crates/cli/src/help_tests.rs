@@ -2,7 +2,7 @@
 
 use clap::{Command, CommandFactory};
 
-use super::Cli;
+use super::{Cli, help};
 
 /// Collects all commands with their full paths.
 fn collect(command: &Command, path: &str, found: &mut Vec<(String, Command)>) {
@@ -68,4 +68,19 @@ fn long_help_is_preserved() {
 #[test]
 fn clap_definition_is_valid() {
     Cli::command().debug_assert();
+}
+
+#[test]
+fn every_command_is_in_one_group() {
+    let command = Cli::command();
+    let visible = command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
+    let mut names: Vec<_> = visible.map(Command::get_name).collect();
+    let mut grouped: Vec<_> = help::GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+    names.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(names, grouped, "update GROUPS in help.rs");
+    let text = help::grouped(Cli::command()).render_help().to_string();
+    assert!(names.iter().all(|name| text.contains(&format!("\n  {name} "))), "{text}");
+    let order = ["Usage:", "Daily use:", "\n  secret ", "Operations:", "--address", "Exit codes"];
+    assert!(order.map(|part| text.find(part).unwrap()).is_sorted(), "{text}");
 }

@@ -17,6 +17,7 @@ mod failure;
 mod field;
 mod generate;
 mod grants;
+mod help;
 mod http_status;
 mod input;
 mod kms;
@@ -43,7 +44,7 @@ mod watch;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 /// Audit records and responses are often freed on another thread, which takes a lock in the system allocator.
 #[global_allocator]
@@ -90,8 +91,10 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let Cli { remote, command } =
-        Cli::try_parse().unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
+    let Cli { remote, command } = help::grouped(Cli::command())
+        .try_get_matches()
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+        .unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
     run(&remote, command).unwrap_or_else(|error| {
         server::report_error(&format!("{error:#}"));
         failure::exit_code(&error)

@@ -9,14 +9,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
-use hyperion_vault_core::name::SecretName;
 use toml::de::{DeTable, DeValue};
 
 use crate::input::read_text;
 use crate::output::printable;
 use crate::remote::MountRemote;
 use crate::saved_token::{self, SavedToken, parse_name};
-use crate::sources::{Assignment, LeaseSource, Selector};
+use crate::sources::{Assignment, LeaseSource, Selector, check_name};
 
 pub(crate) const FILE_NAME: &str = ".hyperion-vault.toml";
 const FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -176,7 +175,7 @@ fn names(value: &DeValue<'_>) -> anyhow::Result<Vec<String>> {
     ensure!(items.len() <= ITEMS_MAX, "must have at most {ITEMS_MAX} items");
     let name = |value| {
         let name = string(value)?;
-        SecretName::parse(name.strip_suffix('/').unwrap_or(name))?;
+        check_name(name.strip_suffix('/').unwrap_or(name))?;
         anyhow::Ok(name.to_owned())
     };
     let items = items.iter().zip(1..);
@@ -186,7 +185,7 @@ fn names(value: &DeValue<'_>) -> anyhow::Result<Vec<String>> {
 fn assignments(value: &DeValue<'_>) -> anyhow::Result<Vec<Assignment>> {
     entries(value, "SECRET#FIELD", |name, source| {
         let assignment = Assignment::new(name, source).map_err(anyhow::Error::msg)?;
-        SecretName::parse(&assignment.secret).context("invalid secret name")?;
+        check_name(&assignment.secret).context("invalid secret name")?;
         Ok(assignment)
     })
 }

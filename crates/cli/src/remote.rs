@@ -1,18 +1,24 @@
 //! Resolves server addresses, TLS settings and credentials, and builds the client.
 
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientConfig, ConfigError, Credentials, Login};
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
+use nix::sys::signal::Signal;
 use zeroize::Zeroizing;
 
 use crate::failure::with_login_hint;
 use crate::http_status::DENIED;
 use crate::input::{TOKEN_FILE_BYTES_MAX, env_text, read_pem, read_text, variable};
+use crate::output::printable;
 use crate::saved_token::{self, SavedToken, all_known, parse_name, split};
+use crate::server::report_error;
+use crate::signals;
 
 const ADDRESS_DEFAULT: &str = "http://127.0.0.1:8200";
 /// Total retry time: short enough for interactive use, long enough for an election.
@@ -43,7 +49,7 @@ pub(crate) struct Remote {
 pub(crate) struct MountRemote {
     #[command(flatten)]
     pub(crate) connection: Remote,
-    /// Path of the KV mount [default: secret]
+    /// KV mount of names without a leading slash; a full path such as /payroll/key names its own [default: secret]
     #[arg(long, value_name = "PATH", global = true)]
     mount: Option<String>,
 }
@@ -67,9 +73,22 @@ impl MountRemote {
     fn in_mount(&self, client: Client) -> Client {
         match &self.mount {
             Some(mount) => client.in_mount(mount),
-            None => client,
+            None => client.on_lookalike(warn_about_lookalike),
         }
     }
+}
+
+/// Warns once, because one command can make many requests below the same name.
+fn warn_about_lookalike(path: &str) {
+    static WARNED: Once = Once::new();
+    WARNED.call_once(|| {
+        let name = path.trim_start_matches('/');
+        let warning = printable(&format!(
+            "warning: {name} means /{BUILT_IN_MOUNT}{path}, in the built-in mount; for the mount of that name, write {path}"
+        ));
+        // The program of `run` may own the terminal.
+        signals::with_blocked(Signal::SIGTTOU, || report_error(&warning));
+    });
 }
 
 /// The connection options when given before the subcommand. clap propagates them to the global arguments with the same

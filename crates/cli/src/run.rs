@@ -56,9 +56,13 @@ const DENIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration:
 /// the same, but overrides earlier layers. Without any of these, the project file .hyperion-vault.toml selects the
 /// secrets.
 ///
+/// A full path selects a secret in any mount, as in /payroll/key, or a path of a secrets engine, as in
+/// /database/static-creds/app. --on-rotate follows both.
+///
 /// Each --lease creates a database account and sets NAME_USERNAME and NAME_PASSWORD. The lease is renewed while the
 /// program runs, and revoked when it exits. Shortly before a lease reaches its maximum lifetime, --on-rotate applies:
-/// `restart` starts the program again with a new account.
+/// `restart` starts the program again with a new account. References can use both variables, which are percent-encoded
+/// inside a URL.
 ///
 /// The program inherits the rest of the environment, except the vault token. Signals are forwarded, and termination
 /// signals reach its whole process group. Exits with the program's status, 128 plus the signal number if it was killed,
@@ -72,7 +76,9 @@ const DENIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration:
   hyperion-vault run --layer app/base --layer app/prod --show-sources
   hyperion-vault run --env PGPASSWORD=shop/db -- psql -h db.example -U shop
   hyperion-vault run --env DB_USER=shop/db#username --env DB_PASSWORD=shop/db --on-rotate restart -- ./shop --port 80
-  hyperion-vault run --lease DB=database/creds/app --on-rotate restart -- ./shop
+  hyperion-vault run --layer /payroll/prod --env PGPASSWORD=/database/static-creds/app --on-rotate restart -- ./app
+  hyperion-vault run --lease DB=/database/creds/app --template 'DATABASE_URL=postgres://${DB_USERNAME}:${DB_PASSWORD}@db/shop' -- ./shop
+  hyperion-vault run --lease DB=/database/creds/app --on-rotate restart -- ./shop
   hyperion-vault run --env API_KEY=shop/api-key --on-rotate signal:HUP --poll 5s -- ./shop")]
 pub(crate) struct RunArgs {
     /// Set an environment variable from a secret (repeatable)
@@ -145,8 +151,7 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let client = remote.service_client()?;
     let mut leases = Leases::new(&remote.connection, &sources.leases);
     if args.sources.show_sources {
-        let mut values = block_on(read_first(args, &sources, &client))?.values?;
-        values.set_leased(leases.values())?;
+        let values = block_on(read_first(args, &sources, &client))?.values?;
         line(&values.sources_table())?;
         return variables::check(&values.list, &args.program).map(|()| ExitCode::SUCCESS);
     }
@@ -195,8 +200,8 @@ struct Runner<'a> {
     client: Option<(Client, TokenRenewer)>,
     program: Program,
     leases: &'a mut Leases,
-    /// The program's variables. They are only kept if it is restarted when a lease ends.
-    values: Option<Values>,
+    /// The program's secrets. They are only kept if it is restarted when a lease ends.
+    snapshot: Option<Snapshot>,
     /// The most recently observed versions.
     versions: Versions,
     next_poll: Instant,
@@ -224,23 +229,23 @@ impl<'a> Runner<'a> {
         client: Client,
         leases: &'a mut Leases,
     ) -> anyhow::Result<Runner<'a>> {
-        let snapshot = read_first(args, &sources, &client).await?;
+        let mut snapshot = read_first(args, &sources, &client).await?;
         let sources = sources.resolved(&snapshot);
         let (versions, selection) = (snapshot.versions(), snapshot.selection());
         // The first check avoids creating accounts for a program that cannot start.
-        let values = with_leases(snapshot.values?, leases, args)?;
+        with_leases(&mut snapshot, &sources, leases, args)?;
+        let next_poll = next_poll(args.poll, snapshot.poll_within());
         leases.take().await?;
-        let values = with_leases(values, leases, args)?;
-        let program = spawn(args, &values.list)?;
-        let values =
-            Some(values).filter(|_| matches!(args.on_rotate, OnRotate::Restart) && !leases.is_empty());
+        let program = spawn(args, &with_leases(&mut snapshot, &sources, leases, args)?.list)?;
+        let snapshot =
+            Some(snapshot).filter(|_| matches!(args.on_rotate, OnRotate::Restart) && !leases.is_empty());
         let client = Some(client)
             .filter(|_| !matches!(args.on_rotate, OnRotate::Ignore) && !sources.names().is_empty());
         let client = client.map(|client| {
             let token = TokenRenewer::start(&remote.connection, &client);
             (client, token)
         });
-        let (next_poll, poll_task, denials, paused_until) = (next_poll(args.poll), None, 0, None);
+        let (poll_task, denials, paused_until) = (None, 0, None);
         let mut runner = Runner {
             args,
             remote,
@@ -248,7 +253,7 @@ impl<'a> Runner<'a> {
             client,
             program,
             leases,
-            values,
+            snapshot,
             versions,
             next_poll,
             changes: ChangeWaiter::default(),
@@ -290,7 +295,7 @@ impl<'a> Runner<'a> {
 
     /// Starts a poll. After a denial, it waits for a new token or for the backoff to expire.
     fn start_poll(&mut self) {
-        self.next_poll = next_poll(self.args.poll);
+        self.next_poll = next_poll(self.args.poll, Duration::MAX);
         let remote = &self.remote;
         if let Some((client, token)) = &mut self.client
             && self.denials > 0
@@ -330,24 +335,25 @@ impl<'a> Runner<'a> {
         poll_result: Result<Snapshot, ReadError>,
         signals: &mut ForwardedSignals,
     ) -> anyhow::Result<Option<ExitStatus>> {
-        let snapshot = match poll_result {
+        let mut snapshot = match poll_result {
             Ok(snapshot) => snapshot,
             Err(read_error) => {
                 self.back_off(&read_error);
                 return Ok(None);
             }
         };
-        (self.next_poll, self.denials, self.paused_until) = (next_poll(self.args.poll), 0, None);
+        (self.next_poll, self.denials, self.paused_until) =
+            (next_poll(self.args.poll, snapshot.poll_within()), 0, None);
         self.track(snapshot.selection());
         let found = snapshot.versions();
         if found == self.versions {
             return Ok(None);
         }
         self.versions = found;
-        let checked = snapshot.values.and_then(|values| match self.args.on_rotate {
-            OnRotate::Restart => with_leases(values, self.leases, self.args),
-            _ => Ok(values),
-        });
+        let checked = match self.args.on_rotate {
+            OnRotate::Restart => with_leases(&mut snapshot, &self.sources, self.leases, self.args),
+            _ => snapshot.variables(&self.sources, self.leases.values()),
+        };
         let values = match checked {
             Ok(values) => values,
             Err(problem) => {
@@ -359,7 +365,10 @@ impl<'a> Runner<'a> {
         match &self.args.on_rotate {
             OnRotate::Ignore => Ok(None),
             OnRotate::Signal(number) => self.send(*number).map(|()| None),
-            OnRotate::Restart => self.restart(values, signals).await,
+            OnRotate::Restart => {
+                self.snapshot = Some(snapshot).filter(|_| !self.leases.is_empty());
+                self.restart(values, signals).await
+            }
         }
     }
 
@@ -370,8 +379,9 @@ impl<'a> Runner<'a> {
         signals: &mut ForwardedSignals,
     ) -> anyhow::Result<Option<ExitStatus>> {
         let LeaseEvent::Ending(ending) = event else {
-            let values = self.values.take().context("the program's variables were not kept")?;
-            let ended = self.restart(with_leases(values, self.leases, self.args)?, signals).await;
+            let snapshot = self.snapshot.as_mut().context("the program's secrets were not kept")?;
+            let values = with_leases(snapshot, &self.sources, self.leases, self.args)?;
+            let ended = self.restart(values, signals).await;
             self.leases.revoke_previous();
             return ended;
         };
@@ -395,7 +405,7 @@ impl<'a> Runner<'a> {
             "failed to check for new versions: {}: {}",
             read_error.secret, read_error.error
         ));
-        self.next_poll = next_poll(self.args.poll);
+        self.next_poll = next_poll(self.args.poll, Duration::MAX);
         if matches!(read_error.error.status(), Some(401 | 403 | 429)) {
             self.denials = self.denials.saturating_add(1);
             self.paused_until = Some(Instant::now() + DENIAL_BACKOFF.pause(self.denials));
@@ -432,7 +442,6 @@ impl<'a> Runner<'a> {
             return Ok(Some(status));
         }
         self.program = spawn(self.args, &values.list)?;
-        self.values = Some(values).filter(|_| !self.leases.is_empty());
         Ok(None)
     }
 
@@ -441,9 +450,14 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// Adds the variables of the leases, and checks that the program can be started with the result.
-fn with_leases(mut values: Values, leases: &Leases, args: &RunArgs) -> anyhow::Result<Values> {
-    values.set_leased(leases.values())?;
+/// Builds the variables with the current leases, and checks that the program can be started with the result.
+fn with_leases(
+    snapshot: &mut Snapshot,
+    sources: &Sources,
+    leases: &Leases,
+    args: &RunArgs,
+) -> anyhow::Result<Values> {
+    let values = snapshot.variables(sources, leases.values())?;
     variables::check(&values.list, &args.program).map(|()| values)
 }
 
@@ -474,7 +488,7 @@ fn spawn(args: &RunArgs, environment: &[Value]) -> anyhow::Result<Program> {
 }
 
 /// Adds ±10% jitter so that many instances do not poll at once.
-fn next_poll(poll_secs: u64) -> Instant {
+fn next_poll(poll_secs: u64, at_most: Duration) -> Instant {
     let millis = poll_secs.max(1).saturating_mul(1_000);
-    Instant::now() + Duration::from_millis(millis - millis / 10 + fastrand::u64(..=millis / 5))
+    Instant::now() + Duration::from_millis(millis - millis / 10 + fastrand::u64(..=millis / 5)).min(at_most)
 }

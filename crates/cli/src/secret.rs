@@ -27,6 +27,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::DescribedSecret;
 use hyperion_vault_api::secrets::{Kind, SecretMetadata, VerifyRequest, VersionInfo};
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_core::full_path::FullPath;
 
 use self::precondition::Precondition;
 use crate::confirm::confirm;
@@ -41,11 +42,15 @@ const EMPTY_INPUT_HINT: &str = "to verify an empty value, pass --value-file /dev
 /// Exit code of `secret verify` for an invalid value.
 const NOT_VALID: u8 = 1;
 
-/// Read, write and manage secrets
+/// Read, write and manage secrets.
+///
+/// A full path names a secret together with its mount: /payroll/key. A name without the leading slash is in the built-in
+/// mount, so shop/db is /secret/shop/db.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret put shop/api-key
-  hyperion-vault secret get shop/api-key")]
+  hyperion-vault secret get shop/api-key
+  hyperion-vault secret get /payroll/key")]
 pub(crate) struct SecretArgs {
     #[command(subcommand)]
     command: SecretCommand,
@@ -83,9 +88,10 @@ enum SecretCommand {
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret list
-  hyperion-vault secret list shop/")]
+  hyperion-vault secret list shop/
+  hyperion-vault secret list /payroll/")]
 struct ListArgs {
-    /// List only names with this prefix
+    /// List only names or full paths with this prefix; / lists every mount
     #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: String,
     /// List deleted secrets that can be restored
@@ -105,7 +111,7 @@ struct ListArgs {
 #[command(after_help = "Example:
   hyperion-vault secret rotate shop/queue")]
 struct RotateArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     #[command(flatten)]
     format: Format,
@@ -120,7 +126,7 @@ struct RotateArgs {
 #[command(after_help = "Example:
   hyperion-vault secret verify shop/api-key < presented.key")]
 struct VerifyArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// Read the value from this file, or `-` for standard input
     #[arg(long, value_name = "FILE")]
@@ -137,7 +143,7 @@ struct VerifyArgs {
 #[command(after_help = "Example:
   hyperion-vault secret versions shop/db")]
 struct VersionsArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     #[command(flatten)]
     format: Format,
@@ -154,7 +160,7 @@ struct VersionsArgs {
   hyperion-vault secret delete shop/db --version 3
   hyperion-vault secret delete app/test/")]
 struct DeleteArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// Delete permanently
     #[arg(long)]
@@ -321,18 +327,41 @@ fn count(secrets: usize) -> String {
 
 async fn list(client: &Client, args: &ListArgs) -> anyhow::Result<()> {
     let complete = |names: Vec<&str>| line(&up_to_next_folder(names.into_iter(), &args.prefix).join("\n"));
+    if args.complete && FullPath::is_full(&args.prefix) {
+        let mut mounts = client.kv_mounts().await.map_err(with_hint)?;
+        if !mounts.iter().any(|mount| args.prefix.starts_with(mount)) {
+            mounts.retain(|mount| mount.starts_with(&args.prefix));
+            return line(&mounts.join("\n"));
+        }
+    }
     if args.deleted {
-        let deleted = client.deleted_secrets(&args.prefix).await.map_err(with_hint)?;
+        let mut deleted = Vec::new();
+        for prefix in prefixes(client, &args.prefix).await? {
+            deleted.extend(client.deleted_secrets(&prefix).await.map_err(with_hint)?);
+        }
         return match args.complete {
             true => complete(deleted.iter().map(|secret| secret.name.as_str()).collect()),
             false => output::print(&args.format, &deleted, |deleted| history::deleted_table(deleted)),
         };
     }
-    let secrets = client.describe_secrets(&args.prefix, "").await.map_err(with_hint)?;
+    let secrets = describe(client, &args.prefix, "").await?;
     match args.complete {
         true => complete(secrets.iter().map(|secret| secret.metadata.name.as_str()).collect()),
         false => output::print(&args.format, &secrets, |secrets| secrets_table(secrets)),
     }
+}
+
+/// Expands `/` to every KV mount in which the token has access.
+async fn prefixes(client: &Client, prefix: &str) -> anyhow::Result<Vec<String>> {
+    if prefix == "/" { client.kv_mounts().await.map_err(with_hint) } else { Ok(vec![prefix.to_owned()]) }
+}
+
+async fn describe(client: &Client, prefix: &str, part: &str) -> anyhow::Result<Vec<DescribedSecret>> {
+    let mut found = Vec::new();
+    for prefix in prefixes(client, prefix).await? {
+        found.extend(client.describe_secrets(&prefix, part).await.map_err(with_hint)?);
+    }
+    Ok(found)
 }
 
 /// Returns the distinct completions for `prefix`. Folders end in `/`.

@@ -9,9 +9,12 @@ mod values;
 
 use std::collections::HashSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::name::SecretName;
 
 pub(crate) use self::assignment::Assignment;
 pub(crate) use self::lease::LeaseSource;
@@ -38,6 +41,9 @@ pub(crate) struct SourceArgs {
     /// Allow references to this folder or secret without including it (repeatable); implies --expand
     #[arg(long, value_name = "FOLDER|SECRET")]
     expand_from: Vec<String>,
+    /// Set a variable to a text with references, such as 'URL=postgres://${DB_USERNAME}:${DB_PASSWORD}@db/shop' (repeatable)
+    #[arg(long, value_name = "NAME=TEXT", value_parser = assignment::parse_template)]
+    template: Vec<(String, String)>,
     /// Project file [default: the nearest .hyperion-vault.toml, if no secrets are named]
     #[arg(long, value_name = "FILE")]
     project: Option<PathBuf>,
@@ -63,7 +69,8 @@ impl SourceArgs {
             None if !(all.is_empty()
                 && assignments.is_empty()
                 && leases.is_empty()
-                && self.layer.is_empty()) =>
+                && self.layer.is_empty()
+                && (self.template.is_empty() || self.expand_from.is_empty())) =>
             {
                 None
             }
@@ -80,6 +87,7 @@ impl SourceArgs {
         sources.leases.retain(|from_file| leases.iter().all(|given| given.name != from_file.name));
         sources.leases.extend_from_slice(leases);
         sources.expand_from.extend_from_slice(&self.expand_from);
+        sources.templates.clone_from(&self.template);
         sources.expand |= self.expand || !self.expand_from.is_empty();
         Ok((sources, remote))
     }
@@ -94,6 +102,8 @@ fn from_project(project: Project, remote: &MountRemote) -> anyhow::Result<(Sourc
         expand: project.expand || !project.expand_from.is_empty(),
         expand_from: project.expand_from,
         leases: project.leases,
+        // A file must not supply values, or it could send a secret to any address in a URL.
+        templates: Vec::new(),
     };
     let vault = match (remote.connection.vault(), &project.vault) {
         (Some(vault), _) => format!(" in vault {vault}"),
@@ -135,9 +145,12 @@ pub(crate) struct Sources {
     layers: Vec<Layer>,
     /// These override all layers.
     assignments: Vec<(Assignment, Selector)>,
+    /// Variables and their texts, which override assignments and are always expanded.
+    templates: Vec<(String, String)>,
+    /// Whether stored values are expanded.
     expand: bool,
     expand_from: Vec<String>,
-    /// Only `run` takes these. [`Sources::read`] ignores them.
+    /// Only `run` takes these. [`Sources::read`] leaves their variables empty.
     pub(crate) leases: Vec<LeaseSource>,
 }
 
@@ -155,7 +168,7 @@ impl Sources {
         Sources { layers: vec![layer], ..Sources::default() }
     }
 
-    /// Returns every KV source, which covers every secret that can be referenced. A name that ends in `/` is a folder, and
+    /// Returns every source but the leases, which covers every secret that can be referenced. A name that ends in `/` is a folder, and
     /// any other name may be a secret or a folder.
     pub(crate) fn names(&self) -> Vec<&str> {
         let assigned = self.assignments.iter().map(|(assignment, _)| &assignment.secret);
@@ -169,16 +182,17 @@ impl Sources {
     }
 
     pub(crate) async fn read(self, client: Client, naming: Naming) -> Result<Snapshot, ReadError> {
-        let mut secrets = Secrets::default();
+        let mut secrets = Secrets::new(&client);
         for (assignment, _) in &self.assignments {
             assignment.read(&client, &mut secrets).await?;
         }
         for name in self.layer_names() {
             secrets.collections.push(Collection::read(&client, name).await?);
         }
-        let values = match Values::combine(&self, &mut secrets, naming) {
-            Ok(values) if self.expand => references::expand(values, &self, &mut secrets, &client).await?,
-            values => values,
+        let leased = self.leases.iter().flat_map(|lease| lease.values(None)).collect();
+        let values = match Values::combine(&self, &mut secrets, naming, leased) {
+            Ok(values) => references::read_and_expand(values, &self, &mut secrets, &client).await?,
+            failure => failure,
         };
         Ok(Snapshot { secrets, values })
     }
@@ -191,7 +205,27 @@ impl Sources {
     }
 }
 
+/// Checks the form of a secret's name or full path.
+pub(crate) fn check_name(text: &str) -> anyhow::Result<()> {
+    match FullPath::is_full(text) && !text.ends_with('/') {
+        true => drop(FullPath::parse(text)?),
+        false => drop(SecretName::parse(text)?),
+    }
+    Ok(())
+}
+
 impl Snapshot {
+    /// Builds the variables again with the credentials of leases, without a request.
+    pub(crate) fn variables(&mut self, sources: &Sources, leased: Vec<Value>) -> anyhow::Result<Values> {
+        let values = Values::combine(sources, &mut self.secrets, Naming::Variables, leased)?;
+        references::expand(values, sources, &self.secrets)
+    }
+
+    /// Returns the time after which an engine will have rotated a source.
+    pub(crate) fn poll_within(&self) -> Duration {
+        self.secrets.poll_within()
+    }
+
     pub(crate) fn versions(&self) -> Versions {
         self.secrets.versions()
     }

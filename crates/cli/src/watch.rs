@@ -25,10 +25,11 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault watch shop/
+  hyperion-vault watch /payroll/
   hyperion-vault watch --json shop/db shop/api-key
   hyperion-vault watch --json --after \"$CURSOR\" shop/")]
 pub(crate) struct WatchArgs {
-    /// Show only names that begin with one of these prefixes [default: all names]
+    /// Show only names that begin with one of these prefixes, which must be in one mount [default: all names]
     #[arg(value_name = "PREFIX")]
     prefixes: Vec<String>,
     /// Start after this cursor instead of now

@@ -6,6 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::history::{DeletedSecret, UndeleteRequest};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::secrets::{DeletedCursor, DeletedQuery, Secrets};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::PAGE_ITEMS_MAX;
@@ -16,7 +17,7 @@ use hyperion_vault_pipeline::query::{parse_flag, parse_limit, parse_number};
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::secrets::{request, response};
-use crate::{HandlerResult, if_match};
+use crate::{HandlerResult, if_match, lookalike};
 
 pub(crate) async fn delete(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
@@ -90,10 +91,10 @@ fn parse_version(text: &str) -> Result<VersionNumber, AppError> {
     number.ok_or_else(|| AppError::Invalid("version must be a number".to_owned()))
 }
 
-pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> HandlerResult {
+pub(crate) async fn list(secrets: &Arc<Secrets>, mounts: &KvMounts, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let query = parse_query(call)?;
-    let secrets = Arc::clone(secrets);
+    let (secrets, caller, prefix) = (Arc::clone(secrets), principal.clone(), query.prefix.clone());
     let page = tokio::task::spawn_blocking(move || secrets.list_deleted(&principal, &query));
     let page = page.await.map_err(AppError::internal)??;
     let items: Vec<_> = page.secrets.iter().filter_map(deleted_entry).collect();
@@ -102,7 +103,7 @@ pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> HandlerResu
         let value = HeaderValue::from_str(&next.to_string()).map_err(AppError::internal)?;
         response.headers_mut().insert(response::NEXT_AFTER, value);
     }
-    Ok(response)
+    Ok(lookalike::with_warning(response, &prefix, mounts, &caller, call))
 }
 
 fn parse_query(call: &Call) -> Result<DeletedQuery, AppError> {

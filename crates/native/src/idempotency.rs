@@ -1,9 +1,9 @@
 //! Applies a secret write with an `Idempotency-Key` once, and responds to its retries from the receipt.
 
 use axum::http::StatusCode;
+use hyperion_vault_api::history::RelocateRequest;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::replica::request::set_idempotency_key;
-use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::state::table::receipts::Receipt;
 use hyperion_vault_pipeline::{Call, respond};
@@ -38,12 +38,12 @@ pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mu
             result => return result,
         },
     };
-    replay(&native.secrets, endpoint, receipt, call).await
+    replay(native, endpoint, receipt, call).await
 }
 
 /// Authorizes again before it reveals anything, because the token may have lost permissions.
-async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &mut Call) -> HandlerResult {
-    let (principal, name) = (call.principal()?, receipt.secret.name.clone());
+async fn replay(native: &NativeApi, endpoint: Endpoint, receipt: Receipt, call: &mut Call) -> HandlerResult {
+    let (secrets, principal, name) = (&native.secrets, call.principal()?, receipt.secret.name.clone());
     call.audit.set_name(name.as_str());
     call.audit.version(receipt.secret.current.get());
     call.audit.detail("idempotent replay");
@@ -64,6 +64,13 @@ async fn replay(secrets: &Secrets, endpoint: Endpoint, receipt: Receipt, call: &
             let permit = principal.authorize_all(&change.operations(), &name)?;
             secrets.replay_update(permit, change, receipt, &mut call.audit).await?
         }
+        Endpoint::MoveSecret | Endpoint::CopySecret => {
+            let body: RelocateRequest = call.json().await?;
+            let (at_destination, _) = native.kv_mounts.locate(&principal, &body.to)?;
+            call.audit.set_mount(at_destination.mount.additional_path());
+            at_destination.authorize(Operation::Create, &name)?;
+            receipt.secret
+        }
         _ => {
             principal.authorize(operation_on_result(endpoint)?, &name)?;
             receipt.secret
@@ -77,7 +84,6 @@ fn operation_on_result(endpoint: Endpoint) -> Result<Operation, AppError> {
     Ok(match endpoint {
         Endpoint::PatchSecret => Operation::Patch,
         Endpoint::RollBackSecret => Operation::Update,
-        Endpoint::MoveSecret | Endpoint::CopySecret => Operation::Create,
         Endpoint::UndeleteSecret => Operation::Restore,
         _ => return Err(AppError::internal("endpoint has no replay")),
     })

@@ -16,6 +16,7 @@ mod if_match;
 mod import;
 mod kms;
 mod lockouts;
+mod lookalike;
 mod mount;
 mod move_copy;
 pub mod openapi;
@@ -23,6 +24,7 @@ mod people;
 mod probes;
 mod roles;
 mod router;
+mod row_keys;
 mod secrets;
 mod setup;
 mod shares;
@@ -42,6 +44,7 @@ use hyperion_vault_app::authentication::LockoutGuard;
 use hyperion_vault_app::backup::Backups;
 use hyperion_vault_app::cluster::Cluster;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::key_replacement::KeyReplacement;
 use hyperion_vault_app::key_status::KeyStatus;
 use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::logins::Logins;
@@ -51,7 +54,6 @@ use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::rewrap::RewrapPasses;
 use hyperion_vault_app::roles::Roles;
 use hyperion_vault_app::secrets::Secrets;
-use hyperion_vault_app::service_tokens::ServiceTokens;
 use hyperion_vault_app::setup::Setup;
 use hyperion_vault_app::shares::Shares;
 use hyperion_vault_app::tokens::Tokens;
@@ -71,7 +73,6 @@ pub struct NativeApi {
     pub shares: Shares,
     pub roles: Roles,
     pub tokens: Tokens,
-    pub service_tokens: ServiceTokens,
     pub logins: Arc<Logins>,
     pub access_review: AccessReview,
     pub usage: Usage,
@@ -80,6 +81,7 @@ pub struct NativeApi {
     pub cluster: Cluster,
     pub rewrap_passes: RewrapPasses,
     pub key_status: KeyStatus,
+    pub key_replacement: Arc<KeyReplacement>,
     pub backups: Arc<Backups>,
     pub audit_log: Arc<AuditLog>,
     pub audit_heads: AuditHeads,

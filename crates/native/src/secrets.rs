@@ -10,6 +10,7 @@ use hyperion_vault_api::history::RollbackRequest;
 use hyperion_vault_api::material::{CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, UpdateSecretBody};
 use hyperion_vault_api::secrets::{BatchReadRequest, VerifyAnswer, VerifyRequest};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::kv_mounts::KvMounts;
 use hyperion_vault_app::secrets::{SecretChange, Secrets, VerifyOutcome};
 use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
 use hyperion_vault_core::secret::VersionNumber;
@@ -17,23 +18,25 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
 
-use crate::{HandlerResult, if_match};
+use crate::{HandlerResult, if_match, lookalike};
 
-pub(crate) async fn create(secrets: &Secrets, call: &mut Call) -> HandlerResult {
+pub(crate) async fn create(secrets: &Secrets, mounts: &KvMounts, call: &mut Call) -> HandlerResult {
     let (principal, body) = call.principal_with::<CreateSecretBody>().await?;
     let name = request::parse_name(&body.name, call)?;
     principal.authorize(Action::Create, &name)?;
     let new = request::parse_new(body, &name, &principal)?;
     let permit = principal.authorize_all(new.operations(), &name)?;
-    response::value(StatusCode::CREATED, secrets.create(permit, new, &mut call.audit).await?)
+    let response = response::value(StatusCode::CREATED, secrets.create(permit, new, &mut call.audit).await?)?;
+    Ok(lookalike::with_warning(response, name.as_str(), mounts, &principal, call))
 }
 
-pub(crate) async fn list(secrets: &Arc<Secrets>, call: &mut Call) -> HandlerResult {
+pub(crate) async fn list(secrets: &Arc<Secrets>, mounts: &KvMounts, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let query = request::parse_list(call)?;
-    let secrets = Arc::clone(secrets);
+    let (secrets, caller, prefix) = (Arc::clone(secrets), principal.clone(), query.prefix.clone());
     let page = tokio::task::spawn_blocking(move || secrets.list(&principal, &query));
-    response::page(&page.await.map_err(AppError::internal)??)
+    let response = response::page(&page.await.map_err(AppError::internal)??)?;
+    Ok(lookalike::with_warning(response, &prefix, mounts, &caller, call))
 }
 
 pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
@@ -55,7 +58,7 @@ pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
     response::value(StatusCode::OK, opened)
 }
 
-pub(crate) async fn update(secrets: &Secrets, call: &mut Call) -> HandlerResult {
+pub(crate) async fn update(secrets: &Secrets, mounts: &KvMounts, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let is_applied = request::parse_is_applied(call)?;
     let name = request::parse_parameter(call)?;
@@ -68,16 +71,19 @@ pub(crate) async fn update(secrets: &Secrets, call: &mut Call) -> HandlerResult 
     let principal = call.principal()?;
     let change = request::parse_change(body, &name, &principal, expected, is_applied)?;
     let permit = principal.authorize_all(&change.operations(), &name)?;
-    apply_change(secrets, permit, change, call).await
+    let response = apply_change(secrets, permit, change, call).await?;
+    Ok(lookalike::with_warning(response, name.as_str(), mounts, &principal, call))
 }
 
-pub(crate) async fn patch(secrets: &Secrets, call: &mut Call) -> HandlerResult {
+pub(crate) async fn patch(secrets: &Secrets, mounts: &KvMounts, call: &mut Call) -> HandlerResult {
     permit(Operation::Patch, call)?;
     let expected = if_match::parse(&call.headers)?;
     let body = call.text(MERGE_PATCH_MEDIA_TYPE).await?;
-    let permit = permit(Operation::Patch, call)?;
+    let (principal, name) = (call.principal()?, request::parse_parameter(call)?);
+    let permit = principal.authorize(Operation::Patch, &name)?;
     let change = SecretChange::patch(request::parse_map("the body", &body)?, expected)?;
-    apply_change(secrets, permit, change, call).await
+    let response = apply_change(secrets, permit, change, call).await?;
+    Ok(lookalike::with_warning(response, name.as_str(), mounts, &principal, call))
 }
 
 pub(crate) async fn roll_back(secrets: &Secrets, call: &mut Call) -> HandlerResult {

@@ -1,5 +1,6 @@
 //! Client methods for secrets, access control and administration.
 
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion};
 use percent_encoding::percent_decode_str;
 use reqwest::Method;
@@ -10,7 +11,7 @@ use serde_json::json;
 use super::{ApiRequest, Client, ClientError, Path, X_REQUEST_ID, header, read_json, read_list, write};
 use crate::audit::{AuditHeads, AuditPage};
 use crate::cluster::{ClusterInfo, ClusterReport, MemberAnswer, StepDownAnswer, WARNING_HEADER};
-use crate::kms::{KmsStatus, RewrapAnswer, RewrapStatus};
+use crate::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapStatus};
 use crate::lockouts::{LockoutDetails, LockoutInfo};
 use crate::roles::{Permission, RoleInfo};
 use crate::secrets::{
@@ -30,16 +31,18 @@ const SAMPLE_LIMIT: &str = "100";
 impl Client {
     /// `POST /v1/secrets`.
     pub async fn create_secret(&self, request: &CreateSecretRequest) -> Result<SecretValue, ClientError> {
-        let call =
-            ApiRequest::keyed(Method::POST, Path::new("/v1/secrets")).with(write::create_secret(request));
-        read_json(self.execute(call).await?).await
+        let at = self.locate(&request.name).await?;
+        let call = ApiRequest::keyed(Method::POST, Path::new("/v1/secrets"))
+            .with(write::create_secret(at.name(), request));
+        at.request(call).await
     }
 
     /// `GET /v1/secrets/{name}`. Reads the current version unless `version` is given.
     pub async fn read_secret(&self, name: &str, version: Option<u64>) -> Result<SecretValue, ClientError> {
+        let at = self.locate(name).await?;
         let version = version.map(|version| version.to_string());
         let query: Vec<_> = version.iter().map(|version| ("version", version.as_str())).collect();
-        read_json(self.execute(ApiRequest::read(Path::secret(name)?.with(&query))).await?).await
+        at.request(ApiRequest::read(at.secret()?.with(&query))).await
     }
 
     /// `PUT /v1/secrets/{name}`. Set `is_applied` if the database already has the password (`?apply=false`).
@@ -49,20 +52,23 @@ impl Client {
         request: &UpdateSecretRequest,
         is_applied: bool,
     ) -> Result<SecretMetadata, ClientError> {
+        let at = self.locate(name).await?;
         let query: &[_] = if is_applied { &[("apply", "false")] } else { &[] };
-        let call = ApiRequest::keyed(Method::PUT, Path::secret(name)?.with(query));
-        read_json(self.execute(call.with(write::update_secret(request))).await?).await
+        let call = ApiRequest::keyed(Method::PUT, at.secret()?.with(query));
+        at.request(call.with(write::update_secret(request))).await
     }
 
     /// `DELETE /v1/secrets/{name}`.
     pub async fn delete_secret(&self, name: &str) -> Result<(), ClientError> {
-        self.execute(ApiRequest::keyed(Method::DELETE, Path::secret(name)?)).await.map(drop)
+        let at = self.locate(name).await?;
+        at.client.execute(ApiRequest::keyed(Method::DELETE, at.secret()?)).await.map(drop)
     }
 
     /// `POST /v1/secrets/{name}/rotate`.
     pub async fn rotate_secret(&self, name: &str) -> Result<SecretValue, ClientError> {
-        let path = Path::secret(name)?.then("/rotate");
-        read_json(self.execute(ApiRequest::once(Method::POST, path)).await?).await
+        let at = self.locate(name).await?;
+        let path = at.secret()?.then("/rotate");
+        at.request(ApiRequest::once(Method::POST, path)).await
     }
 
     /// `POST /v1/secrets/{name}/verify`.
@@ -71,14 +77,15 @@ impl Client {
         name: &str,
         request: &VerifyRequest,
     ) -> Result<VerifyAnswer, ClientError> {
-        let path = Path::secret(name)?.then("/verify");
+        let at = self.locate(name).await?;
+        let path = at.secret()?.then("/verify");
         let call = ApiRequest { method: Method::POST, ..ApiRequest::read(path) };
-        read_json(self.execute(call.with(write::verify(request))).await?).await
+        read_json(at.client.execute(call.with(write::verify(request))).await?).await
     }
 
     /// `GET /v1/secrets`: lists secrets by prefix, fetching all pages.
     pub async fn list_secrets(&self, prefix: &str) -> Result<Vec<SecretMetadata>, ClientError> {
-        self.read_pages("/v1/secrets", &[("prefix", prefix)]).await
+        self.locate(prefix).await?.list("/v1/secrets", "").await
     }
 
     /// `LIST /v1/secret/metadata/{folder}` of the Vault-compatible API. Returns the direct children, including those that
@@ -92,18 +99,16 @@ impl Client {
         struct Keys {
             keys: Vec<String>,
         }
-        let path = match &self.mount {
-            Some(mount) => Path::kv_folder(mount, self.kv_version(mount).await?, folder)?,
-            None => Path::kv_folder(BUILT_IN_MOUNT, KvVersion::V2, folder)?,
-        };
+        let at = self.locate(folder).await?;
+        let path = Path::kv_folder(at.client.mount(), at.client.kv_version().await?, at.name())?;
         Ok(read_json::<ListResponse>(self.execute(ApiRequest::get(path)).await?).await?.data.keys)
     }
 
-    async fn kv_version(&self, mount: &str) -> Result<KvVersion, ClientError> {
-        let described: serde_json::Value =
-            read_json(self.execute(ApiRequest::get(Path::kv_mount(mount)?)).await?).await?;
-        let is_versioned = described.pointer("/data/options/version").is_some_and(|version| version == "2");
-        Ok(if is_versioned { KvVersion::V2 } else { KvVersion::V1 })
+    pub(super) async fn kv_version(&self) -> Result<KvVersion, ClientError> {
+        Ok(match self.mount() {
+            BUILT_IN_MOUNT => KvVersion::V2,
+            mount => self.mount_entry(&FullPath::of(mount, "")).await?.version(),
+        })
     }
 
     pub(super) async fn read_pages<T: DeserializeOwned>(
@@ -126,7 +131,8 @@ impl Client {
 
     /// `GET /v1/versions/{name}`.
     pub async fn versions(&self, name: &str) -> Result<Vec<VersionInfo>, ClientError> {
-        read_list(self.execute(ApiRequest::read(Path::versions(name)?)).await?).await
+        let at = self.locate(name).await?;
+        read_list(at.client.execute(ApiRequest::read(Path::versions(at.name())?)).await?).await
     }
 }
 
@@ -274,6 +280,18 @@ impl Client {
     /// `GET /v1/admin/kms/rewrap/status`.
     pub async fn rewrap_status(&self) -> Result<RewrapStatus, ClientError> {
         read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/kms/rewrap/status"))).await?).await
+    }
+
+    /// `POST /v1/admin/kms/verify`. With `compact`, every member also erases replaced data from its files.
+    pub async fn start_key_verification(&self, compact: bool) -> Result<KeyVerification, ClientError> {
+        let query: &[_] = if compact { &[("compact", "true")] } else { &[] };
+        let path = Path::new("/v1/admin/kms/verify").with(query);
+        read_json(self.execute(ApiRequest::once(Method::POST, path).allow_long()).await?).await
+    }
+
+    /// `GET /v1/admin/kms/verify`.
+    pub async fn key_verification(&self) -> Result<KeyVerification, ClientError> {
+        read_json(self.execute(ApiRequest::get(Path::new("/v1/admin/kms/verify"))).await?).await
     }
 
     /// `GET /v1/admin/kms/status`.

@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::time::Timestamp;
 use reqwest::header::ETAG;
 use reqwest::{Method, Response};
@@ -75,10 +76,11 @@ impl Client {
         name: &str,
         version: Option<u64>,
     ) -> Result<SecretMaterial, ClientError> {
+        let at = self.locate(name).await?;
         let version = version.map(|version| version.to_string());
         let query: Vec<_> = version.iter().map(|version| ("version", version.as_str())).collect();
-        let response = self.execute(ApiRequest::read(Path::secret(name)?.with(&query))).await?;
-        parse_secret(response).await
+        let response = at.client.execute(ApiRequest::read(at.secret()?.with(&query))).await?;
+        Ok(at.named(parse_secret(response).await?))
     }
 
     /// `POST /v1/secrets`: creates a manual secret of any format.
@@ -88,9 +90,10 @@ impl Client {
         material: &Material,
         options: &PutOptions,
     ) -> Result<SecretMaterial, ClientError> {
-        let body = write::create_material(name, material, options)?;
+        let at = self.locate(name).await?;
+        let body = write::create_material(at.name(), material, options)?;
         let call = ApiRequest::keyed(Method::POST, Path::new("/v1/secrets")).with(body);
-        parse_secret(self.execute(call).await?).await
+        Ok(at.named(parse_secret(at.client.execute(call).await?).await?))
     }
 
     /// `PUT /v1/secrets/{name}`: updates the value, the settings or both. The format cannot change.
@@ -100,20 +103,25 @@ impl Client {
         material: Option<&Material>,
         options: &PutOptions,
     ) -> Result<SecretMetadata, ClientError> {
+        let at = self.locate(name).await?;
         let body = write::update_material(material, options)?;
-        read_json(self.execute(ApiRequest::keyed(Method::PUT, Path::secret(name)?).with(body)).await?).await
+        at.request(ApiRequest::keyed(Method::PUT, at.secret()?).with(body)).await
     }
 
     /// `PATCH /v1/secrets/{name}`: applies a JSON merge patch to a map.
     pub async fn patch_map(&self, name: &str, patch: &SecretText) -> Result<SecretMetadata, ClientError> {
+        let at = self.locate(name).await?;
         let body = Zeroizing::new(patch.expose().as_bytes().to_vec());
-        read_json(self.execute(ApiRequest::keyed(Method::PATCH, Path::secret(name)?).with(body)).await?).await
+        at.request(ApiRequest::keyed(Method::PATCH, at.secret()?).with(body)).await
     }
 
     /// `GET /v1/versions/{name}?past=true`: returns the full version history.
     pub async fn history(&self, name: &str) -> Result<Vec<VersionEntry>, ClientError> {
-        read_list(self.execute(ApiRequest::read(Path::versions(name)?.with(&[("past", "true")]))).await?)
-            .await
+        let at = self.locate(name).await?;
+        read_list(
+            at.client.execute(ApiRequest::read(Path::versions(at.name())?.with(&[("past", "true")]))).await?,
+        )
+        .await
     }
 
     /// `POST /v1/secrets/{name}/rollback`: the value of an older version becomes the next one.
@@ -123,14 +131,16 @@ impl Client {
 
     /// `DELETE /v1/secrets/{name}?recoverable=true`.
     pub async fn delete_recoverably(&self, name: &str) -> Result<(), ClientError> {
-        let path = Path::secret(name)?.with(&[("recoverable", "true")]);
-        self.execute(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
+        let at = self.locate(name).await?;
+        let path = at.secret()?.with(&[("recoverable", "true")]);
+        at.client.execute(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
     }
 
     /// `DELETE /v1/secrets/{name}?version=`: permanently destroys one past version.
     pub async fn delete_version(&self, name: &str, version: u64) -> Result<(), ClientError> {
-        let path = Path::secret(name)?.with(&[("version", &version.to_string())]);
-        self.execute(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
+        let at = self.locate(name).await?;
+        let path = at.secret()?.with(&[("version", &version.to_string())]);
+        at.client.execute(ApiRequest::keyed(Method::DELETE, path)).await.map(drop)
     }
 
     /// `POST /v1/secrets/{name}/undelete`. `id` comes from [`Client::deleted_secrets`] and defaults to the most
@@ -142,7 +152,7 @@ impl Client {
 
     /// `GET /v1/deleted`: lists recoverable secrets by prefix.
     pub async fn deleted_secrets(&self, prefix: &str) -> Result<Vec<DeletedSecret>, ClientError> {
-        self.read_pages("/v1/deleted", &[("prefix", prefix)]).await
+        self.locate(prefix).await?.list("/v1/deleted", "").await
     }
 
     /// `GET /v1/secrets?contains=`: lists secrets whose names contain `part`.
@@ -156,10 +166,7 @@ impl Client {
         prefix: &str,
         part: &str,
     ) -> Result<Vec<DescribedSecret>, ClientError> {
-        let mut query = vec![("prefix", prefix), ("contains", part)];
-        // Older servers reject unknown parameters.
-        query.retain(|(_, text)| !text.is_empty());
-        self.read_pages("/v1/secrets", &query).await
+        self.locate(prefix).await?.list("/v1/secrets", part).await
     }
 
     /// `POST /v1/secrets/{name}/move`, with its history.
@@ -194,9 +201,10 @@ impl Client {
 
     /// `POST /v1/secrets/{name}/undelete?version=`: restores one version of an existing secret.
     pub async fn undelete_version(&self, name: &str, version: u64) -> Result<SecretMetadata, ClientError> {
-        let path = Path::secret(name)?.then("/undelete").with(&[("version", &version.to_string())]);
+        let at = self.locate(name).await?;
+        let path = at.secret()?.then("/undelete").with(&[("version", &version.to_string())]);
         let body = write::plain(&json!(UndeleteRequest::default()));
-        read_json(self.execute(ApiRequest::keyed(Method::POST, path).with(body)).await?).await
+        at.request(ApiRequest::keyed(Method::POST, path).with(body)).await
     }
 
     /// Re-encrypting a long history can take longer than other changes.
@@ -206,8 +214,13 @@ impl Client {
         action: &'static str,
         to: &str,
     ) -> Result<SecretMetadata, ClientError> {
-        let call = action_request(name, action, &json!(RelocateRequest { to: to.to_owned() }))?;
-        read_json(self.execute(call.allow_long()).await?).await
+        let at = self.locate(name).await?;
+        // The server would look for a bare destination in the mount of the source.
+        let is_ambiguous = FullPath::is_full(name) && !FullPath::is_full(to);
+        let destination =
+            if is_ambiguous { FullPath::of(self.mount(), to).to_string() } else { to.to_owned() };
+        let call = action_request(at.name(), action, &json!(RelocateRequest { to: destination }))?;
+        Ok(SecretMetadata { name: to.to_owned(), ..at.request(call.allow_long()).await? })
     }
 
     async fn post_action(
@@ -216,7 +229,8 @@ impl Client {
         action: &'static str,
         body: &serde_json::Value,
     ) -> Result<SecretMetadata, ClientError> {
-        read_json(self.execute(action_request(name, action, body)?).await?).await
+        let at = self.locate(name).await?;
+        at.request(action_request(at.name(), action, body)?).await
     }
 }
 

@@ -15,9 +15,10 @@ impl Client {
         name: &str,
         request: &ImportRequest,
     ) -> Result<SecretMetadata, ClientError> {
+        let at = self.locate(name).await?;
         let body = request.to_json().map_err(|_| path::invalid("data", "must be a JSON object"))?;
-        let call = ApiRequest::once(Method::POST, Path::secret(name)?.then("/import")).with(body);
-        read_json(self.execute(call.allow_long()).await?).await
+        let call = ApiRequest::once(Method::POST, at.secret()?.then("/import")).with(body);
+        at.request(call.allow_long()).await
     }
 
     /// `GET /v1/admin/cluster`, with whether the responding node serves reads without a token. That is `None` if the

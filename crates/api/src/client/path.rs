@@ -31,19 +31,12 @@ impl Path {
     }
 
     pub(super) fn kv_folder(mount: &str, version: KvVersion, folder: &str) -> Result<Path, ClientError> {
-        let folder =
-            SecretName::parse(folder.trim_end_matches('/')).map_err(|error| invalid("folder", error))?;
+        let folder = match folder.trim_end_matches('/') {
+            "" => String::new(),
+            folder => format!("{}/", SecretName::parse(folder).map_err(|error| invalid("folder", error))?),
+        };
         let metadata = if version == KvVersion::V2 { "/metadata" } else { "" };
-        Ok(Path(format!(
-            "/v1/{}{metadata}/{}/?list=true",
-            encode_mount(mount)?,
-            encode_name(folder.as_str())
-        )))
-    }
-
-    /// Describes a KV mount to any token that has access in it.
-    pub(super) fn kv_mount(mount: &str) -> Result<Path, ClientError> {
-        Ok(Path(format!("/v1/sys/internal/ui/mounts/{}", encode_mount(mount)?)))
+        Ok(Path(format!("/v1/{}{metadata}/{}?list=true", encode_mount(mount)?, encode_name(folder.as_str()))))
     }
 
     /// Returns the first segment below `/v1/`.

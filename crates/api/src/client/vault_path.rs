@@ -1,5 +1,7 @@
 //! Requests to any path of the Vault-compatible API. They also work with Vault and OpenBao.
 
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, MountPath};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -8,6 +10,10 @@ use zeroize::Zeroizing;
 use super::retry::TimeoutClass;
 use super::{ApiRequest, Client, ClientError, Path, read, write};
 use crate::json;
+
+/// The first segments of the routes of a KV version 2 mount.
+const KV_ROUTES: [&str; 8] =
+    ["config", "data", "delete", "destroy", "detailed-metadata", "metadata", "subkeys", "undelete"];
 
 /// The action on a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +55,23 @@ impl Client {
         };
         // Vault can take longer than the read timeout to list a large folder.
         read(self.execute(ApiRequest { timeout_class: TimeoutClass::Change, body, ..call }).await?).await
+    }
+
+    /// Converts the full path of a KV version 2 secret or folder to its route, such as `/secret/db` to `secret/data/db`.
+    /// Returns any other path unchanged, including one that already names a route.
+    pub async fn route_of(&self, verb: PathVerb, path: &str) -> Result<String, ClientError> {
+        let root = path.split('/').nth(1).filter(|_| FullPath::parse(path).is_ok());
+        if !root.is_some_and(|root| root == BUILT_IN_MOUNT || MountPath::parse(root).is_ok()) {
+            return Ok(path.to_owned());
+        }
+        let at = self.locate(path).await?;
+        let is_route = at.name().split('/').next().is_some_and(|first| KV_ROUTES.contains(&first));
+        // If the mount cannot be looked up, the request itself reports why.
+        if is_route || !matches!(at.client.kv_version().await, Ok(KvVersion::V2)) {
+            return Ok(path.to_owned());
+        }
+        let route = if verb == PathVerb::List { "metadata" } else { "data" };
+        Ok(format!("{}/{route}/{}", at.client.mount(), at.name()))
     }
 
     /// `GET /v1/{path}`.

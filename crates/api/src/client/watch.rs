@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::path::Path;
+use super::path::{Path, invalid};
 use super::{ApiRequest, Client, ClientError, error};
 use crate::watch::WatchEvent;
 
@@ -26,6 +26,8 @@ const EMPTY_STREAMS_MAX: u32 = 4;
 /// A stream of changes. See [`Client::watch`].
 pub struct Watch {
     client: Client,
+    /// Precedes the name in each event, if a prefix was a full path.
+    root: String,
     prefixes: Vec<String>,
     cursor: String,
     lines: Option<Lines>,
@@ -44,14 +46,24 @@ struct LineHead {
 impl Client {
     /// `GET /v1/watch`: follows the secrets whose names begin with one of `prefixes`, or all secrets if there is none.
     /// The watch starts after the cursor `after`, or else at the present. To keep a copy current, call this first and
-    /// read the secrets afterwards.
+    /// read the secrets afterwards. All prefixes must be in one mount.
     ///
     /// # Errors
     /// [`ClientError`], with status 410 if the changes after the cursor are no longer available.
     pub async fn watch(&self, prefixes: &[&str], after: Option<&str>) -> Result<Watch, ClientError> {
+        let mut located = Vec::new();
+        for prefix in prefixes {
+            located.push(self.locate(prefix).await?);
+        }
+        let full = located.iter().find(|at| !at.root().is_empty());
+        let (client, root) = full.map_or((self, ""), |at| (at.client(), at.root()));
+        if located.iter().any(|at| at.client().mount() != client.mount()) {
+            return Err(invalid("prefixes", "must be in one mount; start one watch for each mount"));
+        }
         let mut watch = Watch {
-            client: self.clone(),
-            prefixes: prefixes.iter().map(|prefix| (*prefix).to_owned()).collect(),
+            client: client.clone(),
+            root: root.to_owned(),
+            prefixes: located.iter().map(|at| at.name().to_owned()).collect(),
             cursor: after.unwrap_or_default().to_owned(),
             lines: None,
             attempts: 0,
@@ -85,7 +97,8 @@ impl Watch {
             match lines.next(SILENCE_TIMEOUT).await.and_then(|line| parse(&line)) {
                 Ok((cursor, event)) => {
                     (self.cursor, self.attempts) = (cursor, 0);
-                    if let Some(event) = event {
+                    if let Some(mut event) = event {
+                        event.name.insert_str(0, &self.root);
                         return Ok(event);
                     }
                 }

@@ -114,9 +114,9 @@ fn setting<T: Serialize>(value: Option<&Option<T>>) -> Option<Value> {
     serde_json::to_value(value?).ok()
 }
 
-pub(super) fn create_secret(request: &CreateSecretRequest) -> Zeroizing<Vec<u8>> {
+pub(super) fn create_secret(name: &str, request: &CreateSecretRequest) -> Zeroizing<Vec<u8>> {
     Fields::default()
-        .plain("name", Some(request.name.as_str()))
+        .plain("name", Some(name))
         .plain("kind", json(Some(&request.kind)))
         .secret("value", request.value.as_ref())
         .secret("username", request.username.as_ref())
@@ -269,18 +269,21 @@ mod tests {
     #[test]
     fn requests_round_trip() {
         let value = "line\n\"quoted\" \u{1} é";
-        let written = create_secret(&CreateSecretRequest {
-            name: "shop/db".to_owned(),
-            kind: Kind::Automatic,
-            value: None,
-            username: secret("app"),
-            password: secret(value),
-            description: Some("d".to_owned()),
-            rotation_interval_secs: Some(60),
-            grace_period_secs: None,
-            target: None,
-            generator: None,
-        });
+        let written = create_secret(
+            "shop/db",
+            &CreateSecretRequest {
+                name: "shop/db".to_owned(),
+                kind: Kind::Automatic,
+                value: None,
+                username: secret("app"),
+                password: secret(value),
+                description: Some("d".to_owned()),
+                rotation_interval_secs: Some(60),
+                grace_period_secs: None,
+                target: None,
+                generator: None,
+            },
+        );
         let read: CreateSecretRequest = json::parse(&written).unwrap();
         assert_eq!((read.name.as_str(), read.kind), ("shop/db", Kind::Automatic));
         assert_eq!(read.password.unwrap().expose(), value);

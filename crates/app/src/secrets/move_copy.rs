@@ -45,6 +45,9 @@ const DELETED_VERSIONS_DENIED: AppError = AppError::Denied {
     message: "permission denied: the secret has deleted versions, so copying or moving it requires permission to undelete them",
 };
 
+const LOGIN_SECRET_STAYS: &str = "the secret's rotation target has a login_secret, which must be in the same mount; remove the \
+    target, move the secret, and set the target again";
+
 /// Authorizes copying or moving a secret.
 pub struct MoveCopyPermits {
     /// Permit to read the source.
@@ -58,21 +61,20 @@ pub struct MoveCopyPermits {
 }
 
 impl MoveCopyPermits {
-    /// Authorizes a copy, or a move if `moves` is set.
+    /// Authorizes a copy, or a move if `moves` is set. Each name comes with the caller's principal for its mount.
     ///
     /// # Errors
     /// [`Denied`] if one of the operations is not granted.
     pub fn authorize(
-        principal: &Principal,
-        from: &SecretName,
-        to: &SecretName,
+        (principal, from): (&Principal, &SecretName),
+        (at_destination, to): (&Principal, &SecretName),
         moves: bool,
     ) -> Result<MoveCopyPermits, Denied> {
         Ok(MoveCopyPermits {
             read: principal.authorize(Action::Read, from)?,
             delete: moves.then(|| principal.authorize(Action::Delete, from)).transpose()?,
             undelete: principal.authorize(Operation::Restore, from).ok(),
-            create: principal.authorize(Action::Create, to)?,
+            create: at_destination.authorize(Action::Create, to)?,
         })
     }
 }
@@ -234,6 +236,10 @@ impl CopyJob<'_> {
         if source.id != self.source_id {
             return Err(Refusal::SecretNotFound.into());
         }
+        let has_login_secret = source.target.as_ref().is_some_and(|target| target.login_secret.is_some());
+        if self.moves && has_login_secret && self.from.mount() != self.to.mount() {
+            return Err(AppError::Conflict(LOGIN_SECRET_STAYS.to_owned()).into());
+        }
         match preview(&self.finish(), now, &**view)? {
             // These refusals only mean that staging is not complete yet.
             Outcome::Applied(_) | Outcome::Refused(Refusal::CopyGone | Refusal::CopyIncomplete) => {
@@ -263,6 +269,7 @@ impl CopyJob<'_> {
             id: self.id,
             moves: self.moves,
             import: None,
+            target: None,
         })
     }
 }

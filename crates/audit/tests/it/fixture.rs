@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use hyperion_vault_audit::{Action, Actor, AuditConfig, AuditLog, AuditSync, BatchSecret, Event, Outcome};
-use hyperion_vault_core::name::SecretName;
 
 use crate::audit_fixture::{log_path, open};
 
@@ -37,9 +36,8 @@ pub(crate) fn read_event(name: &str) -> Event {
 
 /// Builds a batch read event from secret names and the versions returned.
 pub(crate) fn batch_read_event(secrets: &[(&str, Option<u64>)]) -> Event {
-    let secrets = secrets
-        .iter()
-        .map(|(name, version)| BatchSecret { name: SecretName::parse(name).unwrap(), version: *version });
+    let secrets =
+        secrets.iter().map(|(name, version)| BatchSecret { name: (*name).to_owned(), version: *version });
     Event {
         action: Action::SecretBatchRead,
         name: None,

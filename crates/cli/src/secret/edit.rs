@@ -32,7 +32,7 @@ const EMPTY_INPUT_HINT: &str = "to store an empty value, use `secret put --value
 #[command(after_help = "Example:
   EDITOR=nano hyperion-vault secret edit app/staging")]
 pub(super) struct EditArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
 }
 

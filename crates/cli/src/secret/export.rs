@@ -66,21 +66,19 @@ impl ExportArgs {
     }
 }
 
-pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources) -> anyhow::Result<()> {
+pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sources) -> anyhow::Result<()> {
     if io::stdout().is_terminal() && !args.reveal && !args.sources.show_sources {
         bail!("refusing to print secret values to a terminal; pass --reveal or redirect standard output");
     }
     if args.secret_type.is_some() && args.format != FormatArg::K8sSecret {
         bail!("--type needs --format k8s-secret");
     }
-    for lease in &sources.leases {
+    for lease in std::mem::take(&mut sources.leases) {
         report_error(&format!(
             "warning: the lease from {} is not exported; only `run` takes leases",
             lease.path
         ));
     }
-    let manifest_name =
-        args.manifest_name.clone().or_else(|| sources.layer_names().last().map(|name| kubernetes_name(name)));
     let naming = match args.format {
         FormatArg::Env | FormatArg::DockerEnv => Naming::Variables,
         _ => Naming::Keys,
@@ -92,6 +90,11 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources)
     for collection in snapshot.collections() {
         omissions::warn(client, collection, "exported").await;
     }
+    let manifest_name = args.manifest_name.clone().or_else(|| {
+        let last = snapshot.collections().last()?;
+        let within_mount = last.name().strip_prefix(&last.root).filter(|name| !name.is_empty());
+        Some(kubernetes_name(within_mount.unwrap_or(last.name())))
+    });
     let values = snapshot.values?;
     for (earlier, later) in values.shadowed() {
         let (earlier, later) = (earlier.describe(), later.describe());

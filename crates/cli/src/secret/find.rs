@@ -8,7 +8,7 @@ use hyperion_vault_api::secrets::{Format as SecretFormat, Kind};
 use hyperion_vault_formats::read_map;
 use serde::Serialize;
 
-use super::{count, secrets_table};
+use super::{count, describe, secrets_table};
 use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
 use crate::http_status::{DENIED, NOT_FOUND};
@@ -26,7 +26,7 @@ pub(super) struct FindArgs {
     /// Also search map keys. Keys are encrypted, so this reads the secrets, and each read is audited
     #[arg(long)]
     keys: bool,
-    /// Search only secrets whose names have this prefix
+    /// Search only secrets whose names or full paths have this prefix; / searches every mount
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: String,
     #[command(flatten)]
@@ -44,7 +44,7 @@ pub(super) async fn find(client: &Client, args: &FindArgs) -> anyhow::Result<()>
     if args.keys {
         return find_keys(client, args).await;
     }
-    let found = client.describe_secrets(&args.prefix, &args.part).await.map_err(with_hint)?;
+    let found = describe(client, &args.prefix, &args.part).await?;
     if found.is_empty() && !args.format.json {
         report_error("no matching secret names; values and map keys are not searched (--keys searches keys)");
         return Ok(());
@@ -54,7 +54,7 @@ pub(super) async fn find(client: &Client, args: &FindArgs) -> anyhow::Result<()>
 
 async fn find_keys(client: &Client, args: &FindArgs) -> anyhow::Result<()> {
     let part = args.part.to_lowercase();
-    let listed = client.describe_secrets(&args.prefix, "").await.map_err(with_hint)?;
+    let listed = describe(client, &args.prefix, "").await?;
     let names =
         listed.iter().map(|secret| &secret.metadata.name).filter(|name| name.to_lowercase().contains(&part));
     let mut found: Vec<_> = names.map(|name| Match { name: name.clone(), key: None }).collect();

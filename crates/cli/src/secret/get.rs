@@ -9,6 +9,8 @@ use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::time::rfc3339;
 
 use super::history::with_undelete_hint;
+use crate::collection::read_value;
+use crate::failure::with_hint;
 use crate::field::{all_fields, find_field, primary_value};
 use crate::output::{
     self, Format, HIDDEN, TERMINAL_REFUSAL, ignore_broken_pipe, line, printable, secret_line,
@@ -25,12 +27,12 @@ const VERSION: &str = "version";
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret get shop/db
-  hyperion-vault secret get shop/db --field password
+  hyperion-vault secret get /payroll/db --field password
   hyperion-vault secret get app/staging --field DB_PASSWORD
   hyperion-vault secret get shop/cert > cert.pem
 To pass a secret to a program: hyperion-vault run --env PGPASSWORD=shop/db -- psql")]
 pub(super) struct GetArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// Version to read; see `secret history`
     #[arg(long, value_name = "NUMBER")]
@@ -46,10 +48,27 @@ pub(super) struct GetArgs {
 }
 
 pub(super) async fn get(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
+    if client.locate(&args.name).await.map_err(with_hint)?.engine().is_some() {
+        return get_from_engine(client, args).await;
+    }
     let secret = match client.read_material(&args.name, args.version).await {
         Ok(secret) => secret,
         Err(error) => return Err(with_undelete_hint(client, &args.name, error).await),
     };
+    print(&secret, args)
+}
+
+async fn get_from_engine(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
+    if args.version.is_some() || args.format.json {
+        bail!(
+            "--version and --json apply only to KV secrets; use `hyperion-vault read {} --json`",
+            args.name
+        );
+    }
+    print(&read_value(client, &args.name).await.map_err(with_hint)?, args)
+}
+
+fn print(secret: &SecretMaterial, args: &GetArgs) -> anyhow::Result<()> {
     let is_terminal = io::stdout().is_terminal();
     if args.format.json {
         if is_terminal && !args.reveal {
@@ -58,9 +77,9 @@ pub(super) async fn get(client: &Client, args: &GetArgs) -> anyhow::Result<()> {
         return secret_line(&secret.to_json());
     }
     match &args.field {
-        Some(field) => print_field(&secret, field),
-        None if is_terminal => describe(&secret, args.reveal),
-        None => output::secret(&primary_value(&secret)),
+        Some(field) => print_field(secret, field),
+        None if is_terminal => describe(secret, args.reveal),
+        None => output::secret(&primary_value(secret)),
     }
 }
 
@@ -68,7 +87,7 @@ fn print_field(secret: &SecretMaterial, field: &str) -> anyhow::Result<()> {
     if let Some(value) = find_field(secret, field)? {
         return output::secret(&value);
     }
-    if field == VERSION {
+    if field == VERSION && secret.version > 0 {
         return line(&secret.version.to_string());
     }
     let name = &secret.name;
@@ -84,7 +103,10 @@ fn print_field(secret: &SecretMaterial, field: &str) -> anyhow::Result<()> {
 /// Prints a human-readable summary.
 fn describe(secret: &SecretMaterial, reveal: bool) -> anyhow::Result<()> {
     line(&format!("name      {}", secret.name))?;
-    line(&format!("version   {}, created {}", secret.version, rfc3339(secret.created_at)))?;
+    // The route of an engine has no versions.
+    if secret.version > 0 {
+        line(&format!("version   {}, created {}", secret.version, rfc3339(secret.created_at)))?;
+    }
     let label = match &secret.material {
         Material::UserPass { username, .. } => {
             line(&format!("username  {}", printable(username.expose())))?;

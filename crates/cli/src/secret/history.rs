@@ -21,7 +21,7 @@ use crate::server::report_error;
   hyperion-vault secret history shop/db
   hyperion-vault secret get shop/db --version 3")]
 pub(super) struct HistoryArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     #[command(flatten)]
     format: Format,
@@ -34,7 +34,7 @@ pub(super) struct HistoryArgs {
 #[command(after_help = "Example:
   hyperion-vault secret rollback shop/db --to 3")]
 pub(super) struct RollbackArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// Version to restore; see `secret history`
     #[arg(long, value_name = "NUMBER")]
@@ -55,7 +55,7 @@ pub(super) struct RollbackArgs {
   hyperion-vault secret undelete shop/db --version 3
   hyperion-vault secret list --deleted")]
 pub(super) struct UndeleteArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// ID from `secret list --deleted`, if several secrets had this name [default: the most recently deleted]
     #[arg(long)]

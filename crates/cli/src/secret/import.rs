@@ -120,7 +120,8 @@ pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result
     let file = || display_name(&args.file);
     let source = source::read(args, &read_bytes(&args.file, FILE_BYTES_MAX as u64)?).with_context(file)?;
     let listing = list(client, args.root()).await?;
-    let Plan { secrets, remarks } = Plan::new(args, source, &listing).with_context(file)?;
+    let at = client.locate(args.root()).await.map_err(with_hint)?;
+    let Plan { secrets, remarks } = Plan::new(args, at.root(), source, &listing).with_context(file)?;
     if secrets.is_empty() {
         let reasons = remarks.iter().map(|remark| printable(remark));
         bail!(

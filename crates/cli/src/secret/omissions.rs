@@ -23,7 +23,8 @@ pub(crate) async fn warn(client: &Client, collection: &Collection, done: &str) -
 /// Returns a warning for each collection that is a secret, and was `done` instead of a folder with the same name.
 pub(crate) async fn hidden_folders(client: &Client, collections: &[Collection], done: &str) -> Vec<String> {
     let mut warnings = Vec::new();
-    for name in collections.iter().map(Collection::name) {
+    for name in collections.iter().filter(|collection| collection.poll_within.is_none()).map(Collection::name)
+    {
         let folder = format!("{name}/");
         // A user who also selects something in the folder knows about it.
         if !collections.iter().any(|other| other.name().starts_with(&folder)) {

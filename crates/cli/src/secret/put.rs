@@ -47,7 +47,7 @@ const EMPTY_INPUT_HINT: &str =
   hyperion-vault secret put shop/queue --kind automatic --rotate-every 30d --grace 1d
   hyperion-vault secret put shop/db --kind automatic --rotate-every 1d --username shop --target target.json")]
 pub(super) struct PutArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// Whether the secret is updated manually or rotated on a schedule; fixed at creation
     #[arg(long, value_enum)]

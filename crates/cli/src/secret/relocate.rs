@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_core::full_path::FullPath;
 
 use super::omissions;
 use super::precondition::Precondition;
@@ -18,12 +19,13 @@ use crate::server::report_error;
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret cp shop/db shop/db-2
+  hyperion-vault secret cp /secret/shop/db /payroll/db
   hyperion-vault secret cp app/staging/ app/production/
   hyperion-vault secret cp --no-clobber app/staging/ app/production/")]
 pub(super) struct CopyArgs {
     /// A secret or a folder
     from: String,
-    /// Destination name or folder
+    /// Destination name or folder, or a full path in any KV mount
     to: String,
     /// Skip existing secrets, for example to resume an interrupted copy
     #[arg(long, short = 'n')]
@@ -38,11 +40,12 @@ pub(super) struct CopyArgs {
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault secret mv shop/db shop/database
+  hyperion-vault secret mv /secret/payroll/ /payroll/
   hyperion-vault secret mv app/test/ app/staging/")]
 pub(super) struct MoveArgs {
     /// A secret or a folder
     from: String,
-    /// Destination name or folder
+    /// Destination name or folder, or a full path in any KV mount
     to: String,
     #[command(flatten)]
     precondition: Precondition,
@@ -73,10 +76,17 @@ async fn relocate(
     skip_existing: bool,
     precondition: &Precondition,
 ) -> anyhow::Result<()> {
+    let at = client.locate(to).await.map_err(with_hint)?;
+    // A mount is a folder, with or without its slash.
+    let to = &[at.root(), at.name()].concat();
+    ensure!(!to.is_empty(), "the destination must not be empty");
     let listed = names(client, from.trim_end_matches('/')).await?;
     let Some(pairs) = folder_pairs(&listed, from, to) else {
         let to = destination_name(from, to);
-        if skip_existing && names(client, &to).await?.contains(&to) {
+        // Listing a bare destination also gets the warning if it looks like a full path.
+        let is_listed = skip_existing || (FullPath::is_full(from) && !FullPath::is_full(&to));
+        let exists = is_listed && names(client, &to).await?.contains(&to);
+        if skip_existing && exists {
             return line(&format!("{to} already exists"));
         }
         let done = if operation == Operation::Copy { "copied" } else { "moved" };
@@ -90,7 +100,7 @@ async fn relocate(
         bail!("no secrets found in {from}");
     }
     // Check for conflicts before changing anything.
-    let existing = names(client, to.trim_end_matches('/')).await?;
+    let existing = names(client, &format!("{}/", to.trim_end_matches('/'))).await?;
     let (taken, pairs): (Pairs, Pairs) = pairs.into_iter().partition(|(_, to)| existing.contains(to));
     let hint = if operation == Operation::Copy { "; use --no-clobber to skip existing secrets" } else { "" };
     match taken.first() {

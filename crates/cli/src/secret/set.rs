@@ -18,7 +18,7 @@ use crate::output::Format;
   hyperion-vault secret set shop/db --keep 50
   hyperion-vault secret set shop/db --metadata owner=team-a --metadata ticket=OPS-12")]
 pub(super) struct SetArgs {
-    /// Secret name, such as shop/db
+    /// Secret name, such as shop/db, or full path, such as /payroll/key
     name: String,
     /// Number of old versions to keep, 0 to 100; excess versions are removed on the next write
     #[arg(long, value_name = "NUMBER")]

@@ -84,7 +84,7 @@ pub(super) async fn share(client: &Client, args: &ShareArgs) -> anyhow::Result<(
 }
 
 async fn read_value(client: &Client, name: &str, field: Option<&str>) -> anyhow::Result<SecretText> {
-    let secret = client.read_material(name, None).await.map_err(with_hint)?;
+    let secret = crate::collection::read_value(client, name).await.map_err(with_hint)?;
     let part = match field {
         Some(field) => find_field(&secret, field)?.with_context(|| format!("{name} has no field {field}"))?,
         None => primary_value(&secret),

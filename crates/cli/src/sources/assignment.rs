@@ -88,6 +88,12 @@ impl Assignment {
     }
 }
 
+pub(super) fn parse_template(text: &str) -> Result<(String, String), String> {
+    let (name, text) = text.split_once('=').ok_or("must be NAME=TEXT, such as 'URL=https://${HOST}/'")?;
+    check_variable_name(name)?;
+    Ok((name.to_owned(), text.to_owned()))
+}
+
 pub(super) fn check_variable_name(name: &str) -> Result<(), String> {
     let is_name = !name.is_empty()
         && !name.starts_with(|first: char| first.is_ascii_digit())

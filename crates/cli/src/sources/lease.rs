@@ -18,7 +18,7 @@ pub(crate) struct LeaseSource {
 impl LeaseSource {
     pub(crate) fn parse(text: &str) -> Result<LeaseSource, String> {
         let (name, path) =
-            text.split_once('=').ok_or("must be NAME=MOUNT/creds/ROLE, such as DB=database/creds/app")?;
+            text.split_once('=').ok_or("must be NAME=MOUNT/creds/ROLE, such as DB=/database/creds/app")?;
         LeaseSource::new(name, path, Selector::CommandLine)
     }
 
@@ -31,7 +31,11 @@ impl LeaseSource {
             [_, .., "creds", _] if SecretName::parse(path).is_ok() => {
                 Ok(LeaseSource { name: name.to_owned(), path: path.to_owned(), selector })
             }
-            _ => Err("the path must be MOUNT/creds/ROLE, such as database/creds/app".to_owned()),
+            [_, .., "static-creds", _] => {
+                Err("a static role has no lease; use --env or [env] with /MOUNT/static-creds/ROLE#password"
+                    .to_owned())
+            }
+            _ => Err("the path must be MOUNT/creds/ROLE, such as /database/creds/app".to_owned()),
         }
     }
 

@@ -24,18 +24,16 @@ const SECRET_REFERENCES_MAX: usize = 256;
 const TOTAL_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;
 
 /// Expands all values, reading referenced secrets as they are found. The inner error is an invalid reference.
-pub(super) async fn expand(
-    mut values: Values,
+pub(super) async fn read_and_expand(
+    values: Values,
     sources: &Sources,
     secrets: &mut Secrets,
     client: &Client,
 ) -> Result<anyhow::Result<Values>, ReadError> {
     let mut expander = Expander::new(&values.list, sources);
-    let mut results = Vec::new();
-    while results.len() < values.list.len() {
-        expander.chain.clear();
-        match expander.resolve(&Target::Value(results.len()), secrets) {
-            Ok(expanded) => results.push(expanded),
+    loop {
+        match expander.resume(secrets) {
+            Ok(results) => return Ok(Ok(with_results(values, results))),
             Err(Stop::Invalid(error)) => return Ok(Err(error.context(expander.context()))),
             Err(Stop::Unread(name)) => {
                 let read = secrets.read(client, &name).await;
@@ -43,10 +41,23 @@ pub(super) async fn expand(
             }
         }
     }
+}
+
+/// Expands all values with the secrets that [`read_and_expand`] has read.
+pub(super) fn expand(values: Values, sources: &Sources, secrets: &Secrets) -> anyhow::Result<Values> {
+    let mut expander = Expander::new(&values.list, sources);
+    match expander.resume(secrets) {
+        Ok(results) => Ok(with_results(values, results)),
+        Err(Stop::Invalid(error)) => Err(error.context(expander.context())),
+        Err(Stop::Unread(_)) => bail!("{}: the secret was not read", expander.context()),
+    }
+}
+
+fn with_results(mut values: Values, results: Vec<Arc<Expanded>>) -> Values {
     for (value, expanded) in values.list.iter_mut().zip(results) {
         value.set_expanded(&expanded.bytes, &expanded.references);
     }
-    Ok(Ok(values))
+    values
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -65,6 +76,8 @@ struct Expanded {
     references: Vec<String>,
     /// The length of the longest chain of references that starts here.
     depth: usize,
+    /// See [`Value::is_engine_login`].
+    is_engine_login: bool,
 }
 
 enum Stop {
@@ -104,6 +117,12 @@ impl<'a> Expander<'a> {
         Expander { values, sources, variables, done, chain, secret_references, total_bytes: 0 }
     }
 
+    /// Expands the values that are not done yet, and returns all of them.
+    fn resume(&mut self, secrets: &Secrets) -> Result<Vec<Arc<Expanded>>, Stop> {
+        self.chain.clear();
+        (0..self.values.len()).map(|position| self.resolve(&Target::Value(position), secrets)).collect()
+    }
+
     fn resolve(&mut self, target: &Target, secrets: &Secrets) -> Result<Arc<Expanded>, Stop> {
         let (known, is_cycle) = (self.done.get(target).cloned(), self.chain.contains(target));
         let depth = self.chain.len() + known.as_ref().map_or(0, |known| known.depth);
@@ -120,7 +139,12 @@ impl<'a> Expander<'a> {
                 let (bytes, is_template) = self.stored(target, secrets)?;
                 let expanded = Arc::new(match std::str::from_utf8(&bytes) {
                     Ok(text) if is_template && text.contains("${") => self.substitute(text, secrets)?,
-                    _ => Expanded { bytes, references: Vec::new(), depth: 0 },
+                    _ => Expanded {
+                        bytes,
+                        references: Vec::new(),
+                        depth: 0,
+                        is_engine_login: self.is_engine_login(target, secrets),
+                    },
                 });
                 self.done.insert(target.clone(), Arc::clone(&expanded));
                 expanded
@@ -128,6 +152,22 @@ impl<'a> Expander<'a> {
         };
         self.chain.pop();
         Ok(expanded)
+    }
+
+    fn is_engine_login(&self, target: &Target, secrets: &Secrets) -> bool {
+        match target {
+            Target::Value(position) => self.values.get(*position).is_some_and(|value| value.is_engine_login),
+            Target::Secret { name, .. } => secrets.is_engine_login(name),
+        }
+    }
+
+    /// Returns the secret whose value is being expanded.
+    fn holder(&self) -> &str {
+        match self.chain.last() {
+            Some(Target::Value(position)) => self.values.get(*position).map_or("", |value| &value.source),
+            Some(Target::Secret { name, .. }) => name,
+            None => "",
+        }
     }
 
     /// Returns the unexpanded value, and whether it may contain references.
@@ -142,7 +182,7 @@ impl<'a> Expander<'a> {
                     Some(field) => find_field(secret, field)?,
                     None => Some(primary_value(secret)),
                 };
-                bytes.map(|bytes| (bytes, template::is_allowed_in(secret)))
+                bytes.map(|bytes| (bytes, self.sources.expand && template::is_allowed_in(secret)))
             }
         };
         Ok(found.ok_or_else(|| anyhow!("no such field"))?)
@@ -152,18 +192,27 @@ impl<'a> Expander<'a> {
         let is_json = template::is_json(text);
         let (mut pieces, mut length, mut depth) = (Vec::new(), 0, 0);
         let (mut seen, mut references) = (HashSet::new(), Vec::new());
-        for part in template::parse(text)? {
+        let parts = template::parse(text)?;
+        let is_alias = matches!(
+            parts.as_slice(),
+            [Part::Text(""), Part::Reference { is_url_encoded: false, .. }, Part::Text("")]
+        );
+        let mut is_engine_login = false;
+        for (is_in_url, part) in template::url_positions(&parts).into_iter().zip(parts) {
             let piece = match part {
                 Part::Text(text) => Zeroizing::new(text.to_owned()),
                 Part::Reference { target, is_url_encoded } => {
                     let target = self.find(&target, secrets)?;
                     let expanded = self.resolve(&target, secrets)?;
                     depth = depth.max(expanded.depth + 1);
+                    is_engine_login = is_alias && expanded.is_engine_login;
                     if seen.insert(target.clone()) {
                         references.push(self.label(&target));
                     }
                     match std::str::from_utf8(&expanded.bytes) {
-                        _ if is_url_encoded => template::url_encoded(&expanded.bytes),
+                        _ if is_url_encoded || (is_in_url && expanded.is_engine_login) => {
+                            template::url_encoded(&expanded.bytes)
+                        }
                         Ok(text) if is_json => template::json_escaped(text)?,
                         Ok(text) => Zeroizing::new(text.to_owned()),
                         Err(_) => return Err(anyhow!("{} contains binary data", self.label(&target)).into()),
@@ -183,14 +232,15 @@ impl<'a> Expander<'a> {
             );
         }
         let pieces: Vec<_> = pieces.iter().map(|piece| piece.as_bytes()).collect();
-        Ok(Expanded { bytes: Zeroizing::new(pieces.concat()), references, depth })
+        Ok(Expanded { bytes: Zeroizing::new(pieces.concat()), references, depth, is_engine_login })
     }
 
     fn find(&mut self, reference: &Reference<'_>, secrets: &Secrets) -> anyhow::Result<Target> {
         let (name, field) = match *reference {
             Reference::Variable(name) => return self.find_variable(name),
-            Reference::Secret { name, field } => (name, field),
+            Reference::Secret { name, field } => (secrets.referenced_by(self.holder(), name), field),
         };
+        let name = name.as_str();
         let target = Target::Secret { name: name.to_owned(), field: field.map(str::to_owned) };
         if !self.is_in_sources(name, field, secrets) {
             let name = if template::is_plain(name) { name } else { "a referenced secret" };
@@ -221,15 +271,20 @@ impl<'a> Expander<'a> {
 
     /// Without this check, anyone who can write one value could make the caller disclose any secret that it can read.
     fn is_in_sources(&self, name: &str, field: Option<&str>, secrets: &Secrets) -> bool {
+        let name = secrets.full_path(name);
         let is_inside = |folder: &str| {
             name.strip_prefix(folder).is_some_and(|rest| folder.ends_with('/') || rest.starts_with('/'))
         };
-        let mut layers = secrets.collections.iter().map(|collection| collection.name());
+        let mut layers = secrets.collections.iter().map(|collection| secrets.full_path(collection.name()));
+        // An unset shell variable must not allow a whole mount, or all of them.
+        let allowed = self.sources.expand_from.iter().filter(|source| !matches!(source.as_str(), "" | "/"));
+        let mut allowed = allowed.map(|source| secrets.full_path(source));
         let mut assignments = self.sources.assignments.iter().map(|(assignment, _)| assignment);
-        layers.any(|source| source == name || (source.ends_with('/') && is_inside(source)))
-            || self.sources.expand_from.iter().any(|source| source == name || is_inside(source))
+        layers.any(|source| source == name || (source.ends_with('/') && is_inside(&source)))
+            || allowed.any(|source| source == name || is_inside(&source))
             || assignments.any(|given| {
-                given.secret == name && (given.field.is_none() || given.field.as_deref() == field)
+                secrets.full_path(&given.secret) == name
+                    && (given.field.is_none() || given.field.as_deref() == field)
             })
     }
 

@@ -1,54 +1,122 @@
 //! The secrets that one read of the sources has fetched.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
 
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::SecretMaterial;
+use hyperion_vault_core::full_path::FullPath;
 
 use crate::change_waiter::Selection;
-use crate::collection::{Collection, ReadError, read_secret};
+use crate::collection::{Collection, ReadError};
+use crate::field::all_fields;
 
-/// Each secret's version number and creation time in Unix milliseconds. The time is needed because a recreated secret
-/// starts at version 1 again.
-pub(crate) type Versions = BTreeMap<String, (u64, u64)>;
+pub(crate) type Versions = BTreeMap<String, Version>;
 
-#[derive(Default)]
+/// Differs between two reads if the secret has changed.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Version {
+    /// The time is needed because a recreated secret starts at version 1 again.
+    Stored { number: u64, created_at_ms: u64 },
+    /// A digest of an engine's response.
+    Content(u64),
+}
+
 pub(super) struct Secrets {
-    /// Secrets that were read for an assignment or a reference.
-    named: BTreeMap<String, SecretMaterial>,
+    /// The mount of bare names.
+    mount: String,
+    /// Single secrets that were read for an assignment or a reference.
+    named: Vec<Collection>,
     /// One per name in the layers, in the same order.
     pub(super) collections: Vec<Collection>,
 }
 
 impl Secrets {
+    pub(super) fn new(client: &Client) -> Secrets {
+        Secrets { mount: client.mount().to_owned(), named: Vec::new(), collections: Vec::new() }
+    }
+
     /// Reads each secret only once, so that a username and its password come from the same version.
     pub(super) async fn read(&mut self, client: &Client, name: &str) -> Result<(), ReadError> {
         if self.get(name).is_none() {
-            let secret = read_secret(client.clone(), name.to_owned()).await?;
-            self.named.insert(name.to_owned(), secret);
+            let read = Collection::read_one(client, name).await;
+            self.named.push(read.map_err(|error| ReadError { secret: name.to_owned(), error })?);
         }
         Ok(())
     }
 
+    /// Finds a secret by its name or its full path.
     pub(super) fn get(&self, name: &str) -> Option<&SecretMaterial> {
-        self.named.get(name).or_else(|| self.collected().find(|secret| secret.name == name))
+        self.find(name).map(|(_, secret)| secret)
     }
 
-    /// Returns the secrets and folders to watch. Only the name of a folder ends in a slash.
+    pub(super) fn is_engine_login(&self, name: &str) -> bool {
+        self.find(name).is_some_and(|(collection, _)| collection.is_engine_login())
+    }
+
+    fn find(&self, name: &str) -> Option<(&Collection, &SecretMaterial)> {
+        let full = self.full_path(name);
+        let bare = full.strip_prefix(FullPath::of(&self.mount, "").as_str());
+        self.secrets().find(|(_, secret)| secret.name == full || Some(secret.name.as_str()) == bare)
+    }
+
+    /// Gives both spellings of a secret or folder the same form.
+    pub(super) fn full_path(&self, name: &str) -> String {
+        if FullPath::is_full(name) { name.to_owned() } else { FullPath::of(&self.mount, name).to_string() }
+    }
+
+    /// Resolves a reference in a value of the secret `holder`. A bare name is in the holder's mount.
+    pub(super) fn referenced_by(&self, holder: &str, name: &str) -> String {
+        let mut roots = self.all().map(|collection| collection.root.as_str());
+        let root = roots.find(|root| !root.is_empty() && holder.starts_with(root));
+        [root.filter(|_| !FullPath::is_full(name)).unwrap_or_default(), name].concat()
+    }
+
     pub(super) fn selection(&self) -> Selection {
-        let collections = self.collections.iter().map(|collection| collection.name().to_owned());
-        let (prefixes, names) =
-            self.named.keys().cloned().chain(collections).partition(|name| name.ends_with('/'));
-        Selection { names, prefixes }
+        let mut selection = Selection::default();
+        for collection in self.all() {
+            if collection.poll_within.is_some() {
+                selection.needs_polling = true;
+            } else {
+                selection
+                    .mounts
+                    .entry(collection.root.clone())
+                    .or_default()
+                    .insert(collection.name().to_owned());
+            }
+        }
+        selection
+    }
+
+    pub(super) fn poll_within(&self) -> Duration {
+        self.all().filter_map(|collection| collection.poll_within).min().unwrap_or(Duration::MAX)
     }
 
     pub(super) fn versions(&self) -> Versions {
+        let version = |collection: &Collection, secret: &SecretMaterial| match collection.poll_within {
+            Some(_) => Version::Content(digest(secret)),
+            None => Version::Stored { number: secret.version, created_at_ms: secret.created_at.as_unix_ms() },
+        };
         // If a secret changed between two reads, keep the older version so that the next poll sees a change.
-        let all = self.collected().rev().chain(self.named.values());
-        all.map(|secret| (secret.name.clone(), (secret.version, secret.created_at.as_unix_ms()))).collect()
+        self.secrets()
+            .rev()
+            .map(|(collection, secret)| (secret.name.clone(), version(collection, secret)))
+            .collect()
     }
 
-    fn collected(&self) -> impl DoubleEndedIterator<Item = &SecretMaterial> {
-        self.collections.iter().flat_map(|collection| &collection.secrets)
+    fn all(&self) -> impl DoubleEndedIterator<Item = &Collection> {
+        self.named.iter().chain(&self.collections)
     }
+
+    fn secrets(&self) -> impl DoubleEndedIterator<Item = (&Collection, &SecretMaterial)> {
+        self.all().flat_map(|collection| collection.secrets.iter().map(move |secret| (collection, secret)))
+    }
+}
+
+/// A response whose fields cannot be parsed is reported when its values are combined.
+fn digest(secret: &SecretMaterial) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    all_fields(secret).iter().flatten().for_each(|(name, bytes)| (name, bytes.as_slice()).hash(&mut hasher));
+    hasher.finish()
 }

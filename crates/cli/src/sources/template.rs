@@ -3,7 +3,6 @@
 use anyhow::{Context, bail};
 use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_api::secrets::Kind;
-use hyperion_vault_core::name::SecretName;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::de::IgnoredAny;
 use zeroize::Zeroizing;
@@ -55,7 +54,7 @@ pub(super) fn parse(mut text: &str) -> anyhow::Result<Vec<Part<'_>>> {
 fn parse_reference(text: &str) -> anyhow::Result<Reference<'_>> {
     let (name, field) = text.split_once('#').map_or((text, None), |(name, field)| (name, Some(field)));
     let is_secret = name.contains('/') || field.is_some();
-    if is_secret && SecretName::parse(name).is_ok() && field != Some("") && !text.contains('|') {
+    if is_secret && super::check_name(name).is_ok() && field != Some("") && !text.contains('|') {
         return Ok(Reference::Secret { name, field });
     }
     if !is_secret
@@ -75,6 +74,22 @@ pub(super) fn is_plain(text: &str) -> bool {
 /// Whether the text is a JSON object or array. References can only occur inside its strings.
 pub(super) fn is_json(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+/// Returns for each part whether it starts in a URL. Whitespace and quotes end a URL, and so does `;`, because the
+/// properties that follow it in a connection string are not percent-encoded.
+pub(super) fn url_positions(parts: &[Part<'_>]) -> Vec<bool> {
+    let is_end = |character: char| character.is_whitespace() || "\"';<>".contains(character);
+    let mut is_in_url = false;
+    let positions = parts.iter().map(|part| {
+        let before = is_in_url;
+        if let Part::Text(text) = part {
+            let last_word = text.rsplit(is_end).next().unwrap_or_default();
+            is_in_url = last_word.contains("://") || (before && last_word.len() == text.len());
+        }
+        before
+    });
+    positions.collect()
 }
 
 pub(super) fn url_encoded(bytes: &[u8]) -> Zeroizing<String> {
@@ -128,6 +143,20 @@ mod tests {
             ("${a#b/c|url}", Reference::Secret { name: "a", field: Some("b/c") }, true),
         ] {
             assert_eq!(parse(text).unwrap()[1], Part::Reference { target, is_url_encoded });
+        }
+    }
+
+    #[test]
+    fn finds_references_inside_urls() {
+        for (text, expected) in [
+            ("postgres://${U}:${P}@db/shop", [true, true]),
+            ("jdbc:postgresql://db/shop?user=${U}&password=${P}", [true, true]),
+            ("${U}:${P}@tcp(db)/shop", [false, false]),
+            ("jdbc:sqlserver://db;user=${U};password=${P}", [false, false]),
+            (r#"{"url":"mysql://${U}@db","password":"${P}"}"#, [true, false]),
+        ] {
+            let positions = url_positions(&parse(text).unwrap());
+            assert_eq!([positions[1], positions[3]], expected, "{text}");
         }
     }
 

@@ -36,6 +36,8 @@ pub(crate) struct Value {
     /// The position of the value's layer. Assignments follow the layers.
     pub(super) precedence: usize,
     pub(super) is_template: bool,
+    /// Whether this is a username or password from an engine, which nobody can store in escaped form.
+    pub(super) is_engine_login: bool,
     /// Whether `Values::entries` already contains this value.
     is_in_entries: bool,
     /// The sources of the values that this one replaced.
@@ -52,7 +54,8 @@ impl Value {
     }
 
     pub(super) fn leased(name: String, text: &str, path: &str, selector: Selector) -> Value {
-        Value::literal(name, Zeroizing::new(text.into()), path, Rank { precedence: LEASED, selector })
+        let rank = Rank { precedence: LEASED, selector };
+        Value { is_engine_login: true, ..Value::literal(name, Zeroizing::new(text.into()), path, rank) }
     }
 
     fn literal(name: String, bytes: Zeroizing<Vec<u8>>, source: &str, rank: Rank) -> Value {
@@ -64,6 +67,7 @@ impl Value {
             selector: rank.selector,
             precedence: rank.precedence,
             is_template: false,
+            is_engine_login: false,
             is_in_entries: false,
             overridden: Vec::new(),
             references: Vec::new(),
@@ -104,6 +108,7 @@ impl Values {
         sources: &Sources,
         secrets: &mut Secrets,
         naming: Naming,
+        leased: Vec<Value>,
     ) -> anyhow::Result<Values> {
         let mut values = Values::default();
         let assigned = sources.assignments.iter().map(|(assignment, _)| assignment.name.clone()).collect();
@@ -122,8 +127,17 @@ impl Values {
             let (secret, bytes) = assignment.resolve(secrets)?;
             let rank = Rank { precedence: sources.layers.len(), selector: *selector };
             let value = Value::new(assignment.name.clone(), bytes, secret, rank);
-            values.set(Value { source: assignment.source(), ..value });
+            let is_engine_login = secrets.is_engine_login(&secret.name);
+            values.set(Value { source: assignment.source(), is_engine_login, ..value });
         }
+        values.list.iter_mut().for_each(|value| value.is_template &= sources.expand);
+        for (name, text) in &sources.templates {
+            let rank = Rank { precedence: sources.layers.len() + 1, selector: Selector::CommandLine };
+            let value =
+                Value::literal(name.clone(), Zeroizing::new(text.as_str().into()), "--template", rank);
+            values.set(Value { is_template: true, ..value });
+        }
+        leased.into_iter().try_for_each(|value| values.add_leased(value))?;
         Ok(values)
     }
 
@@ -140,7 +154,8 @@ impl Values {
                 // An assignment may resolve a clash between two keys of one map.
                 let found = variables(&[single], BTreeSet::new());
                 for (name, text) in found.or_else(|_| variables(&[single], assigned.clone()))? {
-                    self.set(Value::new(name, Zeroizing::new(text.as_bytes().to_vec()), secret, rank));
+                    let value = Value::new(name, Zeroizing::new(text.as_bytes().to_vec()), secret, rank);
+                    self.set(Value { is_engine_login: single.is_engine_login(), ..value });
                 }
                 Ok(())
             })?;
@@ -170,31 +185,24 @@ impl Values {
                     _ => names.next().map(|(name, _)| name),
                 };
                 let value = Value::new(key.to_owned(), bytes, secret, rank);
-                self.set(Value { variable, is_in_entries: true, ..value });
+                self.set(Value {
+                    variable,
+                    is_in_entries: true,
+                    is_engine_login: single.is_engine_login(),
+                    ..value
+                });
             }
             Ok(())
         })
     }
 
-    /// Adds the values of leases, or updates them. They cannot override others, because references would still have
-    /// the overridden value.
-    pub(crate) fn set_leased(&mut self, leased: Vec<Value>) -> anyhow::Result<()> {
-        for value in leased {
-            let current = self.positions.get(&value.name).and_then(|position| self.list.get_mut(*position));
-            match current {
-                None => self.set(value),
-                Some(current) if current.precedence == LEASED && current.source == value.source => {
-                    *current = value
-                }
-                Some(current) => {
-                    bail!(
-                        "{} clashes with {}; give the lease another name",
-                        value.describe(),
-                        current.describe()
-                    )
-                }
-            }
+    fn add_leased(&mut self, value: Value) -> anyhow::Result<()> {
+        if let Some(other) = self.positions.get(&value.name).and_then(|position| self.list.get(*position))
+            && (other.precedence != LEASED || other.source != value.source)
+        {
+            bail!("{} clashes with {}; give the lease another name", value.describe(), other.describe());
         }
+        self.set(value);
         Ok(())
     }
 

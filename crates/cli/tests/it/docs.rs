@@ -103,7 +103,9 @@ fn all_tours_work_on_one_server() {
         ("docs/cli.md", "## A tour"),
         ("docs/environments.md", "## Example"),
         ("docs/import.md", "## Try it"),
+        ("docs/paths.md", "## Example"),
         ("docs/transit.md", ""),
+        ("docs/totp.md", ""),
         ("docs/api-examples.md", ""),
     ]);
 }

@@ -3,6 +3,7 @@
 mod cubbyhole;
 mod isolation;
 mod lifecycle;
+mod moves;
 
 use serde_json::{Value, json};
 

@@ -38,7 +38,13 @@ pub(super) enum Content {
 }
 
 impl Plan {
-    pub(super) fn new(args: &ImportArgs, source: Source, listing: &Listing) -> anyhow::Result<Plan> {
+    /// `mount` is the start of the destination if that is a full path. The file itself cannot select a mount.
+    pub(super) fn new(
+        args: &ImportArgs,
+        mount: &str,
+        source: Source,
+        listing: &Listing,
+    ) -> anyhow::Result<Plan> {
         let mut plan = Plan { secrets: Vec::new(), remarks: source.remarks };
         for ImportedSecret { path, fields } in source.secrets {
             if !fields.is_empty() {
@@ -47,7 +53,8 @@ impl Plan {
         }
         let mut names = BTreeSet::new();
         for PlannedSecret { name, .. } in &plan.secrets {
-            SecretName::parse(name).with_context(|| format!("invalid secret name {name:?}"))?;
+            SecretName::parse(name.strip_prefix(mount).unwrap_or_default())
+                .with_context(|| format!("invalid secret name {name:?}"))?;
             if !names.insert(name.as_str()) {
                 bail!("{name} would be written twice");
             }

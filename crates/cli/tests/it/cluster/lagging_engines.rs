@@ -10,6 +10,7 @@ async fn follower_computes_locally_and_catches_up_before_refusing() {
     let Some(pair) = Pair::start().await else { return };
     let plaintext = || json!({"plaintext": "aGVsbG8="});
     pair.at_leader("POST sys/mounts/transit", json!({"type": "transit"})).await;
+    pair.at_leader("POST secret/data/known", json!({"data": {"a": "b"}})).await;
     pair.at_leader("POST transit/keys/old", json!({})).await;
     for capability in ["create", "update"] {
         let policy = format!("path \"transit/*\" {{ capabilities = [{capability:?}] }}");
@@ -40,8 +41,27 @@ async fn follower_computes_locally_and_catches_up_before_refusing() {
             (pair.at_follower(ADMIN, "POST later/encrypt/other", plaintext()), 200),
             (pair.at_follower(ADMIN, "GET team/app", Value::Null), 200),
             (pair.at_follower(ADMIN, "GET nowhere/app", Value::Null), 404),
+            (pair.at_follower(ADMIN, "GET sys/internal/ui/mounts/team/app", Value::Null), 200),
+            (pair.at_follower(ADMIN, "POST secrets/known/move", json!({"to": "/team/moved"})), 200),
         ])
         .await;
     assert_eq!(responses[0]["data"]["latest_version"], 2);
     assert_eq!(responses[7]["error"], "no such path");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_refuses_a_totp_code_that_the_leader_has_accepted() {
+    let Some(pair) = Pair::start().await else { return };
+    let key = |seed: &str| json!({"key": seed, "period": 1_000_000_000});
+    pair.at_leader("POST sys/mounts/totp", json!({"type": "totp"})).await;
+    pair.at_leader("POST totp/keys/door", key("MFRGGZDF")).await;
+    pair.stop_replication().await;
+    pair.at_leader("POST totp/keys/door", key("JBSWY3DPEHPK3PXP")).await;
+    let code = pair.at_leader("GET totp/code/door", Value::Null).await["data"]["code"].take();
+    assert_eq!(pair.at_leader("POST totp/code/door", json!({"code": code})).await["data"]["valid"], true);
+    let requests = [
+        (pair.at_follower(ADMIN, "GET totp/code/door", Value::Null), 200),
+        (pair.at_follower(ADMIN, "POST totp/code/door", json!({"code": code})), 400),
+    ];
+    assert_eq!(pair.race(requests).await[0]["data"]["code"], code);
 }

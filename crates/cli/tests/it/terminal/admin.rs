@@ -4,12 +4,15 @@ mod auth;
 mod concurrent;
 mod database;
 mod first_week;
+mod full_paths;
 mod honest_results;
 mod least_privilege;
 mod mounts;
 mod paths;
 mod people;
+mod permissions;
 mod policies;
+mod totp;
 mod transit;
 
 use std::fs;

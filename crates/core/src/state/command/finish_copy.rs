@@ -1,15 +1,19 @@
 //! Publishes a fully staged copy. For a move, also removes the source atomically.
 
 use minicbor::{Decode, Encode};
+use sha2::{Digest, Sha256};
 
 use super::stage_copy::is_copied;
 use super::undelete_secret::resume_schedule;
 use super::{Import, secret_rows, version_editor};
 use crate::history::History;
+use crate::mount::MountId;
 use crate::name::SecretName;
 use crate::secret::{Secret, SecretId};
-use crate::state::table::{histories, secrets, versions};
+use crate::state::table::{histories, kv_mounts, secrets, versions};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
+use crate::state::{EncodeError, encode_after};
+use crate::target::Target;
 use crate::time::Timestamp;
 
 /// The first four fields have the same meaning as in [`StageCopy`](super::StageCopy).
@@ -29,6 +33,25 @@ pub struct FinishCopy {
     /// If set, this history is published instead of the source's, and `source`, `source_id` and `moves` are unused.
     #[n(5)]
     pub import: Option<Box<Import>>,
+    /// Set when the command is [sealed](crate::state::sealed), if the source has a target.
+    #[n(8)]
+    pub target: Option<Box<MovedTarget>>,
+}
+
+/// The source's target, sealed for the new ID.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct MovedTarget {
+    /// The digest of the stored target, which must not have changed.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub replaces: [u8; 32],
+    #[n(1)]
+    pub target: Target,
+}
+
+impl MovedTarget {
+    pub(in crate::state) fn digest(stored: &Target) -> Result<[u8; 32], EncodeError> {
+        Ok(Sha256::digest(encode_after(&[], stored)?).into())
+    }
 }
 
 /// A copy with all required versions staged.
@@ -78,11 +101,23 @@ impl FinishCopy {
     /// Validates the staged copy against the current source. Versions added since staging must also be staged, and
     /// versions removed since are dropped.
     fn complete(&self, now: Timestamp, rows: &dyn Rows) -> Result<Result<Complete, Refusal>, StateFault> {
+        if self.changes_mount() && !self.has_enabled_destination(rows)? {
+            return Ok(Err(Refusal::MountNotFound));
+        }
         let found = version_editor::same(rows, &self.source, self.source_id)?;
-        let source = match found.and_then(|source| self.check(&source).map(|()| source)) {
+        let mut source = match found.and_then(|source| self.check(&source).map(|()| source)) {
             Ok(source) => source,
             Err(refusal) => return Ok(Err(refusal)),
         };
+        match (&mut source.target, &self.target) {
+            (Some(stored), Some(moved)) if MovedTarget::digest(stored)? == moved.replaces => {
+                *stored = moved.target.clone()
+            }
+            (Some(stored), _) if stored.sealed.is_some() && !stored.is_unreadable() => {
+                return Ok(Err(Refusal::KeysChanged));
+            }
+            _ => {}
+        }
         let Some((staged, staged_history)) = self.staged(rows)? else { return Ok(Err(Refusal::CopyGone)) };
         let history = self.history(versions::history(rows, &source, now)?, &source, now);
         let mut copied = history.versions.iter().filter(|version| is_copied(version, &source));
@@ -90,6 +125,17 @@ impl FinishCopy {
             return Ok(Err(Refusal::CopyIncomplete));
         }
         Ok(Ok(Complete { source, staged, staged_history, history }))
+    }
+
+    pub(super) fn changes_mount(&self) -> bool {
+        self.import.is_none() && self.source.mount() != self.to.mount()
+    }
+
+    /// A move into a mount that was disabled in the meantime would lose the secret.
+    fn has_enabled_destination(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+        let Some(MountId::Kv(id)) = self.to.mount() else { return Ok(self.to.mount().is_none()) };
+        Ok(kv_mounts::get(rows, &id)?
+            .is_some_and(|found| found.kv_mount().is_some_and(|mount| mount.is_enabled())))
     }
 
     /// Only one secret may manage a database password, so a secret with a target can be moved but not copied. It can't

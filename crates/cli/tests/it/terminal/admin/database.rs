@@ -1,6 +1,7 @@
 //! `database`, `lease` and `run --lease`, with a real PostgreSQL server.
 
 mod run;
+mod urls;
 
 use hyperion_vault_fixtures::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server};
 use serde_json::json;
@@ -17,6 +18,7 @@ async fn issues_renews_and_revokes_accounts() {
     let (mut vault, postgres) = (start(), Server::start());
     let cli = Cli::admin(&vault);
     configures(&cli, &postgres);
+    checks_the_set_up(&cli, &postgres);
     manages_leases(&cli, &postgres);
     rotates_a_static_role(&cli, &postgres);
     run::revokes_on_every_exit(&cli, &postgres).await;
@@ -68,6 +70,15 @@ fn configures(cli: &Cli<'_>, postgres: &Server) {
     assert_eq!(cli.once("database/roles/", "list").json("database role list"), json!(["app"]));
 }
 
+fn checks_the_set_up(cli: &Cli<'_>, postgres: &Server) {
+    cli.once("database/roles/app", "update").expect("database role check app", 4, "");
+    cli.expect("database role check app", 0, "passed    End its open session");
+    assert_eq!((accounts(postgres).as_str(), cli.json("lease list")), ("0", json!([])));
+    cli.expect("database role check absent", 3, "role absent does not exist");
+    cli.once("database/config/shop/check", "update").expect("database connection check shop", 0, "passed");
+    cli.expect("database connection check shop --username absent", 1, "the check found a problem");
+}
+
 fn manages_leases(cli: &Cli<'_>, postgres: &Server) {
     let issued = cli.json("database creds app");
     let (id, account) = (issued["lease_id"].as_str().unwrap(), &issued["data"]);
@@ -82,6 +93,7 @@ fn manages_leases(cli: &Cli<'_>, postgres: &Server) {
         json!(ids)
     );
     cli.once("sys/leases/lookup", "update").expect(&format!("lease show {id}"), 0, "expire_time");
+    assert_eq!(cli.json(&format!("lease show {id}"))["username"], account["username"]);
     cli.once("sys/leases/renew", "update").expect(
         &format!("lease renew {id} --increment 90m"),
         0,
