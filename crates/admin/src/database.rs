@@ -2,6 +2,7 @@
 
 use hyperion_vault_api::client::PathVerb;
 use hyperion_vault_api::text::SecretText;
+use serde::{Deserialize, Serialize};
 
 use crate::engine::{Engine, Named};
 use crate::error::{invalid, unless_denied};
@@ -50,6 +51,22 @@ pub struct StaticRoleSettings {
     pub username: Option<String>,
     pub rotation_period_secs: Option<u64>,
     pub rotation_sql: Option<String>,
+}
+
+/// The result of a set-up check.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SetupCheck {
+    /// Whether no step failed.
+    pub passed: bool,
+    pub steps: Vec<SetupStep>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SetupStep {
+    pub action: String,
+    /// `passed`, `failed` or `untested`.
+    pub outcome: String,
+    pub remark: String,
 }
 
 impl DatabaseRecord {
@@ -158,6 +175,21 @@ impl Database<'_> {
 
     pub async fn delete(&self, kind: DatabaseRecord, name: &str) -> Result<()> {
         self.0.send(PathVerb::Delete, &kind.route(), kind.named(name), None).await.map(drop)
+    }
+
+    /// Issues, uses and revokes a trial account.
+    pub async fn check_role(&self, name: &str) -> Result<SetupCheck> {
+        let role = DatabaseRecord::Role.named(name);
+        let checked = self.0.call(PathVerb::Write, "roles/{}/check", role, Some(&Body::default())).await;
+        checked.map_err(|error| error.missing_if(NO_ROLE, role))
+    }
+
+    /// Logs in, and reports whether a static role could manage the account `username`.
+    pub async fn check_connection(&self, name: &str, username: Option<&str>) -> Result<SetupCheck> {
+        let body = Body::default().with_optional("username", username);
+        self.0
+            .call(PathVerb::Write, "config/{}/check", DatabaseRecord::Connection.named(name), Some(&body))
+            .await
     }
 
     /// Gives the connection's own account a password that only the server knows.

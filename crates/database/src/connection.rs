@@ -4,14 +4,15 @@ pub(crate) mod plugin;
 pub(crate) mod root;
 pub(crate) mod write;
 
+use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_engine::{EngineError, Host, PAGE_ROWS_MAX, Response, Table, glob};
-use hyperion_vault_sql::accounts::{Connection, ConnectionText, redact_url};
+use hyperion_vault_sql::accounts::{Connection, ConnectionText, Logins, redact_url};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use self::plugin::Plugin;
 use crate::Context;
-use crate::logins::{Logins, failed};
+use crate::calls::failed;
 use crate::rotation::Credential;
 use crate::secret_text::SecretText;
 use crate::store::{CONNECTION_VERSIONS, CONNECTIONS, Record, Stored};
@@ -26,6 +27,9 @@ pub(crate) struct Config {
     pub(crate) details: Details,
     allowed_roles: Vec<String>,
     root_rotation_statements: Vec<String>,
+    /// Empty for the default passwords.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) password_policy: String,
     credential: Credential,
 }
 
@@ -107,27 +111,30 @@ pub(crate) fn load_for_role(host: &dyn Host, name: &str, role: &str) -> Result<S
     )))
 }
 
-/// A connection of the mount that shares a host with another.
-pub(crate) struct Neighbor {
-    pub(crate) config: Stored<Config>,
-    pub(crate) username: String,
-}
-
-/// Returns the connections other than `name` that have a host in common with `server`.
-pub(crate) fn neighbors(
+/// Returns the mount's connections to the server of `account`.
+pub(crate) fn on_server(
     host: &dyn Host,
-    name: &str,
-    server: &Connection,
-) -> Result<Vec<Neighbor>, EngineError> {
+    account: &DatabaseAccount,
+) -> Result<Vec<(Stored<Config>, Connection)>, EngineError> {
     let mut found = Vec::new();
-    for other in host.list(&CONNECTIONS, "", None, CONNECTIONS_MAX)?.iter().filter(|other| *other != name) {
-        let config = load(host, other)?;
-        let other = config.value.current()?;
-        if other.hosts().iter().any(|address| server.hosts().contains(address)) {
-            found.push(Neighbor { config, username: other.login().username.as_str().to_owned() });
+    for name in host.list(&CONNECTIONS, "", None, CONNECTIONS_MAX)? {
+        let config = load(host, &name)?;
+        let server = config.value.current()?;
+        if account.is_on(server.hosts()) {
+            found.push((config, server));
         }
     }
     Ok(found)
+}
+
+/// Returns the account that a connection logs in with.
+pub(crate) fn own_account(server: &Connection) -> DatabaseAccount {
+    server.account(&server.login().username)
+}
+
+pub(crate) async fn verify(context: Context<'_>, logins: &Logins) -> Result<(), EngineError> {
+    let accounts = context.accounts()?;
+    logins.call(|login| accounts.verify_connection(login)).await.map_err(|error| failed("connect", &error))
 }
 
 pub(crate) fn read(host: &dyn Host, name: &str) -> Result<Response, EngineError> {
@@ -141,7 +148,7 @@ pub(crate) fn read(host: &dyn Host, name: &str) -> Result<Response, EngineError>
     let response = Response::json(&json!({
         "allowed_roles": config.allowed_roles,
         "connection_details": details,
-        "password_policy": "",
+        "password_policy": config.password_policy,
         "plugin_name": config.plugin_name,
         "plugin_version": "",
         "root_credentials_rotate_statements": config.root_rotation_statements,
@@ -155,8 +162,7 @@ pub(crate) fn read(host: &dyn Host, name: &str) -> Result<Response, EngineError>
 /// There is no pool to reset, so this only tests the connection.
 pub(crate) async fn reset(context: Context<'_>, name: &str) -> Result<Response, EngineError> {
     let logins = load(context.host, name)?.value.logins()?;
-    let verified = logins.call(|login| context.accounts.verify_connection(login)).await;
-    verified.map_err(|error| failed("connect", &error))?;
+    verify(context, &logins).await?;
     Ok(Response::empty())
 }
 

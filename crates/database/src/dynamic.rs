@@ -1,17 +1,20 @@
 //! Dynamic accounts: creation under a lease, renewal and revocation.
 
+use hyperion_vault_core::rotation::RotationFault;
+use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::{
     EngineError, Host, LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease, Response, Transaction,
 };
-use hyperion_vault_sql::accounts::CALL_SECONDS_MAX;
+use hyperion_vault_sql::accounts::{CALL_SECONDS_MAX, Logins};
 use serde::{Deserialize, Serialize};
 
+use crate::calls::{START_WITHIN, failed, start_in_time};
 use crate::input::{parse_statements, parse_username};
-use crate::logins::{START_WITHIN, failed, start_in_time};
 use crate::role::{self, Role};
 use crate::secret_text::SecretText;
-use crate::{Context, connection, username};
+use crate::username::{self, Username, reservation};
+use crate::{Context, connection};
 
 /// As in Vault, `{{expiration}}` is later than the end of the lease, to allow for differences between clocks.
 const EXPIRATION_MARGIN: Seconds = Seconds::new(5);
@@ -34,12 +37,33 @@ struct Credentials<'a> {
     password: &'a SecretText,
 }
 
+/// A new account, whose lease is pending.
+pub(crate) struct Created {
+    pub(crate) lease: Lease,
+    pub(crate) logins: Logins,
+    pub(crate) username: DatabaseIdentifier,
+    pub(crate) password: SecretText,
+    pub(crate) warnings: Vec<String>,
+}
+
 pub(crate) async fn issue(
     context: Context<'_>,
     name: &str,
     display_name: &str,
 ) -> Result<Response, EngineError> {
-    let Context { host, accounts } = context;
+    let Created { username, password, warnings, .. } = create(context, name, display_name).await?;
+    Ok(Response {
+        warnings,
+        ..Response::json(&Credentials { username: username.as_str(), password: &password })?
+    })
+}
+
+pub(crate) async fn create(
+    context: Context<'_>,
+    name: &str,
+    display_name: &str,
+) -> Result<Created, EngineError> {
+    let (host, accounts) = (context.host, context.accounts()?);
     let role =
         role::load(host, name)?.ok_or_else(|| EngineError::Invalid(format!("unknown role: {name}")))?;
     let config = connection::load_for_role(host, &role.db_name, name)?;
@@ -48,25 +72,35 @@ pub(crate) async fn issue(
     if creation.is_empty() {
         return Err(EngineError::Invalid(format!("role {name:?} has no creation_statements")));
     }
-    let username = username::generate(host, &config.value, name, display_name)?;
-    let password = SecretText::generate_password(host.entropy());
+    let Username { name: username, is_unique } = username::generate(host, &config.value, name, display_name)?;
+    let password = SecretText::generate_password(host, &config.value.password_policy)?;
+    let transaction = if is_unique {
+        Transaction::default()
+    } else {
+        reservation::reserve(context, &logins, &username).await?
+    };
 
     let began_at = host.now();
-    let lease = host
-        .begin_lease(new_lease(name, role, username.as_str())?, config.require(Transaction::default()))
-        .await?;
+    let lease =
+        host.begin_lease(new_lease(name, role, username.as_str())?, config.require(transaction)).await?;
     let (plaintext, expires_at) = (password.to_plaintext(), lease.expires_at.plus(EXPIRATION_MARGIN));
     let create = |login| {
         start_in_time(host, began_at, accounts.create(login, &creation, &username, &plaintext, expires_at))
     };
-    if let Err(error) = logins.call(create).await {
-        if !error.fault.is_unavailability() {
-            // MySQL keeps the effects of earlier statements. If this fails too, the pending lease removes the account.
-            drop(logins.call(|login| accounts.revoke(login, &rollback, &username)).await);
-        }
-        return Err(failed("create the account", &error));
+    let created = logins.call(create).await;
+    if created.as_ref().is_err_and(|error| !error.fault.is_unavailability()) {
+        // MySQL keeps the effects of earlier statements. If this fails too, the pending lease removes the account.
+        drop(logins.call(|login| accounts.revoke(login, &rollback, &username)).await);
     }
-    Response::json(&Credentials { username: username.as_str(), password: &password })
+    let warnings = created.map_err(|error| failed("create the account", &error))?;
+    if !is_unique {
+        reservation::release(host, &username).await?;
+    }
+    Ok(Created { lease, logins, username, password, warnings })
+}
+
+pub(crate) fn lease_username(lease: &Lease) -> Option<String> {
+    Some(lease.decode::<LeasedAccount>().ok()?.username)
 }
 
 fn new_lease(name: &str, role: Role, username: &str) -> Result<NewLease, EngineError> {
@@ -89,22 +123,30 @@ pub(crate) fn renewal_limits(host: &dyn Host, lease: &Lease) -> Result<LeaseLimi
 }
 
 pub(crate) async fn renew(context: Context<'_>, lease: &Lease) -> Result<(), EngineError> {
-    let account: LeasedAccount = lease.decode()?;
+    let (accounts, account) = (context.accounts()?, lease.decode::<LeasedAccount>()?);
     let logins = connection::load(context.host, &lease.resource)?.value.logins()?;
     let statements = parse_statements(logins.dialect(), "renew_statements", &account.renew_statements)?;
     let (username, expires_at) =
         (parse_username(&account.username)?, lease.expires_at.plus(EXPIRATION_MARGIN));
-    let extended =
-        logins.call(|login| context.accounts.extend(login, &statements, &username, expires_at)).await;
+    let extended = logins.call(|login| accounts.extend(login, &statements, &username, expires_at)).await;
     extended.map_err(|error| failed("extend the account", &error))
 }
 
-pub(crate) async fn revoke(context: Context<'_>, lease: &Lease) -> Result<(), EngineError> {
-    let account: LeasedAccount = lease.decode()?;
+/// Returns warnings about steps that failed without preventing the revocation.
+pub(crate) async fn revoke(context: Context<'_>, lease: &Lease) -> Result<Vec<String>, EngineError> {
+    let (accounts, account) = (context.accounts()?, lease.decode::<LeasedAccount>()?);
     let logins = connection::load(context.host, &lease.resource)?.value.logins()?;
     let statements =
         parse_statements(logins.dialect(), "revocation_statements", &account.revocation_statements)?;
     let username = parse_username(&account.username)?;
-    let revoked = logins.call(|login| context.accounts.revoke(login, &statements, &username)).await;
-    revoked.map_err(|error| failed(&format!("remove the account {:?}", account.username), &error))
+    let revoked = logins.call(|login| accounts.revoke(login, &statements, &username)).await;
+    revoked.map_err(|error| {
+        let failure = failed(&format!("remove the account {:?}", account.username), &error);
+        match error.fault {
+            RotationFault::Refused | RotationFault::NotPermitted | RotationFault::TimedOut => {
+                EngineError::Unfinished(failure.to_string())
+            }
+            _ => failure,
+        }
+    })
 }

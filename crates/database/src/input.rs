@@ -79,4 +79,4 @@ pub(crate) fn check_credential_type(fields: &Fields<'_>) -> Result<(), EngineErr
     refuse_unsupported(fields, &[("credential_config", PASSWORD_ADVICE)])
 }
 
-pub(crate) const PASSWORD_ADVICE: &str = "passwords always have 20 letters, digits and hyphens";
+const PASSWORD_ADVICE: &str = "set password_policy on the connection";

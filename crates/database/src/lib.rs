@@ -4,10 +4,13 @@
 //! ahead of the database: a lease is committed before its account is created, and a password is committed before it is
 //! sent.
 
+mod account_uses;
+mod calls;
+mod check;
 mod connection;
 mod dynamic;
+mod fields;
 mod input;
-mod logins;
 mod role;
 mod rotation;
 mod routes;
@@ -21,21 +24,26 @@ mod username;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use hyperion_vault_engine::{Engine, EngineError, Host, Lease, LeaseLimits, Request, Response, Route, Table};
+use hyperion_vault_core::target::DatabaseAccount;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{
+    AccountUse, Engine, EngineError, Exposure, Host, Lease, LeaseLimits, Outside, Request, Resource,
+    Response, Route, Table,
+};
 use hyperion_vault_sql::accounts::Accounts;
 
 pub struct Database {
-    accounts: Arc<dyn Accounts>,
+    accounts: Outside<dyn Accounts>,
 }
 
 impl Database {
     #[must_use]
     pub fn new(accounts: Arc<dyn Accounts>) -> Database {
-        Database { accounts }
+        Database { accounts: Outside::new(accounts) }
     }
 
     fn context<'a>(&'a self, host: &'a dyn Host) -> Context<'a> {
-        Context { host, accounts: &*self.accounts }
+        Context { host, outside: &self.accounts }
     }
 }
 
@@ -43,13 +51,24 @@ impl Database {
 #[derive(Clone, Copy)]
 struct Context<'a> {
     host: &'a dyn Host,
-    accounts: &'a dyn Accounts,
+    outside: &'a Outside<dyn Accounts>,
+}
+
+impl<'a> Context<'a> {
+    /// Fails while the vault is paused as a copy.
+    fn accounts(self) -> Result<&'a dyn Accounts, EngineError> {
+        self.outside.open(self.host)
+    }
 }
 
 #[async_trait]
 impl Engine for Database {
     fn kind(&self) -> &'static str {
         "database"
+    }
+
+    fn description(&self) -> (&'static str, &'static str) {
+        ("Database", "Creates and rotates accounts in PostgreSQL, MySQL and MariaDB.")
     }
 
     fn routes(&self) -> &'static [Route] {
@@ -74,6 +93,35 @@ impl Engine for Database {
         }
     }
 
+    fn exposure(
+        &self,
+        host: &dyn Host,
+        resource: &Resource,
+        name: &str,
+        seen_at: Timestamp,
+    ) -> Result<Exposure, EngineError> {
+        match *resource.table == store::CONNECTIONS {
+            true => rotation::exposure::<connection::Config>(host, name, seen_at),
+            false => rotation::exposure::<static_role::StaticRole>(host, name, seen_at),
+        }
+    }
+
+    fn uses_accounts(&self) -> bool {
+        true
+    }
+
+    fn account_uses(
+        &self,
+        host: &dyn Host,
+        account: &DatabaseAccount,
+    ) -> Result<Vec<AccountUse>, EngineError> {
+        account_uses::in_mount(host, account)
+    }
+
+    fn lease_username(&self, lease: &Lease) -> Option<String> {
+        dynamic::lease_username(lease)
+    }
+
     fn renewal_limits(&self, host: &dyn Host, lease: &Lease) -> Result<Option<LeaseLimits>, EngineError> {
         dynamic::renewal_limits(host, lease).map(Some)
     }
@@ -83,6 +131,6 @@ impl Engine for Database {
     }
 
     async fn revoke(&self, host: &dyn Host, lease: &Lease) -> Result<(), EngineError> {
-        dynamic::revoke(self.context(host), lease).await
+        dynamic::revoke(self.context(host), lease).await.map(drop)
     }
 }

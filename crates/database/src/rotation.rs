@@ -4,17 +4,16 @@
 //! deadline, at which the leader repeats an interrupted attempt with the same password. Until then both passwords are
 //! stored, and one of them works.
 
-use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::{Seconds, Timestamp};
-use hyperion_vault_engine::{EngineError, Host, Transaction};
-use hyperion_vault_sql::accounts::{CALL_SECONDS_MAX, Statements};
-use hyperion_vault_sql::rotation::rotate_account;
-use hyperion_vault_sql::{DatabaseError, Verification};
+use hyperion_vault_engine::{EngineError, Exposure, Host, Transaction};
+use hyperion_vault_sql::DatabaseError;
+use hyperion_vault_sql::accounts::{Accounts, CALL_SECONDS_MAX, Logins, Statements};
+use hyperion_vault_sql::rotation::{Evidence, is_unchanged, rotate_account};
 use serde::{Deserialize, Serialize};
 
 use crate::Context;
-use crate::logins::{Logins, START_WITHIN, failed, start_in_time};
+use crate::calls::{START_WITHIN, failed, start_in_time};
 use crate::secret_text::SecretText;
 use crate::store::{Record, Stored};
 
@@ -30,6 +29,12 @@ pub(crate) struct Credential {
     /// When `password` was supplied or rotated.
     #[serde(with = "crate::time")]
     pub(crate) set_at: Timestamp,
+    /// When the vault generated `password`, or the epoch if a person supplied it or that is unknown.
+    #[serde(default, with = "crate::time")]
+    generated_at: Timestamp,
+    /// See [`Evidence::LoginRejected`].
+    #[serde(default)]
+    pub(crate) is_untestable: bool,
     pub(crate) pending: Option<Pending>,
     /// The last passwords that took several attempts to set, newest first. If cluster time jumps, the statement of a
     /// failed attempt can arrive after later rotations and restore one of them.
@@ -49,6 +54,8 @@ pub(crate) struct Pending {
     pub(crate) password: SecretText,
     #[serde(with = "crate::time")]
     pub(crate) retry_at: Timestamp,
+    #[serde(default, with = "crate::time")]
+    generated_at: Timestamp,
 }
 
 impl Credential {
@@ -75,7 +82,12 @@ impl Credential {
         self.retried.clear();
     }
 
-    pub(crate) fn set_password(&mut self, password: SecretText, now: Timestamp) {
+    pub(crate) fn supply_password(&mut self, password: SecretText, now: Timestamp) {
+        self.set_password(password, now);
+        self.generated_at = Timestamp::EPOCH;
+    }
+
+    fn set_password(&mut self, password: SecretText, now: Timestamp) {
         self.password = Some(password);
         // A restore orders passwords by this time, and cluster time can stand still.
         self.set_at = now.max(Timestamp::from_unix_ms(self.set_at.as_unix_ms().saturating_add(1)));
@@ -85,13 +97,15 @@ impl Credential {
     /// newer one is pending.
     pub(crate) fn revert_to(&mut self, earlier: SecretText, now: Timestamp) {
         if let Some(password) = self.password.replace(earlier) {
-            self.pending.get_or_insert(Pending { password, retry_at: now });
+            let generated_at = std::mem::take(&mut self.generated_at);
+            self.pending.get_or_insert(Pending { password, retry_at: now, generated_at });
         }
     }
 
     /// Makes the pending password the current one.
     fn finish(&mut self, is_retry: bool, now: Timestamp) {
-        let Some(Pending { password, .. }) = self.pending.take() else { return };
+        let Some(Pending { password, generated_at, .. }) = self.pending.take() else { return };
+        self.generated_at = generated_at;
         if is_retry && self.retried.iter().all(|retried| retried.expose() != password.expose()) {
             self.retried.insert(0, password.clone());
             self.retried.truncate(RETRIED_PASSWORDS_MAX);
@@ -100,13 +114,16 @@ impl Credential {
     }
 
     /// Returns whether the pending password is from an earlier attempt.
-    fn begin(&mut self, host: &dyn Host, now: Timestamp) -> Result<bool, EngineError> {
+    fn begin(&mut self, host: &dyn Host, policy: &str, now: Timestamp) -> Result<bool, EngineError> {
         self.check_idle(now)?;
         let is_retry = self.pending.is_some();
         if !is_retry {
             wait_until(self.unsettled_until, now, "an earlier password change may still take effect")?;
-            self.pending =
-                Some(Pending { password: SecretText::generate_password(host.entropy()), retry_at: now });
+            self.pending = Some(Pending {
+                password: SecretText::generate_password(host, policy)?,
+                retry_at: now,
+                generated_at: now,
+            });
         }
         self.busy_until = now.plus(ATTEMPT_MAX);
         Ok(is_retry)
@@ -125,6 +142,7 @@ pub(crate) struct Account {
     pub(crate) logins: Logins,
     pub(crate) username: DatabaseIdentifier,
     pub(crate) statements: Statements,
+    pub(crate) password_policy: String,
 }
 
 /// Makes one attempt. Its first commit includes `transaction`.
@@ -136,10 +154,10 @@ pub(crate) async fn rotate<T: Record>(
     account: &Account,
     transaction: Transaction,
 ) -> Result<(), EngineError> {
-    let (host, began_at) = (context.host, context.host.now());
-    let is_retry = record.value.credential_mut().begin(host, began_at)?;
+    let (host, accounts, began_at) = (context.host, context.accounts()?, context.host.now());
+    let is_retry = record.value.credential_mut().begin(host, &account.password_policy, began_at)?;
     record.save(host, transaction).await?;
-    let result = apply(context, record.value.credential_mut(), account, began_at, is_retry).await;
+    let result = apply((host, accounts), record.value.credential_mut(), account, began_at, is_retry).await;
     if result.is_ok() {
         record.value.reschedule(host.now());
     }
@@ -149,9 +167,9 @@ pub(crate) async fn rotate<T: Record>(
 
 /// Sends the pending password and records the outcome in `credential`.
 async fn apply(
-    Context { host, accounts }: Context<'_>,
+    (host, accounts): (&dyn Host, &dyn Accounts),
     credential: &mut Credential,
-    Account { logins, username, statements }: &Account,
+    Account { logins, username, statements, .. }: &Account,
     began_at: Timestamp,
     is_retry: bool,
 ) -> Result<(), EngineError> {
@@ -168,18 +186,18 @@ async fn apply(
     };
     let result = logins.call(change).await;
     credential.busy_until = Timestamp::EPOCH;
+    let is_untestable = result == Ok(Evidence::LoginRejected);
     let Err(error) = result else {
+        credential.is_untestable = is_untestable;
         credential.finish(is_retry, host.now());
         return Ok(());
     };
     if error.fault.is_unavailability() {
         credential.unsettled_until = host.now().plus(Seconds::new(CALL_SECONDS_MAX));
-    } else if !is_retry && error.fault != RotationFault::NotProven {
-        // A rejected statement may have followed one that changed the password, so the database must confirm.
-        let verification = accounts.verify_password(&logins.current, username, &password).await;
-        if verification == Ok(Verification::Refused) {
-            credential.pending = None;
-        }
+    } else if !is_retry
+        && is_unchanged(accounts, &logins.current, statements, username, &password, &error).await
+    {
+        credential.pending = None;
     }
     Err(describe(&error, credential))
 }
@@ -204,4 +222,17 @@ pub(crate) async fn load_due<T: Record>(
     }
     record.save(host, Transaction::default()).await?;
     Ok(None)
+}
+
+/// Only a password that the vault generated after `seen_at` is certainly another one. A pending one can be read.
+pub(crate) fn exposure<T: Record>(
+    host: &dyn Host,
+    name: &str,
+    seen_at: Timestamp,
+) -> Result<Exposure, EngineError> {
+    Ok(match Stored::<T>::load(host, name)? {
+        None => Exposure::Missing,
+        Some(record) if record.value.credential().generated_at > seen_at => Exposure::Ended,
+        Some(_) => Exposure::Current,
+    })
 }

@@ -1,7 +1,7 @@
 //! Passwords, and URLs that may contain one.
 
-use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_crypto::{Plaintext, generate_with_required};
+use hyperion_vault_crypto::{Plaintext, generate_from_sets, generate_with_required};
+use hyperion_vault_engine::{EngineError, Host};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
@@ -15,12 +15,23 @@ const PASSWORD_SETS: [&str; 4] =
 pub(crate) struct SecretText(Zeroizing<String>);
 
 impl SecretText {
-    pub(crate) fn generate_password(entropy: &dyn Entropy) -> SecretText {
+    /// `policy` names a password policy, or is empty.
+    pub(crate) fn generate_password(host: &dyn Host, policy: &str) -> Result<SecretText, EngineError> {
+        let entropy = host.entropy();
+        if !policy.is_empty() {
+            let missing = || {
+                EngineError::Invalid(format!(
+                    "password policy {policy:?} does not exist; create it under sys/policies/password"
+                ))
+            };
+            let policy = host.password_policy(policy)?.ok_or_else(missing)?;
+            return Ok(SecretText(generate_from_sets(policy.sets(), |bytes| entropy.fill(bytes))));
+        }
         let alphabet = PASSWORD_SETS.concat();
         let password = generate_with_required(alphabet.as_bytes(), PASSWORD_SETS, PASSWORD_CHARS, |bytes| {
             entropy.fill(bytes)
         });
-        SecretText::from(String::from_utf8_lossy(password.expose()).into_owned())
+        Ok(SecretText::from(String::from_utf8_lossy(password.expose()).into_owned()))
     }
 
     pub(crate) fn expose(&self) -> &str {

@@ -93,7 +93,7 @@ impl StaticRole {
     }
 }
 
-pub(crate) fn read(host: &dyn Host, name: &str) -> Result<Response, EngineError> {
+pub(crate) async fn read(host: &dyn Host, name: &str) -> Result<Response, EngineError> {
     #[derive(Serialize)]
     struct Settings<'a> {
         credential_type: &'a str,
@@ -103,10 +103,12 @@ pub(crate) fn read(host: &dyn Host, name: &str) -> Result<Response, EngineError>
         summary: Summary<'a>,
     }
     let role = Stored::<StaticRole>::load(host, name)?.ok_or(EngineError::NotFound)?.value;
-    Response::json(&Settings {
+    let warnings = password::conflicts(host, name, &role).await?;
+    let response = Response::json(&Settings {
         credential_type: "password",
         db_name: &role.db_name,
         rotation_statements: &role.rotation_statements,
         summary: role.summary(),
-    })
+    })?;
+    Ok(Response { warnings, ..response })
 }

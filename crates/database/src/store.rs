@@ -6,10 +6,7 @@
 //! serializes its writes and carries its deadline.
 
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_engine::{
-    EngineError, Host, OnRestore, PAGE_ROWS_MAX, Response, Revision, Table, Transaction,
-};
+use hyperion_vault_engine::{EngineError, Host, OnRestore, PAGE_ROWS_MAX, Revision, Table, Transaction};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -29,10 +26,13 @@ pub(crate) const STATIC_ROLE_VERSIONS: Table =
 pub(crate) const CLAIMS: Table =
     Table { id: 5, name: "claims", on_restore: OnRestore::Keep, is_external: false };
 
-pub(crate) const TABLES: &[Table] =
-    &[CONNECTIONS, CONNECTION_VERSIONS, ROLES, STATIC_ROLES, STATIC_ROLE_VERSIONS, CLAIMS];
+/// See [`crate::username::reservation`].
+pub(crate) const RESERVATIONS: Table =
+    Table { id: 6, name: "username_reservations", on_restore: OnRestore::Replace, is_external: false };
 
-const LISTED_NAMES_MAX: usize = 10_000;
+pub(crate) const TABLES: &[Table] =
+    &[CONNECTIONS, CONNECTION_VERSIONS, ROLES, STATIC_ROLES, STATIC_ROLE_VERSIONS, CLAIMS, RESERVATIONS];
+
 /// Limits the old versions that one write removes. Each restore adds at most one.
 const REMOVED_VERSIONS_MAX: usize = 64;
 
@@ -121,26 +121,4 @@ impl<T: Record> Stored<T> {
 
 fn version_keys<T: Record>(host: &dyn Host, name: &str) -> Result<Vec<String>, EngineError> {
     host.list(T::VERSIONS, &format!("{name}/"), None, PAGE_ROWS_MAX)
-}
-
-/// Lists the names in a table, with OpenBao's `after` and `limit` parameters.
-pub(crate) fn list(host: &dyn Host, table: &Table, fields: &Fields<'_>) -> Result<Response, EngineError> {
-    let after = fields.text("after")?;
-    let requested = fields.number("limit")?.and_then(|limit| usize::try_from(limit).ok());
-    let limit = requested.filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(LISTED_NAMES_MAX);
-    let mut names: Vec<String> = Vec::new();
-    while names.len() < limit {
-        let page =
-            host.list(table, "", names.last().or(after.as_ref()).map(String::as_str), limit - names.len())?;
-        if page.is_empty() {
-            break;
-        }
-        names.extend(page);
-    }
-    let response = Response::keys(&names)?;
-    Ok(match names.len() {
-        LISTED_NAMES_MAX => response
-            .with_warning(format!("the list stops at {LISTED_NAMES_MAX} names; use \"after\" to continue")),
-        _ => response,
-    })
 }

@@ -1,6 +1,7 @@
 //! Usernames of dynamic accounts, generated from a connection's `username_template`.
 
 mod functions;
+pub(crate) mod reservation;
 mod template;
 
 use hyperion_vault_core::ports::Entropy;
@@ -12,10 +13,17 @@ use self::template::{Template, TemplateError};
 use crate::connection::Config;
 use crate::connection::plugin::Plugin;
 
-/// Revocation drops the account that has the lease's username, so that name must never belong to another account.
+/// Revocation drops the account that has the lease's username, so that name must never belong to another account. With
+/// fewer random characters, it needs a [`reservation`].
 const RANDOM_CHARS_MIN: usize = 8;
 /// The number of fixed inputs with which a template is rendered to find its random characters.
 const PROBES: u8 = 8;
+
+pub(crate) struct Username {
+    pub(crate) name: DatabaseIdentifier,
+    /// Whether it is random enough that no other account can have it.
+    pub(crate) is_unique: bool,
+}
 
 /// The inputs of a template.
 #[derive(Clone, Copy)]
@@ -31,7 +39,7 @@ pub(crate) fn generate(
     config: &Config,
     role_name: &str,
     display_name: &str,
-) -> Result<DatabaseIdentifier, EngineError> {
+) -> Result<Username, EngineError> {
     let is_kept = |character: char| character.is_ascii_alphanumeric() || "_-.@".contains(character);
     let display_name = display_name.replace(|character| !is_kept(character), "-");
     let inputs = Inputs { role_name, display_name: &display_name, now: host.now(), entropy: host.entropy() };
@@ -39,16 +47,10 @@ pub(crate) fn generate(
         .map_err(|error| EngineError::Invalid(format!("invalid username_template: {error}")))
 }
 
-fn render(plugin: &Plugin, text: &str, inputs: Inputs<'_>) -> Result<DatabaseIdentifier, TemplateError> {
+fn render(plugin: &Plugin, text: &str, inputs: Inputs<'_>) -> Result<Username, TemplateError> {
     let template = Template::parse(if text.is_empty() { plugin.default_template } else { text })?;
-    let username = template.render(inputs)?;
-    if username.len() > plugin.username_bytes_max {
-        return Err(TemplateError::UsernameTooLong(plugin.username_bytes_max));
-    }
-    if count_random_chars(&template, inputs)? < RANDOM_CHARS_MIN {
-        return Err(TemplateError::Predictable);
-    }
-    Ok(DatabaseIdentifier::parse(&username)?)
+    let name = DatabaseIdentifier::parse(&template.render(inputs)?)?;
+    Ok(Username { name, is_unique: count_random_chars(&template, inputs)? >= RANDOM_CHARS_MIN })
 }
 
 /// Counts the positions that depend on the random input. Truncation can remove some, depending on the other inputs.

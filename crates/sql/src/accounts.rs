@@ -1,9 +1,11 @@
-//! The port through which the database secrets engine manages accounts.
+//! The port through which rotation targets and the database secrets engine manage accounts.
 
 mod connection;
 mod lexer;
+mod logins;
 mod mysql_dsn;
 mod postgres_dsn;
+mod privileges;
 mod render;
 mod servers;
 mod statements;
@@ -14,9 +16,10 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::Plaintext;
 
 pub use self::connection::{Connection, ConnectionError, ConnectionText, Dialect, redact_url};
+pub use self::logins::Logins;
 pub(crate) use self::render::{Rendered, Values, expiration, identifier, literal};
 pub use self::servers::DatabaseServers;
-pub(crate) use self::servers::{Call, Change};
+pub(crate) use self::servers::{Call, Change, Endpoint};
 pub use self::statements::{StatementError, Statements};
 use crate::{DatabaseError, Verification};
 
@@ -24,34 +27,30 @@ use crate::{DatabaseError, Verification};
 /// statement that was delayed in the network has no effect afterwards.
 pub const CALL_SECONDS_MAX: u64 = 15;
 
-/// Creates, changes and removes accounts in a database server.
+/// What the connection's user can find out about an account.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Inspection {
+    /// `None` if the connection's user may not list accounts.
+    pub exists: Option<bool>,
+    /// The MySQL client hosts for which the default rotation changes the password.
+    pub client_hosts: Vec<String>,
+    /// The privileges that the connection's user lacks for the default rotation.
+    pub missing_privileges: Vec<&'static str>,
+}
+
+/// An idle session, which ends on drop.
+#[async_trait]
+pub trait OpenSession: Send {
+    /// Whether the server still answers a query.
+    async fn is_open(&mut self) -> bool;
+}
+
+/// Changes the passwords of existing accounts. In MySQL, a `username` of the form `'app'@'10.%'` selects one client host.
 ///
 /// A change may have taken effect even if its call fails or is cancelled, but not later than [`CALL_SECONDS_MAX`] after
 /// the call began. The `detail` of an error contains no password and may be shown to the client.
 #[async_trait]
-pub trait Accounts: Send + Sync + 'static {
-    /// Logs in with the connection's own account and finds the primary.
-    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError>;
-
-    /// Runs the creation statements. After an error, call [`Accounts::revoke`]: MySQL cannot roll them back.
-    async fn create(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-        expires_at: Timestamp,
-    ) -> Result<(), DatabaseError>;
-
-    /// Runs the renewal statements. Without any, sets `VALID UNTIL` in PostgreSQL and does nothing in MySQL.
-    async fn extend(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        expires_at: Timestamp,
-    ) -> Result<(), DatabaseError>;
-
+pub trait Passwords: Send + Sync + 'static {
     /// Runs the rotation statements, or the default ones if there are none. Use [`crate::rotation::rotate_account`]
     /// instead of calling this directly.
     async fn set_password(
@@ -62,7 +61,7 @@ pub trait Accounts: Send + Sync + 'static {
         password: &Plaintext,
     ) -> Result<(), DatabaseError>;
 
-    /// Logs in to the connection's server as `username`. Returns an error if the result is inconclusive.
+    /// Finds out whether `username` has this password, usually by logging in. Returns an error if that is inconclusive.
     async fn verify_password(
         &self,
         connection: &Connection,
@@ -70,13 +69,49 @@ pub trait Accounts: Send + Sync + 'static {
         password: &Plaintext,
     ) -> Result<Verification, DatabaseError>;
 
-    /// Disables the account's login, ends its connections, runs the revocation statements if there are any, transfers
-    /// its objects to the connection's account, and drops it. Succeeds only if the account no longer exists, including
-    /// when it never did.
+    async fn inspect(
+        &self,
+        connection: &Connection,
+        username: &DatabaseIdentifier,
+    ) -> Result<Inspection, DatabaseError>;
+}
+
+/// Also creates and removes accounts.
+#[async_trait]
+pub trait Accounts: Passwords {
+    /// Logs in with the connection's own account and finds the primary.
+    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError>;
+
+    /// Runs the creation statements. After an error, call [`Accounts::revoke`]: MySQL cannot roll them back.
+    /// Returns a warning for each grant that PostgreSQL accepted without carrying it out.
+    async fn create(
+        &self,
+        connection: &Connection,
+        statements: &Statements,
+        username: &DatabaseIdentifier,
+        password: &Plaintext,
+        expires_at: Timestamp,
+    ) -> Result<Vec<String>, DatabaseError>;
+
+    /// Runs the renewal statements. Without any, sets `VALID UNTIL` in PostgreSQL and does nothing in MySQL.
+    async fn extend(
+        &self,
+        connection: &Connection,
+        statements: &Statements,
+        username: &DatabaseIdentifier,
+        expires_at: Timestamp,
+    ) -> Result<(), DatabaseError>;
+
+    /// Logs in with the connection's own account and stays connected, as an application would.
+    async fn open_session(&self, connection: &Connection) -> Result<Box<dyn OpenSession>, DatabaseError>;
+
+    /// Locks the account, ends its sessions and runs the revocation statements. Unless those succeed and themselves disable
+    /// the login, it then transfers the account's objects and drops it. Succeeds only if the account can no longer log
+    /// in, including when it never existed. Returns a warning for each step that failed without preventing that.
     async fn revoke(
         &self,
         connection: &Connection,
         statements: &Statements,
         username: &DatabaseIdentifier,
-    ) -> Result<(), DatabaseError>;
+    ) -> Result<Vec<String>, DatabaseError>;
 }

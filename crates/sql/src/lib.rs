@@ -1,17 +1,16 @@
 //! Database adapters: password rotation for secrets with a target, and accounts for the database secrets engine.
 
-use async_trait::async_trait;
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_core::target::{DatabaseIdentifier, Target};
+use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_crypto::Plaintext;
 
 pub mod accounts;
+mod authorities;
 mod mysql;
-pub mod postgres;
+mod postgres;
 pub mod rotation;
-mod targets;
 
-pub use targets::DatabaseTargets;
+pub use authorities::CaFileError;
 
 /// Per-host timeout for connecting, authenticating and querying the host's status. Hosts are probed concurrently.
 const CONNECT_SECONDS_MAX: u64 = 3;
@@ -55,9 +54,23 @@ impl DatabaseError {
         )
     }
 
+    /// Adds advice if the cause is a missing privilege.
+    fn needing(self, privilege: &str) -> DatabaseError {
+        match self.fault {
+            RotationFault::NotPermitted => {
+                DatabaseError::new(self.fault, format!("{}; it needs {privilege}", self.detail))
+            }
+            _ => self,
+        }
+    }
+
+    fn with_context(self, context: &str) -> DatabaseError {
+        DatabaseError::new(self.fault, format!("{context}: {}", self.detail))
+    }
+
     /// Attributes the error to the custom statement with this index.
     fn in_statement(self, index: usize) -> DatabaseError {
-        DatabaseError::new(self.fault, format!("statement {}: {}", index + 1, self.detail))
+        self.with_context(&format!("statement {}", index + 1))
     }
 }
 
@@ -67,29 +80,4 @@ fn password_text(password: &Plaintext) -> Result<&str, DatabaseError> {
     text.filter(|text| !text.is_empty() && !text.contains('\0')).ok_or_else(|| {
         DatabaseError::new(RotationFault::Refused, "a password must be non-empty UTF-8 without NUL bytes")
     })
-}
-
-/// Sets and verifies role passwords in a database.
-#[async_trait]
-pub trait CredentialTarget: Send + Sync + 'static {
-    /// Sets the password of `role`, subject to a timeout.
-    ///
-    /// The change may still take effect if this fails or is cancelled. Use [`CredentialTarget::verify_password`] to
-    /// check.
-    async fn apply(
-        &self,
-        target: &Target,
-        login: &Login,
-        role: &DatabaseIdentifier,
-        new_password: &Plaintext,
-    ) -> Result<(), DatabaseError>;
-
-    /// Checks whether `password` is correct for `role`, subject to a timeout. Returns an error if the result is
-    /// inconclusive.
-    async fn verify_password(
-        &self,
-        target: &Target,
-        role: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError>;
 }

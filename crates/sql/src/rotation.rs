@@ -1,60 +1,77 @@
-//! The database side of a crash-safe rotation, shared by rotation targets, static roles and root rotation.
+//! The rotation procedure of rotation targets, static roles and connections' own accounts.
 //!
 //! The caller commits the new password before the first attempt, retries with the same password until an attempt
 //! succeeds, and only then makes it the current one. A crash at any point therefore loses no password.
 
-use std::future::Future;
-
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_core::target::DatabaseIdentifier;
+use hyperion_vault_core::target::{DatabaseIdentifier, TargetKind};
 use hyperion_vault_crypto::Plaintext;
 
-use crate::accounts::{Accounts, Connection, Statements};
+use crate::accounts::{Connection, Dialect, Passwords, Statements};
 use crate::{DatabaseError, Verification};
 
-/// Makes one attempt to set a committed password. Succeeds only if `verify` has logged in with it.
+/// How the vault knows that the database has the new password.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// The database confirmed the change, or the password passed a test.
+    Undisputed,
+    /// The database confirmed the change, yet rejects the vault's login, as a pooler with its own user list does. Later
+    /// rejections of this password therefore mean nothing.
+    LoginRejected,
+}
+
+/// Makes one attempt to set a committed password.
 ///
-/// `is_retry` must be set if an earlier attempt may have begun. That attempt may have changed the password that `apply`
-/// logs in with, so the new password is tried first.
-pub async fn apply_pending<V>(
+/// `is_retry` must be set if an earlier attempt may have begun. That attempt may have changed the password that the
+/// connection logs in with, and a server may refuse a repeated password, so the new one is tested first.
+pub async fn rotate_account(
+    passwords: &dyn Passwords,
+    connection: &Connection,
+    statements: &Statements,
+    username: &DatabaseIdentifier,
+    password: &Plaintext,
     is_retry: bool,
-    apply: impl Future<Output = Result<(), DatabaseError>>,
-    verify: impl Fn() -> V,
-) -> Result<(), DatabaseError>
-where
-    V: Future<Output = Result<Verification, DatabaseError>>,
-{
+) -> Result<Evidence, DatabaseError> {
+    let is_own = connection.logs_in_as(username);
+    let verify = || passwords.verify_password(connection, username, password);
     let before = if is_retry { verify().await } else { Ok(Verification::Refused) };
     if before == Ok(Verification::Accepted) {
-        return Ok(());
+        return Ok(Evidence::Undisputed);
     }
-    apply.await.map_err(|error| most_specific_error(error, before.err()))?;
-    match verify().await? {
-        Verification::Accepted => Ok(()),
-        Verification::Refused => Err(DatabaseError::new(
+    if let Err(error) = passwords.set_password(connection, statements, username, password).await {
+        // Callers take a refused login to mean that the new password is not in place.
+        let doubt = before.err().filter(|doubt| is_own || doubt.fault.is_unavailability());
+        return Err(doubt.filter(|_| error.fault == RotationFault::LoginRefused).unwrap_or(error));
+    }
+    // The vault can always test its own account. Other people's SQL can succeed without changing anything.
+    let is_built_in = statements.is_empty() && connection.target.kind != TargetKind::PgReplica;
+    match verify().await {
+        Ok(Verification::Accepted) => Ok(Evidence::Undisputed),
+        Err(error) if is_own => Err(error),
+        Err(_) if statements.is_empty() || statements.mentions_password() => Ok(Evidence::Undisputed),
+        Ok(Verification::Refused) if is_built_in && !is_own => Ok(Evidence::LoginRejected),
+        _ => Err(DatabaseError::new(
             RotationFault::NotProven,
             "login failed immediately after the password change",
         )),
     }
 }
 
-/// Runs [`apply_pending`] for an account of the database secrets engine, which may be the connection's own.
-pub async fn rotate_account(
-    accounts: &dyn Accounts,
+/// Whether a first attempt that failed with `error` certainly left the password as it was.
+pub async fn is_unchanged(
+    passwords: &dyn Passwords,
     connection: &Connection,
     statements: &Statements,
     username: &DatabaseIdentifier,
     password: &Plaintext,
-    is_retry: bool,
-) -> Result<(), DatabaseError> {
-    let apply = async { accounts.set_password(connection, statements, username, password).await };
-    apply_pending(is_retry, apply, || accounts.verify_password(connection, username, password)).await
-}
-
-/// If the login was refused, prefers the earlier probe's error: the new password may already be in place.
-fn most_specific_error(error: DatabaseError, before: Option<DatabaseError>) -> DatabaseError {
-    match before {
-        Some(unverified) if error.fault == RotationFault::LoginRefused => unverified,
-        _ => error,
+    error: &DatabaseError,
+) -> bool {
+    if error.fault.is_unavailability() || error.fault == RotationFault::NotProven {
+        return false;
     }
+    // In MySQL, a rejected statement may have followed one that changed the password.
+    let is_atomic = connection.dialect() == Dialect::Postgres
+        || (statements.is_empty() && error.fault == RotationFault::NotPermitted);
+    (is_atomic && !connection.logs_in_as(username))
+        || passwords.verify_password(connection, username, password).await == Ok(Verification::Refused)
 }

@@ -50,8 +50,6 @@ const BOUNDARIES: &[Boundary] = &[
                 || path.contains("AwsProvider")
                 || path.contains("Pkcs11Provider")
                 || path.contains("TransitProvider")
-                || path.contains("PostgresTarget")
-                || path.contains("DatabaseTargets")
                 || path.contains("DatabaseServers")
         },
         allowed_in: &[

@@ -38,6 +38,7 @@ impl Secrets {
         self.replica.check_state(|view| check_name_available(view, name)).await?;
         let payload =
             new.payload.complete(new.kind, || self.sealing.generate_with(new.generator.as_ref()))?;
+        self.check_new_accounts(new.target.as_ref(), &payload, audit).await?;
         let id = self.sealing.new_id();
         let aad = AssociatedData { secret_id: &id, name, version: VersionNumber::FIRST };
         let sealed = kms_timeout.of(self.sealing.seal(&self.replica.view(), &aad, &payload)).await?;
@@ -158,6 +159,7 @@ impl Secrets {
                 Some(payload) => Some(kms_timeout.of(self.seal_as(number, &view, &secret, payload)).await?),
                 None => None,
             };
+            self.check_changed_accounts(&secret, change, (number, sealed.as_ref()), audit).await?;
             let update =
                 UpdateSecret { author: self.author(audit)?, ..update_command(&secret, change, sealed) };
             let command = match adopts {

@@ -237,8 +237,10 @@ fn check_login(target: &Target, payload: &NewSecretValue) -> Result<(), AppError
         TargetRoles::Username => {
             DatabaseIdentifier::check(name).map_err(|error| AppError::Invalid(format!("username {error}")))
         }
-        TargetRoles::Alternating(first, second)
-            if [first, second].map(|role| role.as_str()).contains(&name) =>
+        TargetRoles::Alternating(..)
+            if super::rotated_accounts(target, None)
+                .iter()
+                .any(|account| account.username.as_str() == name) =>
         {
             Ok(())
         }

@@ -1,5 +1,6 @@
 //! Rotating automatic secrets.
 
+mod accounts;
 mod attempt;
 mod login_test;
 mod target;
@@ -15,6 +16,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::SecretPayload;
 use tokio::time::Instant;
 
+pub(crate) use accounts::{rotated_accounts, stored_username};
 pub use attempt::{AttemptError, FailedAttempt, RotationDependencies};
 pub use login_test::{LoginTest, TargetTester, authorize_target};
 

@@ -19,7 +19,8 @@ use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_kms::KmsError;
-use hyperion_vault_sql::{CredentialTarget, DatabaseError, Login, Verification};
+use hyperion_vault_sql::accounts::{Connection, Inspection, Passwords, Statements};
+use hyperion_vault_sql::{DatabaseError, Verification};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
@@ -64,16 +65,21 @@ impl Database {
 }
 
 #[async_trait]
-impl CredentialTarget for Database {
-    async fn apply(
+impl Passwords for Database {
+    async fn inspect(&self, _: &Connection, role: &DatabaseIdentifier) -> Result<Inspection, DatabaseError> {
+        Ok(Inspection { exists: Some(self.password(role.as_str()).is_some()), ..Inspection::default() })
+    }
+
+    async fn set_password(
         &self,
-        _: &Target,
-        login: &Login,
+        connection: &Connection,
+        _: &Statements,
         role: &DatabaseIdentifier,
         new_password: &Plaintext,
     ) -> Result<(), DatabaseError> {
         yield_now().await;
         self.check_fault()?;
+        let login = connection.login();
         if self.password(login.username.as_str()) != Some(text(&login.password)) {
             return Err(DatabaseError { fault: RotationFault::LoginRefused, detail: "28P01".to_owned() });
         }
@@ -91,7 +97,7 @@ impl CredentialTarget for Database {
 
     async fn verify_password(
         &self,
-        _: &Target,
+        _: &Connection,
         role: &DatabaseIdentifier,
         password: &Plaintext,
     ) -> Result<Verification, DatabaseError> {

@@ -7,15 +7,15 @@ mod static_role;
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
-use hyperion_vault_admin::{Body, Database, DatabaseRecord};
+use hyperion_vault_admin::{Body, Database, DatabaseRecord, SetupCheck};
 
 use super::assignments::Assignments;
 use super::path::Output;
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, details, report_name, say};
 use crate::input::read_text;
-use crate::output::{Format, TERMINAL_REFUSAL};
+use crate::output::{self, Format, TERMINAL_REFUSAL, printable};
 use crate::remote::Remote;
 
 const SQL_FILE_BYTES_MAX: u64 = 256 * 1024;
@@ -96,11 +96,13 @@ pub(super) fn run(args: &DatabaseArgs) -> anyhow::Result<()> {
 }
 
 async fn credentials(database: &Database<'_>, args: &Credentials) -> anyhow::Result<()> {
-    let is_guarded = args.is_static && io::stdout().is_terminal() && !args.reveal;
+    let is_static =
+        args.is_static || args.role.rsplit('/').nth(1).is_some_and(|folder| folder.starts_with("static-"));
+    let is_guarded = is_static && io::stdout().is_terminal() && !args.reveal;
     if is_guarded && args.output.format.json {
         bail!(TERMINAL_REFUSAL);
     }
-    let response = database.credentials(&args.role, args.is_static).await?;
+    let response = database.credentials(&args.role, is_static).await?;
     let printed = args.output.print(&response, |name| is_guarded && name.contains("password"));
     match response.lease() {
         Some(lease) => printed.with_context(|| format!("lease {} was issued", lease.id)),
@@ -143,6 +145,19 @@ async fn delete(
     record.confirmation.require(&format!("The {noun} {name} will be deleted. {consequence}"), name)?;
     database.delete(kind, name).await?;
     say(&format!("deleted {noun} {name}"))
+}
+
+/// Prints the steps of a check, and fails if one did.
+fn report_check(format: &Format, check: &SetupCheck) -> anyhow::Result<()> {
+    output::print(format, check, |check| {
+        let lines = check.steps.iter().map(|step| {
+            let separator = if step.remark.is_empty() { "" } else { ": " };
+            printable(&format!("{:<8}  {}{separator}{}", step.outcome, step.action, step.remark))
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    })?;
+    ensure!(check.passed, "the check found a problem");
+    Ok(())
 }
 
 /// Resolves an option that takes `SQL` or `@FILE`.

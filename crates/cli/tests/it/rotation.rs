@@ -194,7 +194,7 @@ async fn password_survives_crash_at_any_step() {
     let server = server();
     let mut vault = Vault::start(&[]);
     vault.expect(Method::POST, "/v1/secrets", secret(&server, 86_400), 201).await;
-    for (version, step) in [(2, "prepared"), (3, "begun"), (4, "applied"), (5, "proved"), (6, "promoted")] {
+    for (version, step) in [(2, "prepared"), (3, "begun"), (4, "applied"), (5, "promoted")] {
         vault.kill();
         vault.set(PAUSE, step);
         vault.resume();

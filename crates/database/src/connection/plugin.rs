@@ -7,13 +7,12 @@ pub(crate) struct Plugin {
     name: &'static str,
     pub(crate) dialect: Dialect,
     pub(crate) default_template: &'static str,
-    pub(crate) username_bytes_max: usize,
 }
 
 /// The variants of the MySQL plugin differ only in their shorter default usernames.
 const fn mysql_variant(name: &'static str) -> Plugin {
     let default_template = r#"{{ printf "v-%s-%s" (.RoleName | truncate 4) (random 20) | truncate 16 }}"#;
-    Plugin { name, dialect: Dialect::MySql, default_template, username_bytes_max: 32 }
+    Plugin { name, dialect: Dialect::MySql, default_template }
 }
 
 static PLUGINS: [Plugin; 5] = [
@@ -21,7 +20,6 @@ static PLUGINS: [Plugin; 5] = [
         name: "postgresql-database-plugin",
         dialect: Dialect::Postgres,
         default_template: r#"{{ printf "v-%s-%s-%s-%s" (.DisplayName | truncate 8) (.RoleName | truncate 8) (random 20) (unix_time) | truncate 63 }}"#,
-        username_bytes_max: 63,
     },
     Plugin {
         default_template: r#"{{ printf "v-%s-%s-%s-%s" (.DisplayName | truncate 10) (.RoleName | truncate 10) (random 20) (unix_time) | truncate 32 }}"#,

@@ -2,12 +2,11 @@
 
 use hyperion_vault_engine::{EngineError, Response, Transaction};
 
-use super::{Config, load, neighbors};
-use crate::Context;
+use super::{Config, load, own_account, verify};
 use crate::input::parse_statements;
-use crate::logins::failed;
 use crate::rotation::{self, Account};
 use crate::store::Stored;
+use crate::{Context, account_uses};
 
 pub(crate) async fn rotate(context: Context<'_>, name: &str) -> Result<Response, EngineError> {
     let config = load(context.host, name)?;
@@ -17,17 +16,15 @@ pub(crate) async fn rotate(context: Context<'_>, name: &str) -> Result<Response,
             "unable to rotate root credentials: connection_url contains the password; use {{password}} and the password field",
         ));
     }
-    let username = logins.current.login().username.as_str();
-    let neighbors = neighbors(context.host, name, &logins.current)?;
-    if let Some(neighbor) = neighbors.iter().find(|neighbor| neighbor.username == username) {
+    let (account, own) = (own_account(&logins.current), account_uses::by_connection(name));
+    if let Some(other) = account_uses::others(context.host, &account, &own).await?.first() {
         return Err(EngineError::Invalid(format!(
-            "unable to rotate root credentials: connection {:?} uses the same account and would lose access; give each connection its own account",
-            neighbor.config.name
+            "unable to rotate root credentials: {} uses the same account and would lose access; give each connection its own account",
+            other.item
         )));
     }
     // Without this check, a request during an outage would change the password at some later time.
-    let verified = logins.call(|login| context.accounts.verify_connection(login)).await;
-    verified.map_err(|error| failed("connect", &error))?;
+    verify(context, &logins).await?;
     attempt(context, config).await?;
     Ok(Response::empty())
 }
@@ -46,6 +43,7 @@ async fn attempt(context: Context<'_>, mut config: Stored<Config>) -> Result<(),
     let account = Account {
         username: logins.current.login().username.clone(),
         statements: parse_statements(logins.dialect(), "root_rotation_statements", statements)?,
+        password_policy: config.value.password_policy.clone(),
         logins,
     };
     rotation::rotate(context, &mut config, &account, Transaction::default()).await

@@ -5,20 +5,19 @@ use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Response, Transaction};
 use hyperion_vault_sql::accounts::Connection;
 
-use super::{CONNECTIONS_MAX, Config, Details, neighbors};
-use crate::input::{self, PASSWORD_ADVICE, update};
+use super::{CONNECTIONS_MAX, Config, Details, on_server, own_account};
+use crate::input::{self, update};
 use crate::secret_text::SecretText;
 use crate::static_role::claims;
 use crate::store::{CONNECTIONS, Stored};
-use crate::{Context, username};
+use crate::{Context, account_uses, username};
 
 const ALLOWED_ROLES_MAX: usize = 1_000;
 
 const CERTIFICATE_ADVICE: &str = "log in with a password instead of a client certificate";
 const CLOUD_ADVICE: &str = "log in with a password instead of a cloud identity";
 const SCHEDULE_ADVICE: &str = "call rotate-root to rotate the connection's password";
-const UNSUPPORTED: [(&str, &str); 14] = [
-    ("password_policy", PASSWORD_ADVICE),
+const UNSUPPORTED: [(&str, &str); 13] = [
     ("plugin_version", "plugins are built in"),
     ("tls_certificate", CERTIFICATE_ADVICE),
     ("tls_certificate_key", CERTIFICATE_ADVICE),
@@ -47,7 +46,7 @@ pub(crate) async fn write(
     let (mut config, before) = load_or_create(host, name)?;
     config.value.apply(fields, host.now())?;
     let after = config.value.validate(host)?;
-    let mut transaction = claims::require_unchanged(host, name)?;
+    let mut transaction = claims::require_unchanged(host, name, Transaction::default())?;
     if let Some(before) = &before {
         transaction = check_server(host, name, (before, &after), is_same_server, transaction)?;
         if before.login().username != after.login().username || after.has_literal_password() {
@@ -57,17 +56,20 @@ pub(crate) async fn write(
     }
     check_accounts(host, name, &after)?;
     if must_verify {
-        let logins = config.value.logins()?;
-        let verified = logins.call(|login| context.accounts.verify_connection(login)).await;
+        let (accounts, logins) = (context.accounts()?, config.value.logins()?);
+        let verified = logins.call(|login| accounts.verify_connection(login)).await;
         verified
             .map_err(|error| EngineError::Invalid(format!("error verifying connection: {}", error.detail)))?;
     }
     config.save(host, transaction).await?;
+    let warnings =
+        account_uses::warnings(host, &own_account(&after), &account_uses::by_connection(name)).await;
+    let response = Response { warnings, ..Response::empty() };
     Ok(match after.has_literal_password() {
-        true => Response::empty().with_warning(
+true => response.with_warning(
             "Password found in connection_url, use a templated url to enable root rotation and prevent read access to password information.",
         ),
-        false => Response::empty(),
+        false => response,
     })
 }
 
@@ -125,11 +127,13 @@ fn check_server(
 
 /// Keeps the account of a connection apart from the accounts of static roles on the same server.
 fn check_accounts(host: &dyn Host, name: &str, server: &Connection) -> Result<(), EngineError> {
-    let (username, neighbors) = (server.login().username.as_str(), neighbors(host, name, server)?);
-    let others = neighbors.iter().map(|neighbor| (neighbor.config.name.as_str(), username));
-    let own = neighbors.iter().map(|neighbor| (name, neighbor.username.as_str()));
-    for (connection, username) in others.chain(own).chain([(name, username)]) {
-        if let Some(role) = claims::owner(host, connection, username)? {
+    let mut neighbors = on_server(host, &own_account(server))?;
+    neighbors.retain(|(config, _)| config.name != name);
+    let others = neighbors.iter().map(|(config, other)| ((config.name.as_str(), other), server));
+    let own = neighbors.iter().map(|(_, other)| other).chain([server]).map(|user| ((name, server), user));
+    for (connection, user) in others.chain(own) {
+        if let Some(role) = claims::owners(host, connection, &own_account(user))?.first() {
+            let username = user.login().username.as_str();
             return Err(EngineError::Invalid(format!(
                 "a connection cannot use the account {username:?}, because static role {role:?} rotates its password"
             )));
@@ -142,6 +146,7 @@ impl Config {
     /// Applies the fields that are present and keeps the other settings.
     fn apply(&mut self, fields: &Fields<'_>, now: Timestamp) -> Result<(), EngineError> {
         update(&mut self.plugin_name, fields.text("plugin_name")?);
+        update(&mut self.password_policy, fields.text("password_policy")?);
         update(&mut self.allowed_roles, fields.strings("allowed_roles")?);
         update(&mut self.root_rotation_statements, input::statements(fields, "root_rotation_statements")?);
         if let Some(url) = fields.text("connection_url")?.map(SecretText::from) {
@@ -152,7 +157,7 @@ impl Config {
             }
         }
         if let Some(password) = fields.text("password")?.filter(|password| !password.is_empty()) {
-            self.credential.set_password(SecretText::from(password), now);
+            self.credential.supply_password(SecretText::from(password), now);
             self.credential.forget_earlier_passwords();
         }
         self.details.apply(fields)
@@ -170,6 +175,7 @@ impl Config {
         }
         input::parse_statements(plugin.dialect, "root_rotation_statements", &self.root_rotation_statements)?;
         username::generate(host, self, "role", "token")?;
+        SecretText::generate_password(host, &self.password_policy)?;
         self.current()
     }
 }

@@ -3,8 +3,11 @@
 //! The row `{connection}/{username}` names the role. Each new claim also rewrites the row `{connection}`, so a change to
 //! the connection fails if a role was created concurrently.
 
-use hyperion_vault_engine::{EngineError, Host, Revision, Transaction};
+use hyperion_vault_core::target::DatabaseAccount;
+use hyperion_vault_engine::{EngineError, Host, PAGE_ROWS_MAX, Revision, Transaction};
+use hyperion_vault_sql::accounts::Connection;
 
+use crate::input::parse_username;
 use crate::store::CLAIMS;
 
 fn key(connection: &str, username: &str) -> String {
@@ -24,15 +27,35 @@ pub(crate) fn owner(
     host.get(&CLAIMS, &key(connection, username))?.map(|row| row.decode()).transpose()
 }
 
+/// Returns the roles of a connection that manage `account`, also for just one MySQL client host.
+pub(crate) fn owners(
+    host: &dyn Host,
+    (connection, server): (&str, &Connection),
+    account: &DatabaseAccount,
+) -> Result<Vec<String>, EngineError> {
+    let (username, mut roles) = (account.username.as_str(), Vec::new());
+    let keys = host.list(&CLAIMS, &key(connection, &format!("'{username}'@'")), None, PAGE_ROWS_MAX)?;
+    for name in keys.iter().filter_map(|key| key.get(connection.len() + 1..)).chain([username]) {
+        if server.account(&parse_username(name)?).overlaps(account) {
+            roles.extend(owner(host, connection, name)?);
+        }
+    }
+    Ok(roles)
+}
+
 /// Returns one of the roles of a connection.
 pub(crate) fn first_role(host: &dyn Host, connection: &str) -> Result<Option<String>, EngineError> {
     let Some(first) = host.list(&CLAIMS, &key(connection, ""), None, 1)?.pop() else { return Ok(None) };
     host.get(&CLAIMS, &first)?.map(|row| row.decode()).transpose()
 }
 
-/// Returns a transaction that fails if the connection gains a role.
-pub(crate) fn require_unchanged(host: &dyn Host, connection: &str) -> Result<Transaction, EngineError> {
-    Ok(Transaction::default().require(&CLAIMS, connection, revision(host, connection)?))
+/// Makes `transaction` fail if the connection gains a role.
+pub(crate) fn require_unchanged(
+    host: &dyn Host,
+    connection: &str,
+    transaction: Transaction,
+) -> Result<Transaction, EngineError> {
+    Ok(transaction.require(&CLAIMS, connection, revision(host, connection)?))
 }
 
 /// Like [`require_unchanged`], for a connection that is being deleted.
@@ -41,10 +64,6 @@ pub(crate) fn forget_connection(host: &dyn Host, connection: &str) -> Result<Tra
         Some(revision) => Transaction::default().delete(&CLAIMS, connection, revision),
         None => Transaction::default().require(&CLAIMS, connection, None),
     })
-}
-
-pub(super) fn require_unclaimed(transaction: Transaction, connection: &str, username: &str) -> Transaction {
-    transaction.require(&CLAIMS, &key(connection, username), None)
 }
 
 pub(super) fn claim(

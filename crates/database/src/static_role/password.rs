@@ -6,39 +6,41 @@ use serde::Serialize;
 
 use super::{StaticRole, Summary, claims};
 use crate::Context;
+use crate::account_uses::{self, by_connection, by_static_role, refusal};
 use crate::connection::{self, Config};
 use crate::input::{parse_statements, parse_username};
-use crate::rotation::{self, Account};
+use crate::rotation::{self, Account, Credential};
 use crate::secret_text::SecretText;
 use crate::store::{Record, Stored};
 
 /// Limits how often a read starts over because the role has changed.
 const READ_ATTEMPTS_MAX: usize = 5;
 
-pub(super) fn used_by_connection(connection: &str) -> EngineError {
-    EngineError::Invalid(format!(
-        "a static role cannot manage the account of connection {connection:?}; use rotate-root for that"
-    ))
-}
-
-pub(super) fn used_by_role(role: &str) -> EngineError {
-    EngineError::Invalid(format!("static role {role:?} already manages this account"))
+/// Returns a warning for each other stored item that uses the role's account.
+pub(super) async fn conflicts(
+    host: &dyn Host,
+    name: &str,
+    role: &StaticRole,
+) -> Result<Vec<String>, EngineError> {
+    let Some(config) = Stored::<Config>::load(host, &role.db_name)? else { return Ok(Vec::new()) };
+    let account = config.value.current()?.account(&parse_username(&role.username)?);
+    Ok(account_uses::warnings(host, &account, &by_static_role(name)).await)
 }
 
 pub(super) fn account(config: &Config, role: &StaticRole) -> Result<Account, EngineError> {
     let (logins, username) = (config.logins()?, parse_username(&role.username)?);
-    if logins.current.login().username == username {
-        return Err(used_by_connection(&role.db_name));
+    if logins.current.logs_in_as(&username) {
+        return Err(refusal(&by_connection(&role.db_name)));
     }
     let statements = parse_statements(logins.dialect(), "rotation_statements", &role.rotation_statements)?;
-    Ok(Account { logins, username, statements })
+    Ok(Account { logins, username, statements, password_policy: config.password_policy.clone() })
 }
 
 /// Returns the account of an existing role. A restore can bring back a role whose account now belongs to another.
 fn claimed_account(host: &dyn Host, role: &Stored<StaticRole>) -> Result<Account, EngineError> {
     let config = connection::load_for_role(host, &role.value.db_name, &role.name)?;
     match claims::owner(host, &role.value.db_name, &role.value.username)? {
-        Some(owner) if owner != role.name => Err(used_by_role(&owner)),
+        Some(owner) if owner != role.name => Err(refusal(&by_static_role(&owner))),
         _ => account(&config.value, &role.value),
     }
 }
@@ -48,14 +50,19 @@ fn load(host: &dyn Host, name: &str) -> Result<Stored<StaticRole>, EngineError> 
 }
 
 pub(crate) async fn rotate(context: Context<'_>, name: &str) -> Result<Response, EngineError> {
-    attempt(context, load(context.host, name)?).await?;
-    Ok(Response::empty())
+    let role = load(context.host, name)?;
+    let warnings = conflicts(context.host, name, &role.value).await?;
+    attempt(context, role).await?;
+    Ok(Response { warnings, ..Response::empty() })
 }
 
 pub(crate) async fn handle_deadline(context: Context<'_>, name: &str) -> Result<(), EngineError> {
     let host = context.host;
     let Some(mut role) = rotation::load_due::<StaticRole>(host, name).await? else { return Ok(()) };
     if role.value.credential.password.is_none() || role.value.timing.is_in_window(host.now()) {
+        for warning in conflicts(host, name, &role.value).await? {
+            tracing::warn!(role = name, "{warning}");
+        }
         return attempt(context, role).await;
     }
     role.value.reschedule(host.now());
@@ -86,9 +93,12 @@ pub(crate) async fn read(context: Context<'_>, name: &str) -> Result<Response, E
             break;
         }
     }
-    Err(EngineError::External(format!(
+    let rejected = format!(
         "the database rejects the stored password of static role {name:?}; call rotate-role/{name} to set a new one"
-    )))
+    );
+    Err(EngineError::External(
+        [vec![rejected], conflicts(context.host, name, &role.value).await?].concat().join("; "),
+    ))
 }
 
 /// Catches up with the leader, and returns whether the role has changed.
@@ -100,9 +110,10 @@ async fn reload(host: &dyn Host, role: &mut Stored<StaticRole>) -> Result<bool, 
 
 /// Returns whether a delayed statement has restored an earlier password. If so, the leader repeats the rotation.
 async fn reopen_undone_rotation(
-    Context { host, accounts }: Context<'_>,
+    context: Context<'_>,
     role: &mut Stored<StaticRole>,
 ) -> Result<bool, EngineError> {
+    let (host, accounts) = (context.host, context.accounts()?);
     let Account { logins, username, .. } = claimed_account(host, role)?;
     let earlier: Vec<SecretText> = role.value.credential.earlier_passwords().cloned().collect();
     for password in earlier {
@@ -135,26 +146,55 @@ async fn verified_response(
         #[serde(flatten)]
         summary: Summary<'a>,
     }
-    let Account { logins, username, .. } = claimed_account(context.host, role)?;
+    let account = claimed_account(context.host, role)?;
     let (role, credential) = (&role.value, &role.value.credential);
+    let Some((password, warning)) = working_password(context, &account, credential).await else {
+        return Ok(None);
+    };
+    let next_change = credential.pending.as_ref().map_or(role.due_at, |pending| pending.retry_at);
+    let ttl = next_change.ms_since(context.host.now()) / 1_000;
+    let username = account.logins.current.account(&account.username).username;
+    let summary = Summary { username: username.as_str(), ..role.summary() };
+    Ok(Some(Response {
+        warnings: Vec::from_iter(warning),
+        ..Response::json(&Credentials { password, ttl, summary })?
+    }))
+}
+
+/// Returns the password that passes a test, or else the first that cannot be tested, with any warning.
+async fn working_password<'a>(
+    context: Context<'_>,
+    Account { logins, username, .. }: &Account,
+    credential: &'a Credential,
+) -> Option<(&'a SecretText, Option<String>)> {
+    let unverified =
+        |cause: &str| Some(format!("this password could not be verified and may not work: {cause}"));
     let pending = credential.pending.as_ref().map(|pending| &pending.password);
+    let mut untested = None;
     for password in [credential.password.as_ref(), pending].into_iter().flatten() {
-        let plaintext = password.to_plaintext();
-        let warning = match context.accounts.verify_password(&logins.current, &username, &plaintext).await {
-            Ok(Verification::Refused) => continue,
-            Ok(Verification::Accepted) if pending.is_none() => None,
-            Ok(Verification::Accepted) => {
-                Some("a rotation has not finished, so this password may change soon".to_owned())
-            }
-            Err(error) => {
-                Some(format!("this password could not be verified and may not work: {}", error.detail))
-            }
+        let accounts = match context.accounts() {
+            Ok(accounts) => accounts,
+            Err(pause) => return Some((password, unverified(&pause.to_string()))),
         };
-        let next_change = credential.pending.as_ref().map_or(role.due_at, |pending| pending.retry_at);
-        let ttl = next_change.ms_since(context.host.now()) / 1_000;
-        let mut response = Response::json(&Credentials { password, ttl, summary: role.summary() })?;
-        response.warnings.extend(warning);
-        return Ok(Some(response));
+        let plaintext = password.to_plaintext();
+        let cause = match logins.call(|login| accounts.verify_password(login, username, &plaintext)).await {
+            Ok(Verification::Accepted) => {
+                return Some((
+                    password,
+                    pending
+                        .map(|_| "a rotation has not finished, so this password may change soon".to_owned()),
+                ));
+            }
+            Ok(Verification::Refused) if !credential.is_untestable => continue,
+            Ok(Verification::Refused) => {
+                "the database confirmed it, but rejects the vault's logins to this account".to_owned()
+            }
+            Err(error) if error.fault.is_unavailability() => {
+                return untested.or(Some((password, unverified(&error.detail))));
+            }
+            Err(error) => error.detail,
+        };
+        untested.get_or_insert((password, unverified(&cause)));
     }
-    Ok(None)
+    untested
 }

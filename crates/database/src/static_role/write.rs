@@ -6,14 +6,14 @@ use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Response, Transaction};
 
 use super::{StaticRole, Timing, claims, password};
-use crate::Context;
+use crate::calls::failed;
 use crate::connection::{self, Config};
 use crate::input::{self, update};
-use crate::logins::failed;
 use crate::role::require_unused_name;
 use crate::rotation::{self, Credential};
 use crate::schedule::Schedule;
 use crate::store::{ROLES, Record, Stored};
+use crate::{Context, account_uses};
 
 /// Vault's limits.
 const PERIOD_MIN: Seconds = Seconds::new(5);
@@ -38,10 +38,9 @@ pub(crate) async fn write(
     input::check_credential_type(fields)?;
     input::refuse_unsupported(fields, &UNSUPPORTED)?;
     match Stored::load(context.host, name)? {
-        Some(role) => change(context.host, role, fields).await?,
-        None => create(context, name, fields).await?,
+        Some(role) => change(context.host, role, fields).await.map(|()| Response::empty()),
+        None => create(context, name, fields).await,
     }
-    Ok(Response::empty())
 }
 
 /// The account keeps its current password.
@@ -57,8 +56,8 @@ async fn remove(host: &dyn Host, role: &Stored<StaticRole>) -> Result<(), Engine
     role.delete(host, claims::release(host, &role.value.db_name, &role.value.username, &role.name)?).await
 }
 
-async fn create(context: Context<'_>, name: &str, fields: &Fields<'_>) -> Result<(), EngineError> {
-    let host = context.host;
+async fn create(context: Context<'_>, name: &str, fields: &Fields<'_>) -> Result<Response, EngineError> {
+    let (host, accounts) = (context.host, context.accounts()?);
     let required = |field, message| {
         fields.text(field)?.filter(|text| !text.is_empty()).ok_or_else(|| EngineError::invalid(message))
     };
@@ -73,40 +72,46 @@ async fn create(context: Context<'_>, name: &str, fields: &Fields<'_>) -> Result
     let config = connection::load_for_role(host, &role.db_name, name)?;
     let account = password::account(&config.value, &role)?;
     // Without this check, a request during an outage would change the password at some later time.
-    let verified = account.logins.call(|login| context.accounts.verify_connection(login)).await;
-    verified.map_err(|error| failed("connect", &error))?;
+    let inspected = account.logins.call(|login| accounts.inspect(login, &account.username)).await;
+    let hosts = inspected.map_err(|error| failed("connect", &error))?.client_hosts;
     host.catch_up().await?;
 
-    let transaction = require_unused_name(host, &ROLES, name, claim(host, &config, &role.username, name)?)?;
+    let transaction =
+        require_unused_name(host, &ROLES, name, claim(host, &config, &role.username, name).await?)?;
     let mut role = Stored::new(name, role);
     let rotated = rotation::rotate(context, &mut role, &account, transaction).await;
     if rotated.is_err() && role.value.credential.password.is_none() && role.value.credential.pending.is_none()
     {
         remove(host, &role).await?;
     }
-    rotated
+    rotated?;
+    Ok(match hosts.len() > 1 && account.statements.is_empty() {
+ true => Response::empty().with_warning(format!("the password changes for each of the hosts {}; to choose one, create the role with the username 'name'@'host'", hosts.join(", "))),
+ false => Response::empty(),
+})
 }
 
-/// Returns a transaction that reserves the account, unless another role or connection for the same server uses it.
-fn claim(
+/// Returns a transaction that reserves the account, unless anything else in the vault uses it.
+async fn claim(
     host: &dyn Host,
     config: &Stored<Config>,
     username: &str,
     role: &str,
 ) -> Result<Transaction, EngineError> {
-    let neighbors = connection::neighbors(host, &config.name, &config.value.current()?)?;
-    if let Some(neighbor) = neighbors.iter().find(|neighbor| neighbor.username == username) {
-        return Err(password::used_by_connection(&neighbor.config.name));
+    let account = config.value.current()?.account(&input::parse_username(username)?);
+    if let Some(other) =
+        account_uses::others(host, &account, &account_uses::by_static_role(role)).await?.first()
+    {
+        return Err(account_uses::refusal(other));
     }
-    for connection in neighbors.iter().map(|neighbor| &neighbor.config.name).chain([&config.name]) {
-        if let Some(owner) = claims::owner(host, connection, username)? {
-            return Err(password::used_by_role(&owner));
-        }
+    let mut transaction = config.require(claims::claim(host, &config.name, username, role)?);
+    let neighbors = connection::on_server(host, &account)?;
+    for (other, _) in
+        neighbors.iter().filter(|(other, _)| other.name != config.name).take(GUARDED_NEIGHBORS_MAX)
+    {
+        transaction = claims::require_unchanged(host, &other.name, other.require(transaction))?;
     }
-    let transaction = config.require(claims::claim(host, &config.name, username, role)?);
-    Ok(neighbors.iter().take(GUARDED_NEIGHBORS_MAX).fold(transaction, |transaction, neighbor| {
-        claims::require_unclaimed(neighbor.config.require(transaction), &neighbor.config.name, username)
-    }))
+    Ok(transaction)
 }
 
 async fn change(

@@ -3,7 +3,7 @@
 
 use hyperion_vault_core::target::IdentifierError;
 
-use super::{Inputs, RANDOM_CHARS_MIN, functions};
+use super::{Inputs, functions};
 
 const TEMPLATE_BYTES_MAX: usize = 1_024;
 const NESTING_MAX: usize = 8;
@@ -22,12 +22,6 @@ pub(super) enum TemplateError {
     Arguments(String),
     #[error("a value exceeds {VALUE_BYTES_MAX} bytes")]
     ValueTooLong,
-    #[error("the username exceeds {0} bytes; use truncate")]
-    UsernameTooLong(usize),
-    #[error(
-        "the username must keep at least {RANDOM_CHARS_MIN} random characters, so that revocation cannot drop another account; use random or uuid"
-    )]
-    Predictable,
     #[error("the username {0}")]
     Username(#[from] IdentifierError),
 }

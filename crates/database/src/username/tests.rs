@@ -13,7 +13,7 @@ const INPUTS: Inputs<'static> = Inputs {
 
 fn username(plugin: &str, template: &str) -> Result<String, TemplateError> {
     let plugin = Plugin::named(&format!("{plugin}-database-plugin")).unwrap();
-    render(plugin, template, INPUTS).map(|username| username.as_str().to_owned())
+    render(plugin, template, INPUTS).map(|username| username.name.as_str().to_owned())
 }
 
 #[test]
@@ -49,19 +49,22 @@ fn evaluates_functions_and_pipes() {
 }
 
 #[test]
-fn requires_random_characters_to_survive() {
+fn is_unique_only_if_random_characters_survive() {
+    let plugin = Plugin::named("postgresql-database-plugin").unwrap();
+    let is_unique = |template| render(plugin, template, INPUTS).unwrap().is_unique;
     for template in [
         "app",
         "{{.RoleName}}-{{unix_time}}",
         "{{random 7}}",
         r#"{{printf "%s%s" .RoleName (random 20) | truncate 20}}"#,
     ] {
-        assert_eq!(username("postgresql", template), Err(TemplateError::Predictable), "{template}");
+        assert!(!is_unique(template), "{template}");
     }
     for template in
         ["{{random 8 | lowercase}}", "{{uuid | truncate 8}}", "{{random 20 | sha256 | truncate 8}}"]
     {
         assert_eq!(username("postgresql", template).unwrap().len(), 8, "{template}");
+        assert!(is_unique(template), "{template}");
     }
 }
 
@@ -80,7 +83,7 @@ fn errors_name_the_cause() {
         (r#"{{printf "%s%s" uuid}}"#, "wrong arguments for printf"),
         (r#"{{timestamp "Monday"}}"#, "wrong arguments for timestamp"),
         ("{{random 1000 | base64}}", "a value exceeds"),
-        ("{{random 33}}", "exceeds 32 bytes"),
+        ("{{random 64}}", "at most 63 bytes"),
         ("{{random 20}}\n", "control characters"),
         (&nested, "nested"),
     ] {

@@ -55,11 +55,11 @@ async fn refuses_invalid_and_unsupported_settings() {
         (json!({"plugin_name": "mongodb-database-plugin"}), "unsupported plugin"),
         (json!({"connection_url": ""}), "connection_url cannot be empty"),
         (json!({"password": ""}), "a password is required"),
-        (json!({"password_policy": "strong"}), "password_policy is not supported"),
+        (json!({"password_policy": "strong"}), "password policy \"strong\" does not exist"),
         (json!({"tls_certificate": "x"}), "tls_certificate is not supported"),
         (json!({"auth_type": "gcp_iam"}), "auth_type is not supported"),
         (json!({"password_authentication": "md5"}), "password_authentication must be"),
-        (json!({"username_template": "{{.RoleName}}"}), "random characters"),
+        (json!({"username_template": "{{.Role}}"}), "invalid username_template"),
     ] {
         fixture.expect_error(Write, "config/db", with(unverified(), &change), message).await;
     }

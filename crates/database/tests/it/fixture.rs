@@ -12,7 +12,9 @@ use hyperion_vault_engine::memory::MemoryHost;
 use hyperion_vault_engine::{EngineError, Response, Verb};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server;
-use hyperion_vault_sql::accounts::{Accounts, Connection, DatabaseServers, Statements};
+use hyperion_vault_sql::accounts::{
+    Accounts, Connection, DatabaseServers, Inspection, OpenSession, Passwords, Statements,
+};
 use hyperion_vault_sql::{DatabaseError, Verification};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -171,10 +173,10 @@ struct FaultyServers {
     login_gates: Mutex<Vec<Option<Arc<Barrier>>>>,
 }
 
-type Changed = Result<(), DatabaseError>;
+type Changed<T = ()> = Result<T, DatabaseError>;
 
 impl FaultyServers {
-    async fn change(&self, change: impl Future<Output = Changed>) -> Changed {
+    async fn change<T>(&self, change: impl Future<Output = Changed<T>>) -> Changed<T> {
         let fault = *self.fault.lock();
         let Some(fault) = fault else { return change.await };
         if fault != Fault::CrashBefore {
@@ -191,32 +193,7 @@ impl FaultyServers {
 }
 
 #[async_trait]
-impl Accounts for FaultyServers {
-    async fn verify_connection(&self, server: &Connection) -> Changed {
-        self.real.verify_connection(server).await
-    }
-
-    async fn create(
-        &self,
-        server: &Connection,
-        sql: &Statements,
-        name: &DatabaseIdentifier,
-        password: &Plaintext,
-        expires_at: Timestamp,
-    ) -> Changed {
-        self.change(self.real.create(server, sql, name, password, expires_at)).await
-    }
-
-    async fn extend(
-        &self,
-        server: &Connection,
-        sql: &Statements,
-        name: &DatabaseIdentifier,
-        to: Timestamp,
-    ) -> Changed {
-        self.real.extend(server, sql, name, to).await
-    }
-
+impl Passwords for FaultyServers {
     async fn set_password(
         &self,
         server: &Connection,
@@ -241,7 +218,48 @@ impl Accounts for FaultyServers {
         self.real.verify_password(server, name, password).await
     }
 
-    async fn revoke(&self, server: &Connection, sql: &Statements, name: &DatabaseIdentifier) -> Changed {
+    async fn inspect(&self, server: &Connection, name: &DatabaseIdentifier) -> Changed<Inspection> {
+        self.real.inspect(server, name).await
+    }
+}
+
+#[async_trait]
+impl Accounts for FaultyServers {
+    async fn verify_connection(&self, server: &Connection) -> Changed {
+        self.real.verify_connection(server).await
+    }
+
+    async fn create(
+        &self,
+        server: &Connection,
+        sql: &Statements,
+        name: &DatabaseIdentifier,
+        password: &Plaintext,
+        expires_at: Timestamp,
+    ) -> Changed<Vec<String>> {
+        self.change(self.real.create(server, sql, name, password, expires_at)).await
+    }
+
+    async fn extend(
+        &self,
+        server: &Connection,
+        sql: &Statements,
+        name: &DatabaseIdentifier,
+        to: Timestamp,
+    ) -> Changed {
+        self.real.extend(server, sql, name, to).await
+    }
+
+    async fn open_session(&self, server: &Connection) -> Changed<Box<dyn OpenSession>> {
+        self.real.open_session(server).await
+    }
+
+    async fn revoke(
+        &self,
+        server: &Connection,
+        sql: &Statements,
+        name: &DatabaseIdentifier,
+    ) -> Changed<Vec<String>> {
         self.real.revoke(server, sql, name).await
     }
 }

@@ -8,5 +8,6 @@ extern crate hyperion_vault_harness as tokio;
 mod connections;
 mod dynamic_roles;
 mod fixture;
+mod production;
 mod recovery;
 mod static_roles;

@@ -52,6 +52,7 @@ impl Database {
             15..22 => _ = client.send(&post("root rotate", "database/rotate-root/main")).await,
             22..40 => self.keep_lease(client).await,
             40..55 => lease_until_token_is_revoked(client).await,
+            55..60 => _ = client.send(&post("role check", "database/roles/short/check")).await,
             _ => renew_or_revoke_lease(client).await,
         }
     }

@@ -10,7 +10,9 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_sql::accounts::{Accounts, CALL_SECONDS_MAX, Connection, Statements};
+use hyperion_vault_sql::accounts::{
+    Accounts, CALL_SECONDS_MAX, Connection, Inspection, OpenSession, Passwords, Statements,
+};
 use hyperion_vault_sql::{DatabaseError, Verification};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -32,12 +34,12 @@ pub(crate) enum DatabaseFault {
 }
 
 /// The password of each account.
-type Passwords = BTreeMap<String, Vec<u8>>;
+type Catalog = BTreeMap<String, Vec<u8>>;
 
 pub(crate) struct DatabaseServer {
     /// Runs the statements, so that they outlive the node that sent them.
     process: Arc<Process>,
-    accounts: Arc<Mutex<Passwords>>,
+    accounts: Arc<Mutex<Catalog>>,
     running: Arc<AtomicUsize>,
     fault: Mutex<Option<(DatabaseFault, Instant)>>,
 }
@@ -86,7 +88,7 @@ impl DatabaseServer {
         &self,
         kind: &'static str,
         connection: &Connection,
-        statement: impl FnOnce(&mut Passwords) -> bool + Send + 'static,
+        statement: impl FnOnce(&mut Catalog) -> bool + Send + 'static,
     ) -> Result<(), DatabaseError> {
         let (fault, login, random) = (self.connect().await?, connection.login(), &self.process.world.random);
         if !self.has_password(&login.username, &login.password) {
@@ -122,35 +124,7 @@ impl DatabaseServer {
 }
 
 #[async_trait]
-impl Accounts for DatabaseServer {
-    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError> {
-        self.execute("connection verified", connection, |_| true).await
-    }
-
-    async fn create(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-        _: Timestamp,
-    ) -> Result<(), DatabaseError> {
-        let (name, password) = (username.as_str().to_owned(), password.expose().to_vec());
-        self.execute("account created", connection, |accounts| accounts.insert(name, password).is_none())
-            .await
-    }
-
-    async fn extend(
-        &self,
-        connection: &Connection,
-        _: &Statements,
-        username: &DatabaseIdentifier,
-        _: Timestamp,
-    ) -> Result<(), DatabaseError> {
-        let name = username.as_str().to_owned();
-        self.execute("account extended", connection, move |accounts| accounts.contains_key(&name)).await
-    }
-
+impl Passwords for DatabaseServer {
     async fn set_password(
         &self,
         connection: &Connection,
@@ -160,7 +134,7 @@ impl Accounts for DatabaseServer {
     ) -> Result<(), DatabaseError> {
         let (name, password) = (username.as_str().to_owned(), password.expose().to_vec());
         let change =
-            move |accounts: &mut Passwords| accounts.get_mut(&name).map(|old| *old = password).is_some();
+            move |accounts: &mut Catalog| accounts.get_mut(&name).map(|old| *old = password).is_some();
         self.execute("password set", connection, change).await
     }
 
@@ -174,21 +148,86 @@ impl Accounts for DatabaseServer {
         Ok(if self.has_password(username, password) { Verification::Accepted } else { Verification::Refused })
     }
 
+    async fn inspect(
+        &self,
+        connection: &Connection,
+        username: &DatabaseIdentifier,
+    ) -> Result<Inspection, DatabaseError> {
+        self.verify_connection(connection).await?;
+        Ok(Inspection {
+            exists: Some(self.accounts.lock().contains_key(username.as_str())),
+            ..Inspection::default()
+        })
+    }
+}
+
+#[async_trait]
+impl Accounts for DatabaseServer {
+    async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError> {
+        self.execute("connection verified", connection, |_| true).await
+    }
+
+    async fn create(
+        &self,
+        connection: &Connection,
+        _: &Statements,
+        username: &DatabaseIdentifier,
+        password: &Plaintext,
+        _: Timestamp,
+    ) -> Result<Vec<String>, DatabaseError> {
+        let (name, password) = (username.as_str().to_owned(), password.expose().to_vec());
+        self.execute("account created", connection, |accounts| accounts.insert(name, password).is_none())
+            .await
+            .map(|()| Vec::new())
+    }
+
+    async fn extend(
+        &self,
+        connection: &Connection,
+        _: &Statements,
+        username: &DatabaseIdentifier,
+        _: Timestamp,
+    ) -> Result<(), DatabaseError> {
+        let name = username.as_str().to_owned();
+        self.execute("account extended", connection, move |accounts| accounts.contains_key(&name)).await
+    }
+
+    async fn open_session(&self, connection: &Connection) -> Result<Box<dyn OpenSession>, DatabaseError> {
+        self.verify_connection(connection).await?;
+        Ok(Box::new(Session {
+            accounts: Arc::clone(&self.accounts),
+            username: connection.login().username.clone(),
+        }))
+    }
+
     async fn revoke(
         &self,
         connection: &Connection,
         _: &Statements,
         username: &DatabaseIdentifier,
-    ) -> Result<(), DatabaseError> {
+    ) -> Result<Vec<String>, DatabaseError> {
         let name = username.as_str().to_owned();
-        let drop_if_exists = move |accounts: &mut Passwords| {
+        let drop_if_exists = move |accounts: &mut Catalog| {
             accounts.remove(&name);
             true
         };
-        self.execute("account revoked", connection, drop_if_exists).await
+        self.execute("account revoked", connection, drop_if_exists).await.map(|()| Vec::new())
     }
 }
 
 fn error(fault: RotationFault) -> DatabaseError {
     DatabaseError { fault, detail: "simulated".to_owned() }
+}
+
+/// Ends when its account is revoked.
+struct Session {
+    accounts: Arc<Mutex<Catalog>>,
+    username: DatabaseIdentifier,
+}
+
+#[async_trait]
+impl OpenSession for Session {
+    async fn is_open(&mut self) -> bool {
+        self.accounts.lock().contains_key(self.username.as_str())
+    }
 }

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use hyperion_vault_core::limits::TARGET_HOSTS_MAX;
 use hyperion_vault_core::target::{
-    DatabaseHost, DatabaseIdentifier, HostError, IdentifierError, SslMode, Target, TargetKind, TargetRoles,
+    DatabaseAccount, DatabaseHost, DatabaseIdentifier, HostError, IdentifierError, SslMode, Target,
+    TargetKind, TargetRoles,
 };
 use hyperion_vault_crypto::Plaintext;
 use rustls::RootCertStore;
@@ -14,10 +15,13 @@ use zeroize::Zeroizing;
 
 use super::{mysql_dsn, postgres_dsn};
 use crate::Login;
+use crate::authorities::Authorities;
 
 const URL_BYTES_MAX: usize = 8_192;
 const USERNAME: &str = "{{username}}";
 const PASSWORD: &str = "{{password}}";
+/// The value of `sslrootcert` that selects the system's CA certificates.
+const SYSTEM_ROOTS: &str = "system";
 const REDACTED: &str = "*****";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,16 +72,27 @@ pub(super) struct UrlParts {
     pub(super) hosts: Vec<String>,
     pub(super) database: String,
     pub(super) ssl_mode: Option<SslMode>,
-    pub(super) search_path: Option<String>,
+    pub(super) root_certificate: Option<String>,
+    pub(super) postgres: PostgresSettings,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct PostgresSettings {
+    /// Applies to custom statements.
+    pub(crate) search_path: Option<String>,
+    /// Sent when logging in. Some providers route connections by it.
+    pub(crate) options: Option<String>,
+    pub(crate) requires_channel_binding: bool,
+    /// Whether the vault sets passwords only as SCRAM verifiers, so that testing one never needs MD5.
+    pub(crate) sets_only_scram: bool,
 }
 
 /// Validated connection settings.
 pub struct Connection {
     pub(crate) target: Target,
-    pub(crate) ca_certificates: Vec<CertificateDer<'static>>,
+    pub(crate) authorities: Authorities,
     pub(crate) tls_server_name: Option<String>,
-    /// PostgreSQL's `search_path` for custom statements.
-    pub(crate) search_path: Option<String>,
+    pub(crate) postgres: PostgresSettings,
     login: Login,
     has_literal_password: bool,
 }
@@ -99,21 +114,77 @@ impl Connection {
             (name, _) => name,
         };
         let target = Target {
+            sealed: None,
             kind,
             hosts: hosts(&parts.hosts, kind)?,
             database: identifier("database name", &database.replace(USERNAME, text.username))?,
             roles: TargetRoles::Username,
             login_secret: None,
-            ssl_mode: ssl_mode(dialect, parts.ssl_mode, text)?,
+            ssl_mode: ssl_mode(dialect, &parts, text)?,
         };
         Ok(Connection {
             target,
-            ca_certificates: ca_certificates(text.tls_ca)?,
+            authorities: match parts.root_certificate.as_deref() {
+                _ if !text.tls_ca.is_empty() => Authorities::Given(ca_certificates(text.tls_ca)?.into()),
+                None | Some(SYSTEM_ROOTS) => Authorities::System,
+                Some(path) => Authorities::File(path.into()),
+            },
             tls_server_name: server_name(dialect, text.tls_server_name)?,
             has_literal_password: is_literal(&parts.password),
-            search_path: parts.search_path,
+            postgres: parts.postgres,
             login,
         })
+    }
+
+    /// Returns the connection of a rotation target.
+    #[must_use]
+    pub fn of_target(target: &Target, login: Login) -> Connection {
+        Connection {
+            target: target.clone(),
+            authorities: Authorities::Node,
+            tls_server_name: None,
+            postgres: PostgresSettings {
+                sets_only_scram: target.kind == TargetKind::Postgres,
+                ..PostgresSettings::default()
+            },
+            login: Login {
+                username: DatabaseAccount::new(target.kind, &target.hosts, &login.username).username,
+                ..login
+            },
+            has_literal_password: false,
+        }
+    }
+
+    /// Returns the connection with which an application would use another account on this server.
+    #[must_use]
+    pub fn for_application(&self, login: Login) -> Connection {
+        let mut target = self.target.clone();
+        // The URL often names a database for administrators, such as `mysql`.
+        if let (TargetKind::MySql, Ok(none)) =
+            (target.kind, DatabaseIdentifier::parse(target.kind.default_database()))
+        {
+            target.database = none;
+        }
+        let options = self.postgres.options.as_deref().map(postgres_dsn::without_role);
+        Connection {
+            target,
+            authorities: self.authorities.clone(),
+            tls_server_name: self.tls_server_name.clone(),
+            postgres: PostgresSettings { options, ..self.postgres.clone() },
+            login,
+            has_literal_password: false,
+        }
+    }
+
+    /// Identifies the account `name` on this server.
+    #[must_use]
+    pub fn account(&self, name: &DatabaseIdentifier) -> DatabaseAccount {
+        DatabaseAccount::new(self.target.kind, self.hosts(), name)
+    }
+
+    #[must_use]
+    pub fn logs_in_as(&self, name: &DatabaseIdentifier) -> bool {
+        self.account(name).username == self.login.username
     }
 
     #[must_use]
@@ -193,20 +264,26 @@ fn hosts(texts: &[String], kind: TargetKind) -> Result<Vec<DatabaseHost>, Connec
 /// The defaults are those of Vault's drivers. CA certificates always turn verification on.
 fn ssl_mode(
     dialect: Dialect,
-    in_url: Option<SslMode>,
+    parts: &UrlParts,
     text: &ConnectionText<'_>,
 ) -> Result<SslMode, ConnectionError> {
-    let has_ca = !text.tls_ca.is_empty();
-    match (dialect, in_url) {
-        (_, Some(SslMode::Disable)) if has_ca => {
+    let uses_system = parts.root_certificate.as_deref() == Some(SYSTEM_ROOTS);
+    let has_ca = !text.tls_ca.is_empty() || parts.root_certificate.is_some();
+    match (dialect, parts.ssl_mode) {
+        (_, Some(SslMode::Disable)) if parts.postgres.requires_channel_binding => {
+            Err(ConnectionError::Tls("channel_binding=require needs TLS, but connection_url disables it"))
+        }
+        (_, Some(SslMode::Disable)) if !text.tls_ca.is_empty() => {
             Err(ConnectionError::Tls("tls_ca is set, but connection_url disables TLS"))
         }
         (Dialect::Postgres, _) if text.tls_skip_verify => {
             Err(ConnectionError::Tls("tls_skip_verify is only for MySQL; use sslmode=require"))
         }
-        (Dialect::Postgres, Some(SslMode::VerifyCa | SslMode::VerifyFull)) if !has_ca => {
-            Err(ConnectionError::Tls("sslmode verify-ca and verify-full require tls_ca"))
-        }
+        // Anyone can get a certificate from a public CA, so only its name means something.
+        (Dialect::Postgres, mode) if uses_system && mode != Some(SslMode::Disable) => Ok(SslMode::VerifyFull),
+        (Dialect::Postgres, Some(SslMode::VerifyCa)) if !has_ca => Err(ConnectionError::Tls(
+            "sslmode verify-ca requires tls_ca or sslrootcert; use verify-full for a public CA",
+        )),
         (Dialect::Postgres, None | Some(SslMode::Prefer | SslMode::Require)) if has_ca => {
             Ok(SslMode::VerifyCa)
         }

@@ -12,9 +12,9 @@ const MALFORMED: ConnectionError = ConnectionError::Malformed(
     "postgresql://{{username}}:{{password}}@host:port/database, or host=… user=… password=…",
 );
 const SUPPORTED: &str =
-    "host, port, user, password, dbname, sslmode and search_path (pass CA certificates in tls_ca)";
+    "host, port, user, password, dbname, sslmode, sslrootcert, channel_binding, options and search_path";
 /// Driver tuning that has no equivalent here. The vault sets its own timeouts and always looks for the primary.
-const IGNORED: [&str; 15] = [
+const IGNORED: [&str; 18] = [
     "application_name",
     "binary_parameters",
     "client_encoding",
@@ -25,11 +25,14 @@ const IGNORED: [&str; 15] = [
     "keepalives_count",
     "keepalives_idle",
     "keepalives_interval",
+    "pgbouncer",
     "prefer_simple_protocol",
+    "sslnegotiation",
     "statement_cache_capacity",
     "statement_cache_mode",
     "statement_timeout",
     "target_session_attrs",
+    "tcp_user_timeout",
 ];
 
 /// One setting. A later one replaces an earlier one with the same key.
@@ -51,9 +54,13 @@ pub(super) fn parse(url: &str) -> Result<UrlParts, ConnectionError> {
             "password" => parts.password = value,
             "dbname" | "database" => parts.database = value.to_string(),
             "sslmode" => parts.ssl_mode = Some(ssl_mode(&value)?),
-            "search_path" => parts.search_path = Some(value.to_string()),
+            "sslrootcert" => parts.root_certificate = Some(value.to_string()).filter(|path| !path.is_empty()),
+            "search_path" => parts.postgres.search_path = Some(value.to_string()),
+            "options" if value.contains('\0') => return Err(MALFORMED),
+            "options" => parts.postgres.options = Some(value.to_string()),
             // Channel binding is used whenever the server offers it.
-            "channel_binding" if *value != "require" => {}
+            "channel_binding" => parts.postgres.requires_channel_binding = *value == "require",
+            "gssencmode" if *value != "require" => {}
             key if IGNORED.contains(&key) => {}
             _ => return Err(ConnectionError::Parameter(SUPPORTED)),
         }
@@ -75,6 +82,15 @@ pub(super) fn password_ranges(url: &str) -> Result<Vec<Range<usize>>, Connection
         .filter(|setting| setting.key == "password")
         .map(|found| found.range)
         .collect())
+}
+
+/// Resets the role that `options` selects, of which only the connection's own account is a member.
+pub(super) fn without_role(options: &str) -> String {
+    let words = options.split(' ').map(|word| match word.split_once('=') {
+        Some((key @ ("role" | "-crole" | "--role"), _)) => format!("{key}=none"),
+        _ => word.to_owned(),
+    });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 fn ssl_mode(text: &str) -> Result<SslMode, ConnectionError> {

@@ -1,22 +1,26 @@
 //! The implementation of [`Accounts`] for real servers, with limits on time and concurrent connections.
 
 use std::collections::HashMap;
-use std::future::Future;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::BoxFuture;
+use futures::FutureExt;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::Plaintext;
-use tokio::sync::Semaphore;
+use rustls::pki_types::CertificateDer;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::Instrument;
 
-use super::{Accounts, CALL_SECONDS_MAX, Connection, Dialect, Statements};
+use super::{
+    Accounts, CALL_SECONDS_MAX, Connection, Dialect, Inspection, OpenSession, Passwords, Statements,
+};
+use crate::authorities::{self, CaFileError, Certificates};
 use crate::{DatabaseError, Verification, mysql, postgres};
 
 /// Concurrent calls per server and [`Queue`] on one node. A call has one connection per host, and a PostgreSQL
@@ -38,21 +42,55 @@ pub(crate) enum Change<'a> {
     Create { password: &'a str, expires_at: Timestamp },
     Extend { expires_at: Timestamp },
     SetPassword { password: &'a str },
-    Revoke,
+}
+
+/// How to reach a server during one call.
+#[derive(Clone, Copy)]
+pub(crate) struct Endpoint<'a> {
+    pub(crate) connection: &'a Connection,
+    pub(crate) ca_certificates: &'a [CertificateDer<'static>],
+    /// No statement may take effect after this.
+    pub(crate) deadline: Instant,
 }
 
 /// The arguments of one change.
 #[derive(Clone, Copy)]
 pub(crate) struct Call<'a> {
-    pub(crate) connection: &'a Connection,
+    pub(crate) endpoint: Endpoint<'a>,
     pub(crate) statements: &'a Statements,
     pub(crate) username: &'a DatabaseIdentifier,
-    /// No statement may take effect after this.
-    pub(crate) deadline: Instant,
 }
 
-/// Manages accounts in PostgreSQL, MySQL and MariaDB. A node needs exactly one, because it holds the connection limits.
+/// One of the limited number of calls that may run.
+struct Turn<'a> {
+    connection: &'a Connection,
+    ca_certificates: Certificates,
+    deadline: Instant,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Turn<'_> {
+    fn endpoint(&self) -> Endpoint<'_> {
+        Endpoint {
+            connection: self.connection,
+            ca_certificates: &self.ca_certificates,
+            deadline: self.deadline,
+        }
+    }
+
+    /// Runs the work of the connection's dialect until the deadline.
+    async fn run<T>(&self, postgres: Work<'_, T>, mysql: Work<'_, T>) -> Result<T, DatabaseError> {
+        let work = if self.connection.dialect() == Dialect::Postgres { postgres } else { mysql };
+        let result = timeout_at(self.deadline, work).instrument(tracing::debug_span!("database")).await;
+        result.unwrap_or_else(|_| Err(DatabaseError::timed_out(CALL_SECONDS_MAX)))
+    }
+}
+
+type Work<'a, T> = futures::future::BoxFuture<'a, Result<T, DatabaseError>>;
+
+/// Manages accounts in PostgreSQL, MySQL and MariaDB. Each instance has its own connection limits.
 pub struct DatabaseServers {
+    target_authorities: Option<Certificates>,
     entropy: Arc<dyn Entropy>,
     queues: Mutex<HashMap<QueueKey, Weak<Semaphore>>>,
 }
@@ -62,7 +100,12 @@ type QueueKey = (Vec<DatabaseHost>, Queue);
 impl DatabaseServers {
     #[must_use]
     pub fn new(entropy: Arc<dyn Entropy>) -> DatabaseServers {
-        DatabaseServers { entropy, queues: Mutex::default() }
+        DatabaseServers { target_authorities: None, entropy, queues: Mutex::default() }
+    }
+
+    /// Reads the CA certificates of rotation targets whose `sslmode` is `verify-ca` or `verify-full`.
+    pub fn with_target_ca_file(self, path: Option<&Path>) -> Result<DatabaseServers, CaFileError> {
+        Ok(DatabaseServers { target_authorities: path.map(authorities::read).transpose()?, ..self })
     }
 
     /// Keeps an entry only while a call uses it.
@@ -76,27 +119,25 @@ impl DatabaseServers {
         })
     }
 
-    /// Waits for a turn, then runs `work`, which receives the deadline of the whole call.
-    async fn limited<T, F>(
-        &self,
-        connection: &Connection,
-        queue: Queue,
-        work: impl FnOnce(Instant) -> F,
-    ) -> Result<T, DatabaseError>
-    where
-        F: Future<Output = Result<T, DatabaseError>>,
-    {
+    async fn turn<'a>(&self, connection: &'a Connection, queue: Queue) -> Result<Turn<'a>, DatabaseError> {
         let deadline = Instant::now() + Duration::from_secs(CALL_SECONDS_MAX);
+        if connection.hosts().is_empty() {
+            return Err(DatabaseError::new(
+                RotationFault::Internal,
+                "the stored target failed authentication; set it again",
+            ));
+        }
         let semaphore = self.semaphore((connection.hosts().to_vec(), queue));
-        let Ok(Ok(_permit)) = timeout(Duration::from_secs(QUEUE_SECONDS_MAX), semaphore.acquire()).await
+        let Ok(Ok(permit)) = timeout(Duration::from_secs(QUEUE_SECONDS_MAX), semaphore.acquire_owned()).await
         else {
             return Err(DatabaseError::new(
                 RotationFault::TimedOut,
                 "too many requests are waiting for this database; try again",
             ));
         };
-        let result = timeout_at(deadline, work(deadline)).instrument(tracing::debug_span!("database")).await;
-        result.unwrap_or_else(|_| Err(DatabaseError::timed_out(CALL_SECONDS_MAX)))
+        let ca_certificates =
+            connection.authorities.load(connection.target.ssl_mode, self.target_authorities.as_ref())?;
+        Ok(Turn { connection, ca_certificates, deadline, _permit: permit })
     }
 
     async fn change(
@@ -105,33 +146,77 @@ impl DatabaseServers {
         statements: &Statements,
         username: &DatabaseIdentifier,
         change: Change<'_>,
+    ) -> Result<Vec<String>, DatabaseError> {
+        let turn = self.turn(connection, Queue::Requests).await?;
+        let call = Call { endpoint: turn.endpoint(), statements, username };
+        turn.run(
+            postgres::accounts::change(call, change, &*self.entropy).boxed(),
+            mysql::accounts::change(call, change).boxed(),
+        )
+        .await
+    }
+}
+
+fn refuse_own_account(connection: &Connection, username: &DatabaseIdentifier) -> Result<(), DatabaseError> {
+    let reason = "the username is that of the connection's own account";
+    if connection.logs_in_as(username) {
+        Err(DatabaseError::new(RotationFault::Refused, reason))
+    } else {
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Passwords for DatabaseServers {
+    async fn set_password(
+        &self,
+        connection: &Connection,
+        statements: &Statements,
+        username: &DatabaseIdentifier,
+        password: &Plaintext,
     ) -> Result<(), DatabaseError> {
-        let queue = if matches!(change, Change::Revoke) { Queue::Revocations } else { Queue::Requests };
-        if *username == connection.login().username && !matches!(change, Change::SetPassword { .. }) {
-            let reason = "the username is that of the connection's own account";
-            return Err(DatabaseError::new(RotationFault::Refused, reason));
-        }
-        let work = |deadline| -> BoxFuture<'_, Result<(), DatabaseError>> {
-            let call = Call { connection, statements, username, deadline };
-            match connection.dialect() {
-                Dialect::Postgres => Box::pin(postgres::accounts::change(call, change, &*self.entropy)),
-                Dialect::MySql => Box::pin(mysql::accounts::change(call, change)),
-            }
-        };
-        self.limited(connection, queue, work).await
+        let change = Change::SetPassword { password: crate::password_text(password)? };
+        self.change(connection, statements, username, change).await.map(drop)
+    }
+
+    async fn verify_password(
+        &self,
+        connection: &Connection,
+        username: &DatabaseIdentifier,
+        password: &Plaintext,
+    ) -> Result<Verification, DatabaseError> {
+        let password = crate::password_text(password)?;
+        let turn = self.turn(connection, Queue::Requests).await?;
+        turn.run(
+            postgres::accounts::verify_password(turn.endpoint(), username, password).boxed(),
+            mysql::verify_password(turn.endpoint(), username, password).boxed(),
+        )
+        .await
+    }
+
+    async fn inspect(
+        &self,
+        connection: &Connection,
+        username: &DatabaseIdentifier,
+    ) -> Result<Inspection, DatabaseError> {
+        let turn = self.turn(connection, Queue::Requests).await?;
+        turn.run(
+            postgres::inspect(turn.endpoint(), username).boxed(),
+            mysql::inspect(turn.endpoint(), username).boxed(),
+        )
+        .await
     }
 }
 
 #[async_trait]
 impl Accounts for DatabaseServers {
     async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError> {
-        let work = |deadline| async move {
-            match connection.dialect() {
-                Dialect::Postgres => postgres::accounts::verify_connection(connection).await,
-                Dialect::MySql => mysql::accounts::verify_connection(connection, deadline).await,
-            }
-        };
-        self.limited(connection, Queue::Requests, work).await
+        let turn = self.turn(connection, Queue::Requests).await?;
+        turn.run(
+            postgres::accounts::verify_connection(turn.endpoint()).boxed(),
+            mysql::accounts::verify_connection(turn.endpoint()).boxed(),
+        )
+        .await
     }
 
     async fn create(
@@ -141,10 +226,11 @@ impl Accounts for DatabaseServers {
         username: &DatabaseIdentifier,
         password: &Plaintext,
         expires_at: Timestamp,
-    ) -> Result<(), DatabaseError> {
+    ) -> Result<Vec<String>, DatabaseError> {
         if statements.is_empty() {
             return Err(DatabaseError::new(RotationFault::Refused, "the role has no creation statements"));
         }
+        refuse_own_account(connection, username)?;
         let change = Change::Create { password: crate::password_text(password)?, expires_at };
         self.change(connection, statements, username, change).await
     }
@@ -160,36 +246,17 @@ impl Accounts for DatabaseServers {
         if statements.is_empty() && connection.dialect() == Dialect::MySql {
             return Ok(());
         }
-        self.change(connection, statements, username, Change::Extend { expires_at }).await
+        refuse_own_account(connection, username)?;
+        self.change(connection, statements, username, Change::Extend { expires_at }).await.map(drop)
     }
 
-    async fn set_password(
-        &self,
-        connection: &Connection,
-        statements: &Statements,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<(), DatabaseError> {
-        let change = Change::SetPassword { password: crate::password_text(password)? };
-        self.change(connection, statements, username, change).await
-    }
-
-    async fn verify_password(
-        &self,
-        connection: &Connection,
-        username: &DatabaseIdentifier,
-        password: &Plaintext,
-    ) -> Result<Verification, DatabaseError> {
-        let password = crate::password_text(password)?;
-        let work = |deadline| async move {
-            match connection.dialect() {
-                Dialect::Postgres => {
-                    postgres::accounts::verify_password(connection, username, password).await
-                }
-                Dialect::MySql => mysql::Server::of(connection, deadline).verify(username, password).await,
-            }
-        };
-        self.limited(connection, Queue::Requests, work).await
+    async fn open_session(&self, connection: &Connection) -> Result<Box<dyn OpenSession>, DatabaseError> {
+        let turn = self.turn(connection, Queue::Requests).await?;
+        turn.run(
+            postgres::accounts::open_session(turn.endpoint()).boxed(),
+            mysql::accounts::open_session(turn.endpoint()).boxed(),
+        )
+        .await
     }
 
     async fn revoke(
@@ -197,7 +264,14 @@ impl Accounts for DatabaseServers {
         connection: &Connection,
         statements: &Statements,
         username: &DatabaseIdentifier,
-    ) -> Result<(), DatabaseError> {
-        self.change(connection, statements, username, Change::Revoke).await
+    ) -> Result<Vec<String>, DatabaseError> {
+        refuse_own_account(connection, username)?;
+        let turn = self.turn(connection, Queue::Revocations).await?;
+        let call = Call { endpoint: turn.endpoint(), statements, username };
+        let warnings = turn.run(postgres::revoke(call).boxed(), mysql::revoke(call).boxed()).await?;
+        for warning in &warnings {
+            tracing::warn!(username = username.as_str(), "revoked an account, but {warning}");
+        }
+        Ok(warnings)
     }
 }

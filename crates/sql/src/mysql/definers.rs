@@ -58,7 +58,7 @@ pub(super) async fn transfer(
             let name = view.name.escape_debug();
             return Err(DatabaseError::new(
                 RotationFault::NotPermitted,
-                format!("the account is locked, but the connection's user needs SHOW VIEW to alter {name}"),
+                format!("the connection's user needs SHOW VIEW to alter {name}"),
             ));
         }
         alter(session, &view.name, &redefine(&view)).await?;
@@ -68,7 +68,7 @@ pub(super) async fn transfer(
         Some(trigger) => Err(DatabaseError::new(
             RotationFault::Refused,
             format!(
-                "the account is locked, but is the DEFINER of trigger {}; recreate it with another definer or drop it",
+                "it is the DEFINER of trigger {}; recreate it with another definer or drop it",
                 trigger.name.escape_debug()
             ),
         )),
@@ -95,10 +95,7 @@ async fn alter(session: &mut Session, name: &str, statement: &str) -> Result<(),
         Err(error) if !error.code.is_some_and(|code| BROKEN_VIEW.contains(&code)) => {
             let DatabaseError { fault, detail } = error.into();
             let name = name.escape_debug();
-            Err(DatabaseError::new(
-                fault,
-                format!("the account is locked, but {name} can't be altered: {detail}"),
-            ))
+            Err(DatabaseError::new(fault, format!("{name} can't be altered: {detail}")))
         }
         _ => Ok(()),
     }

@@ -74,7 +74,9 @@ fn from_code(code: u16) -> (RotationFault, &'static str) {
     match code {
         1045 | 1698 => (LoginRefused, "access was denied"),
         1044 | 1142 | 1143 | 1227 | 1370 | 1410 => (NotPermitted, "the user has insufficient privileges"),
-        1095 => (NotPermitted, "the user needs the CONNECTION ADMIN privilege to end connections"),
+        1095 => {
+            (NotPermitted, "the user needs CONNECTION ADMIN (CONNECTION_ADMIN in MySQL) to end connections")
+        }
         1133 => (NoSuchRole, "the account does not exist"),
         1040 | 1203 | 1226 => (Unreachable, "the server has too many connections"),
         1047 | 1053 | 1927 | 4031 => (Unreachable, "the server is not ready or closed the connection"),
@@ -86,7 +88,7 @@ fn from_code(code: u16) -> (RotationFault, &'static str) {
         1146 => (Refused, "a table does not exist"),
         1290 => (Refused, "a server option such as read_only prevents the statement"),
         1396 => (Refused, "the account already exists or does not exist, or its password violates a policy"),
-        1470 => (Refused, "the username is too long"),
+        1470 => (Refused, "the username is too long; MySQL allows 32 characters, so use truncate"),
         1819 => (Refused, "the password does not satisfy the server's policy"),
         1820 | 1862 => (Refused, "the password has expired"),
         3118 | 4151 => (Refused, "the account is locked"),

@@ -1,7 +1,7 @@
 //! The default password change, for rotation targets and the database secrets engine.
 
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_core::target::DatabaseIdentifier;
+use hyperion_vault_core::target::DatabaseAccount;
 use sha1::{Digest, Sha1};
 use zeroize::Zeroizing;
 
@@ -37,15 +37,16 @@ async fn refuses_hashes(session: &mut Session) -> Result<bool, MySqlError> {
     Ok(session.rows(REFUSES_HASHES).await?.iter().any(|[count]| count != "0"))
 }
 
-/// Sets the password of the session's own account, which needs no privilege, or of every account named `user`.
+/// Sets the password of the session's own account, which needs no privilege, or of every selected account.
 pub(super) async fn set(
     session: &mut Session,
     login: &Login,
-    user: &DatabaseIdentifier,
+    selected: &DatabaseAccount,
     password: &str,
 ) -> Result<(), DatabaseError> {
     let (hash, quoted) = (native_hash(password), literal(Dialect::MySql, password));
-    if *user == login.username {
+    let user = &selected.username;
+    if *user == login.username && selected.client_host.is_none() {
         let plain = Zeroizing::new(if session.is_mariadb {
             format!("SET PASSWORD = PASSWORD({})", *quoted)
         } else {
@@ -53,11 +54,7 @@ pub(super) async fn set(
         });
         return Ok(change_with(session, &format!("SET PASSWORD = '{hash}'"), &plain).await?);
     }
-    let hosts = match session.account_hosts(user).await {
-        // Vault changes only this account, and needs no privilege to find it.
-        Err(error) if error.fault == RotationFault::NotPermitted => vec!["%".to_owned()],
-        hosts => hosts?,
-    };
+    let hosts = selected_hosts(session, selected).await?.unwrap_or_else(|| assumed_hosts(selected));
     if hosts.is_empty() {
         return Err(
             MySqlError::new(&session.host, RotationFault::NoSuchRole, "the account does not exist").into()
@@ -68,5 +65,22 @@ pub(super) async fn set(
         let clauses = Zeroizing::new(Zeroizing::new(clauses.collect::<Vec<_>>()).join(", "));
         Zeroizing::new(["ALTER USER ", &clauses].concat())
     };
-    Ok(change_with(session, &alter(&format!("PASSWORD '{hash}'")), &alter(&quoted)).await?)
+    let changed = change_with(session, &alter(&format!("PASSWORD '{hash}'")), &alter(&quoted)).await;
+    changed.map_err(|error| DatabaseError::from(error).needing("CREATE USER"))
+}
+
+/// Returns the client hosts of the selected accounts, or `None` if the session may not list them.
+pub(super) async fn selected_hosts(
+    session: &mut Session,
+    selected: &DatabaseAccount,
+) -> Result<Option<Vec<String>>, DatabaseError> {
+    match session.account_hosts(&selected.username).await {
+        Err(error) if error.fault == RotationFault::NotPermitted => Ok(None),
+        hosts => Ok(Some(hosts?.into_iter().filter(|host| selected.covers(host)).collect())),
+    }
+}
+
+/// Vault changes only the account at `%`, and needs no privilege to find it.
+pub(super) fn assumed_hosts(selected: &DatabaseAccount) -> Vec<String> {
+    vec![selected.client_host.clone().unwrap_or_else(|| "%".to_owned())]
 }

@@ -11,7 +11,8 @@ use tokio::time::{Instant, timeout};
 
 use super::fault::MySqlError;
 use super::session::Session;
-use crate::accounts::Connection;
+use crate::accounts::Endpoint;
+use crate::authorities::Authorities;
 use crate::{CONNECT_SECONDS_MAX, DatabaseError, Login, Verification};
 
 /// Limits what a server can make the vault buffer for one packet.
@@ -19,51 +20,75 @@ const PACKET_BYTES_MAX: usize = 4 << 20;
 
 /// How to reach a server during one call.
 #[derive(Clone, Copy)]
-pub(crate) struct Server<'a> {
-    pub(super) target: &'a Target,
-    /// If empty, `verify-full` trusts the public CAs.
-    pub(super) ca_certificates: &'a [CertificateDer<'static>],
-    pub(super) tls_server_name: Option<&'a str>,
-    pub(super) deadline: Instant,
+pub(super) struct Server<'a> {
+    target: &'a Target,
+    login: &'a Login,
+    ca_certificates: &'a [CertificateDer<'static>],
+    /// Whether the library's list of public CAs is trusted too.
+    trusts_public_cas: bool,
+    tls_server_name: Option<&'a str>,
+    deadline: Instant,
 }
 
 /// The outcome of logging in to every host.
 struct Probes {
     primary: Option<Session>,
-    has_replica: bool,
+    replicas: Vec<Session>,
     errors: Vec<MySqlError>,
 }
 
+pub(super) struct Sessions {
+    pub(super) primary: Session,
+    pub(super) replicas: Vec<Session>,
+    /// Why the remaining hosts have no session.
+    pub(super) failures: Vec<MySqlError>,
+}
+
 impl<'a> Server<'a> {
-    pub(crate) fn of(connection: &'a Connection, deadline: Instant) -> Server<'a> {
+    pub(super) fn of(Endpoint { connection, ca_certificates, deadline }: Endpoint<'a>) -> Server<'a> {
         Server {
             target: &connection.target,
-            ca_certificates: &connection.ca_certificates,
+            login: connection.login(),
+            ca_certificates,
+            trusts_public_cas: matches!(connection.authorities, Authorities::System),
             tls_server_name: connection.tls_server_name.as_deref(),
             deadline,
         }
     }
 
     /// Returns a session on the primary that is ready for changes.
-    pub(super) async fn primary(self, login: &Login) -> Result<Session, DatabaseError> {
+    pub(super) async fn primary(self) -> Result<Session, DatabaseError> {
+        let Sessions { primary, replicas, .. } = self.sessions().await?;
+        close(replicas).await;
+        Ok(primary)
+    }
+
+    /// Like [`Server::primary`], but also returns sessions on the replicas, which are not prepared.
+    pub(super) async fn sessions(self) -> Result<Sessions, DatabaseError> {
+        let login = self.login;
         let password = if login.password.is_empty() { "" } else { crate::password_text(&login.password)? };
         let database = Some(self.target.database.as_str());
         let database = database.filter(|name| *name != TargetKind::MySql.default_database());
-        let probes = self.probe(options(&login.username, password).db_name(database)).await?;
-        let Some(mut session) = probes.primary else {
-            return Err(most_relevant_error(probes.errors, probes.has_replica));
+        let Probes { primary, replicas, errors } =
+            self.probe(options(&login.username, password).db_name(database)).await?;
+        let Some(mut primary) = primary else {
+            let error = most_relevant_error(errors, !replicas.is_empty());
+            close(replicas).await;
+            return Err(error);
         };
-        session.prepare().await?;
-        Ok(session)
+        primary.prepare().await?;
+        Ok(Sessions { primary, replicas, failures: errors })
     }
 
     /// Checks a password on the primary. Selects no database, because the account may have access to none.
-    pub(crate) async fn verify(
+    pub(super) async fn verify(
         self,
         username: &DatabaseIdentifier,
         password: &str,
     ) -> Result<Verification, DatabaseError> {
-        let Probes { primary, has_replica, errors } = self.probe(options(username, password)).await?;
+        let Probes { primary, replicas, errors } = self.probe(options(username, password)).await?;
+        let has_replica = !replicas.is_empty();
+        close(replicas).await;
         if let Some(session) = primary {
             session.close().await;
             return Ok(Verification::Accepted);
@@ -79,7 +104,7 @@ impl<'a> Server<'a> {
 
     async fn probe(self, options: OptsBuilder) -> Result<Probes, DatabaseError> {
         let results = join_all(self.target.hosts.iter().map(|host| self.open(host, &options))).await;
-        let mut probes = Probes { primary: None, has_replica: false, errors: Vec::new() };
+        let mut probes = Probes { primary: None, replicas: Vec::new(), errors: Vec::new() };
         let (mut unused, mut split_brain) = (Vec::new(), None);
         for result in results {
             match (result, &probes.primary) {
@@ -89,14 +114,12 @@ impl<'a> Server<'a> {
                     split_brain = Some(format!("{} and {} both accept writes", first.host, session.host));
                     unused.push(session);
                 }
-                (Ok(session), _) => {
-                    probes.has_replica |= session.is_read_only;
-                    unused.push(session);
-                }
+                (Ok(session), _) if session.is_read_only => probes.replicas.push(session),
+                (Ok(session), _) => unused.push(session),
             }
         }
         unused.extend(probes.primary.take_if(|_| split_brain.is_some()));
-        join_all(unused.into_iter().map(Session::close)).await;
+        close(unused).await;
         split_brain
             .map_or(Ok(probes), |detail| Err(DatabaseError::new(RotationFault::SeveralPrimaries, detail)))
     }
@@ -125,11 +148,17 @@ impl<'a> Server<'a> {
             SslMode::Prefer | SslMode::Require => Some(tls.with_danger_accept_invalid_certs(true)),
             SslMode::VerifyCa | SslMode::VerifyFull => {
                 let roots = self.ca_certificates.iter().map(|certificate| certificate.to_vec().into());
-                let has_roots = !self.ca_certificates.is_empty();
-                Some(tls.with_root_certs(roots.collect()).with_disable_built_in_roots(has_roots))
+
+                Some(
+                    tls.with_root_certs(roots.collect()).with_disable_built_in_roots(!self.trusts_public_cas),
+                )
             }
         }
     }
+}
+
+pub(super) async fn close(sessions: Vec<Session>) {
+    join_all(sessions.into_iter().map(Session::close)).await;
 }
 
 /// By default the library would reconnect to a Unix socket that the server names.

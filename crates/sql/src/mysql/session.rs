@@ -3,6 +3,7 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::FutureExt;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier};
@@ -12,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use zeroize::Zeroizing;
 
 use super::fault::{MySqlError, SUBQUERY_HAS_SEVERAL_ROWS};
-use crate::accounts::{Dialect, literal};
+use crate::accounts::{Dialect, OpenSession, literal};
 use crate::{DatabaseError, STATEMENT_SECONDS_MAX};
 
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -30,6 +31,14 @@ pub(super) struct Session {
     /// The latest time at which a change may start, in Unix seconds on the server's clock.
     start_before: u64,
     connection: Conn,
+}
+
+#[async_trait]
+impl OpenSession for Session {
+    async fn is_open(&mut self) -> bool {
+        let answer = timeout(Duration::from_secs(STATEMENT_SECONDS_MAX), self.execute("SELECT 1")).await;
+        !matches!(answer, Ok(Err(_)))
+    }
 }
 
 impl Session {
@@ -87,6 +96,10 @@ impl Session {
                 reason: "the statement arrived after its deadline, or a subquery returned several rows",
                 ..error
             },
+            // A refused grant has the same code as a refused login.
+            _ if error.fault == RotationFault::LoginRefused => {
+                MySqlError { fault: RotationFault::NotPermitted, ..error }
+            }
             _ => error,
         })
     }
@@ -107,8 +120,10 @@ impl Session {
         &mut self,
         user: &DatabaseIdentifier,
     ) -> Result<Vec<String>, DatabaseError> {
-        let query =
-            format!("SELECT Host FROM mysql.user WHERE User = {}", *literal(Dialect::MySql, user.as_str()));
+        let query = format!(
+            "SELECT Host FROM mysql.user WHERE User = {} ORDER BY Host",
+            *literal(Dialect::MySql, user.as_str())
+        );
         let rows = self.rows(&query).await.map_err(|error| match error.fault {
             RotationFault::NotPermitted => {
                 MySqlError { reason: "the user needs SELECT on mysql.user to find accounts", ..error }
@@ -117,6 +132,23 @@ impl Session {
         })?;
         // MariaDB lists roles with an empty host.
         Ok(rows.into_iter().map(|[host]| host).filter(|host| !(self.is_mariadb && host.is_empty())).collect())
+    }
+
+    /// Whether an account with this username is not locked. `None` if the session may not see that.
+    pub(super) async fn is_unlocked(
+        &mut self,
+        user: &DatabaseIdentifier,
+    ) -> Result<Option<bool>, MySqlError> {
+        let unlocked = match self.is_mariadb {
+            true => "global_priv WHERE NOT JSON_CONTAINS(Priv, JSON_OBJECT('account_locked', TRUE))",
+            false => "user WHERE account_locked = 'N'",
+        };
+        let query =
+            format!("SELECT 1 FROM mysql.{unlocked} AND User = {}", *literal(Dialect::MySql, user.as_str()));
+        match self.rows::<1>(&query).await {
+            Err(error) if error.fault == RotationFault::NotPermitted => Ok(None),
+            rows => Ok(Some(!rows?.is_empty())),
+        }
     }
 
     /// Closes the session gracefully, so that the server logs no aborted connection.

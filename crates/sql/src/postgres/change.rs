@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use hyperion_vault_core::target::DatabaseIdentifier;
-use hyperion_vault_crypto::Plaintext;
 use tokio::time::Instant;
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 
-use super::STATEMENT_SECONDS_MAX;
 use super::fault::PostgresError;
-use super::scram::{SALT_BYTES, verifier};
 use super::session::Session;
+use crate::STATEMENT_SECONDS_MAX;
 use crate::accounts::{Dialect, identifier};
 
 /// Queries whether the role can log in, and the server's current time. `pg_roles` is publicly readable. A `NULL`
@@ -102,11 +100,10 @@ pub(super) async fn check_role(
 pub(super) async fn alter_role(
     session: &mut Session,
     role: &DatabaseIdentifier,
-    password: &Plaintext,
-    salt: &[u8; SALT_BYTES],
+    verifier: &str,
     until: ChangeDeadline,
 ) -> Result<(), PostgresError> {
-    let (verifier, guard) = (verifier(password.expose(), salt).await, until.guard());
+    let guard = until.guard();
     let statements = format!("{guard}; ALTER ROLE {} PASSWORD '{verifier}'", quoted(role));
     session.execute_and_commit(&statements).await
 }
@@ -115,10 +112,9 @@ pub(super) async fn alter_role(
 pub(super) async fn rotate_credential(
     session: &mut Session,
     role: &DatabaseIdentifier,
-    password: &Plaintext,
+    password: &str,
     until: ChangeDeadline,
 ) -> Result<(), PostgresError> {
-    let password = std::str::from_utf8(password.expose()).map_err(|_| PostgresError::PasswordUnusable)?;
     disable_parameter_logging(session).await?;
     session.execute(RESET_SEARCH_PATH).await?;
     let parameters: [(&(dyn ToSql + Sync), Type); 2] =

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use hyperion_vault_core::target::{DatabaseHost, SslMode};
 use rustls::ClientConfig;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 use super::channel_binding::tls_server_end_point;
 use super::fault::{PostgresError, TlsError};
 use super::login_watch::{LoginProgress, LoginWatch, PasswordExchange};
-use super::tls::{TlsModes, verifies};
+use super::tls::{config_for, verifies};
 
 /// The `SSLRequest` message: its length, then the request code 1234, 5679 (see "Message Formats").
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
@@ -51,21 +51,25 @@ impl Channel {
     pub(super) async fn open(
         host: &DatabaseHost,
         mode: SslMode,
-        tls: &TlsModes,
+        ca_certificates: &[CertificateDer<'static>],
         exchange: PasswordExchange,
     ) -> Result<Channel, PostgresError> {
-        let config = tls.config_for(mode)?;
+        let config = config_for(mode, ca_certificates)?;
         let unreachable = |_| PostgresError::Unreachable { host: host.clone() };
         let tcp = TcpStream::connect((host.host(), host.port())).await.map_err(unreachable)?;
         tcp.set_nodelay(true).map_err(unreachable)?;
         let stream = match config {
             None => Stream::Plain(tcp),
-            Some(config) => negotiate(tcp, host, mode, config).await?,
+            Some(config) => negotiate(tcp, host, mode, &config).await?,
         };
         let binding = stream.certificate().and_then(tls_server_end_point);
         let exchange = if verifies(mode) { PasswordExchange::Any } else { exchange };
         let watch = Arc::new(Mutex::new(LoginWatch::new(exchange)));
         Ok(Channel { stream, watch, binding })
+    }
+
+    pub(super) fn can_bind(&self) -> bool {
+        self.binding.is_some()
     }
 
     pub(super) fn login_handle(&self) -> LoginHandle {

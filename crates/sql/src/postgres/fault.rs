@@ -9,8 +9,7 @@ use rustls::CertificateError;
 use tokio_postgres::Error;
 use tokio_postgres::error::{DbError, SqlState};
 
-use super::{STATEMENT_SECONDS_MAX, TARGET_SECONDS_MAX};
-use crate::DatabaseError;
+use crate::{DatabaseError, STATEMENT_SECONDS_MAX};
 
 /// PgBouncer's messages for a wrong password or unknown role. Older versions use the same SQLSTATE for all errors.
 const POOLER_AUTH_ERRORS: [&str; 3] =
@@ -29,9 +28,6 @@ pub(super) enum PostgresError {
     /// The connection limit was reached. Retryable.
     #[error("{host} has too many connections")]
     Busy { host: DatabaseHost },
-    /// The overall timeout elapsed. Retryable.
-    #[error("no response from the database within {TARGET_SECONDS_MAX} s")]
-    TimedOut,
     /// The server hit a statement or lock timeout. Retryable.
     #[error(
         "{host} cancelled the statement or timed out on a lock (statement timeout: {STATEMENT_SECONDS_MAX} s)"
@@ -66,10 +62,12 @@ pub(super) enum PostgresError {
     NoFunction { host: DatabaseHost },
     #[error("TLS connection to {host} failed: {reason}")]
     Tls { host: DatabaseHost, reason: TlsError },
-    #[error(
-        "sslmode verify-ca and verify-full require a CA file for rotation targets, but none is configured"
-    )]
-    NoCaFile,
+    #[error("this node has no system CA certificates; set tls_ca")]
+    NoAuthorities,
+    #[error("the TLS library supports neither TLS 1.2 nor 1.3")]
+    TlsUnsupported,
+    #[error("channel_binding=require is set, but {host} did not authenticate with SCRAM bound to TLS")]
+    NoChannelBinding { host: DatabaseHost },
     /// The server uses passwordless authentication, so passwords cannot be verified.
     #[error("{host} does not require a password, so passwords cannot be verified")]
     PasswordNotRequested { host: DatabaseHost },
@@ -85,9 +83,6 @@ pub(super) enum PostgresError {
     /// The password was not sent.
     #[error("{host} logs statement parameters, which would expose the password")]
     WouldBeLogged { host: DatabaseHost },
-    /// The password is empty, contains a NUL byte or is not UTF-8.
-    #[error("a PostgreSQL password must be non-empty UTF-8 without NUL bytes")]
-    PasswordUnusable,
     /// Another transaction changed the same catalog row. Retryable.
     #[error("the statement conflicts with concurrent changes at {host}")]
     Conflict { host: DatabaseHost },
@@ -153,7 +148,7 @@ impl PostgresError {
             PostgresError::Unreachable { .. } | PostgresError::Busy { .. } | PostgresError::Pool { .. } => {
                 RotationFault::Unreachable
             }
-            PostgresError::TimedOut | PostgresError::StatementTimedOut { .. } => RotationFault::TimedOut,
+            PostgresError::StatementTimedOut { .. } => RotationFault::TimedOut,
             PostgresError::NoPrimary => RotationFault::NoPrimary,
             PostgresError::SplitBrain { .. } => RotationFault::SeveralPrimaries,
             PostgresError::LoginRefused { .. } | PostgresError::NoHbaEntry { .. } => {
@@ -166,7 +161,9 @@ impl PostgresError {
             PostgresError::NoSuchRole { .. } => RotationFault::NoSuchRole,
             PostgresError::NoFunction { .. } => RotationFault::NoSuchFunction,
             PostgresError::Tls { .. }
-            | PostgresError::NoCaFile
+            | PostgresError::NoAuthorities
+            | PostgresError::TlsUnsupported
+            | PostgresError::NoChannelBinding { .. }
             | PostgresError::PasswordUnprotected { .. }
             | PostgresError::ServerAuthFailed { .. }
             | PostgresError::ChannelBindingFailed { .. } => RotationFault::Tls,
@@ -174,7 +171,6 @@ impl PostgresError {
             | PostgresError::NoSuchDatabase { .. }
             | PostgresError::PasswordNotRequested { .. }
             | PostgresError::WouldBeLogged { .. }
-            | PostgresError::PasswordUnusable
             | PostgresError::Conflict { .. }
             | PostgresError::Rejected { .. }
             | PostgresError::Other { .. }
@@ -202,6 +198,14 @@ impl PostgresError {
                     |io| PostgresError::from_io(host, io),
                 )
             }
+        }
+    }
+
+    /// Classifies the error of a commit. Unless the server reported it, the transaction may have taken effect.
+    pub(super) fn classify_commit(host: &DatabaseHost, error: &Error) -> PostgresError {
+        match error.as_db_error() {
+            Some(_) => PostgresError::classify(host, error),
+            None => PostgresError::Unreachable { host: host.clone() },
         }
     }
 

@@ -6,11 +6,10 @@ use futures::future::join_all;
 use hyperion_vault_core::target::{DatabaseHost, Target};
 use tokio::time::timeout;
 
-use super::CONNECT_SECONDS_MAX;
 use super::fault::PostgresError;
 use super::session::{Account, Session, SessionError};
-use super::tls::TlsModes;
-use crate::Verification;
+use crate::accounts::Endpoint;
+use crate::{CONNECT_SECONDS_MAX, Verification};
 
 /// A server with an authenticated session.
 pub(super) struct Server {
@@ -27,10 +26,14 @@ const STATUS_QUERY: &str = "SELECT pg_catalog.pg_is_in_recovery(), \
      pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())";
 
 /// Probes all hosts concurrently. Returns one result per host, in order.
-pub(super) async fn probe_hosts(target: &Target, account: Account<'_>, tls: &TlsModes) -> Vec<ProbeResult> {
+pub(super) async fn probe_hosts(
+    target: &Target,
+    account: Account<'_>,
+    endpoint: Endpoint<'_>,
+) -> Vec<ProbeResult> {
     join_all(target.hosts.iter().map(|host| async move {
         let limit = Duration::from_secs(CONNECT_SECONDS_MAX);
-        let result = timeout(limit, probe(host, target, account, tls)).await;
+        let result = timeout(limit, probe(host, target, account, endpoint)).await;
         result.unwrap_or_else(|_| {
             Err(SessionError::PostgresError(PostgresError::Unreachable { host: host.clone() }))
         })
@@ -39,8 +42,13 @@ pub(super) async fn probe_hosts(target: &Target, account: Account<'_>, tls: &Tls
 }
 
 /// Queries a host's recovery status. The transaction stays open, so that the primary can use it for the change.
-async fn probe(host: &DatabaseHost, target: &Target, account: Account<'_>, tls: &TlsModes) -> ProbeResult {
-    let mut session = Session::open(host, target, account, tls).await?;
+async fn probe(
+    host: &DatabaseHost,
+    target: &Target,
+    account: Account<'_>,
+    endpoint: Endpoint<'_>,
+) -> ProbeResult {
+    let mut session = Session::open(host, target, account, endpoint).await?;
     let fields = session.begin(STATUS_QUERY).await.map_err(SessionError::after_login)?;
     let [Some(in_recovery), Some(started_at)] = fields.as_slice() else {
         return Err(SessionError::AfterLogin(PostgresError::Protocol { host: host.clone() }));
@@ -48,30 +56,38 @@ async fn probe(host: &DatabaseHost, target: &Target, account: Account<'_>, tls: 
     Ok(Server { session, in_recovery: in_recovery != "f", started_at: started_at.clone() })
 }
 
-/// Returns the primary's session and closes the others.
+pub(super) struct Sessions {
+    pub(super) primary: Session,
+    pub(super) standbys: Vec<Session>,
+    /// Why the remaining hosts have no session.
+    pub(super) failures: Vec<PostgresError>,
+}
+
+/// Returns the sessions on the primary and its standbys.
 ///
 /// Fails with [`PostgresError::SplitBrain`] if there are several primaries, or with the most relevant host error if
 /// there is none.
-pub(super) async fn primary(
+pub(super) async fn sessions(
     hosts: &[DatabaseHost],
     results: Vec<ProbeResult>,
-) -> Result<Session, PostgresError> {
+) -> Result<Sessions, PostgresError> {
     let ProbeResults { primaries, standbys, others } = sort(hosts, results);
     let has_standby = !standbys.is_empty();
     let split_brain = split_brain(&primaries);
     let mut primaries = primaries.into_iter();
     let primary = primaries.next();
-    close(primaries.chain(standbys)).await;
+    close(primaries).await;
+    let failures: Vec<_> = others.into_iter().map(|(host, other)| other.into_fault(&host)).collect();
     match (primary, split_brain) {
-        (Some(primary), None) => Ok(primary.session),
-        (Some(primary), Some(fault)) => {
-            primary.session.close().await;
-            Err(fault)
+        (Some(primary), None) => Ok(Sessions {
+            primary: primary.session,
+            standbys: standbys.into_iter().map(|standby| standby.session).collect(),
+            failures,
+        }),
+        (primary, fault) => {
+            close(primary.into_iter().chain(standbys)).await;
+            Err(fault.unwrap_or_else(|| most_relevant_error(failures.into_iter(), has_standby)))
         }
-        (None, _) => Err(most_relevant_error(
-            others.into_iter().map(|(host, other)| other.into_fault(&host)),
-            has_standby,
-        )),
     }
 }
 

@@ -8,18 +8,20 @@ use std::pin::pin;
 use std::task::{Poll, ready};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::future::{Either, join, select};
 use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier, SslMode, Target};
 use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, SslMode as LibrarySslMode, SslNegotiation};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{Client, Config, Connection, Error, Row, SimpleQueryMessage};
+use tokio_postgres::{AsyncMessage, Client, Config, Connection, Error, Row, SimpleQueryMessage};
 
-use super::STATEMENT_SECONDS_MAX;
 use super::channel::{Channel, OpenChannel};
 use super::fault::PostgresError;
 use super::login_watch::{LoginProgress, LoginStop, PasswordExchange};
-use super::tls::TlsModes;
+use crate::STATEMENT_SECONDS_MAX;
+use crate::accounts::{Dialect, Endpoint, OpenSession, identifier};
 
 /// Identifies the vault in `pg_stat_activity` and the server log.
 const APPLICATION_NAME: &str = "hyperion-vault";
@@ -61,8 +63,24 @@ impl SessionError {
 pub(super) struct Session {
     pub(super) host: DatabaseHost,
     client: Client,
-    connection: Connection<Channel, Channel>,
+    connection: Link,
     in_transaction: bool,
+    /// The role as which the vault's own statements run in later transactions, if not the default one.
+    pub(super) acting_role: Option<String>,
+}
+
+struct Link {
+    messages: Connection<Channel, Channel>,
+    /// A grant without the grant option succeeds with only a warning.
+    has_ignored_grant: bool,
+}
+
+#[async_trait]
+impl OpenSession for Session {
+    async fn is_open(&mut self) -> bool {
+        let answer = timeout(Duration::from_secs(STATEMENT_SECONDS_MAX), self.execute("SELECT 1")).await;
+        !matches!(answer, Ok(Err(_)))
+    }
 }
 
 impl Session {
@@ -72,14 +90,14 @@ impl Session {
         host: &DatabaseHost,
         target: &Target,
         account: Account<'_>,
-        tls: &TlsModes,
+        endpoint: Endpoint<'_>,
     ) -> Result<Session, SessionError> {
-        let opened = Session::open_with_mode(target.ssl_mode, host, target, account, tls).await;
+        let opened = Session::open_with_mode(target.ssl_mode, host, target, account, endpoint).await;
         match opened {
             Err(SessionError::PostgresError(
                 PostgresError::Tls { .. } | PostgresError::NoHbaEntry { .. },
             )) if target.ssl_mode == SslMode::Prefer => {
-                Session::open_with_mode(SslMode::Disable, host, target, account, tls).await
+                Session::open_with_mode(SslMode::Disable, host, target, account, endpoint).await
             }
             opened => opened,
         }
@@ -90,15 +108,66 @@ impl Session {
         host: &DatabaseHost,
         target: &Target,
         account: Account<'_>,
-        tls: &TlsModes,
+        endpoint: Endpoint<'_>,
     ) -> Result<Session, SessionError> {
-        let channel =
-            Channel::open(host, mode, tls, account.exchange).await.map_err(SessionError::PostgresError)?;
-        let progress = channel.login_handle();
-        let opened = library_config(target, account).connect_raw(channel, OpenChannel).await;
-        let (client, connection) =
-            opened.map_err(|error| classify_login_error(host, &error, progress.get()))?;
-        Ok(Session { host: host.clone(), client, connection, in_transaction: false })
+        let channel = Channel::open(host, mode, endpoint.ca_certificates, account.exchange)
+            .await
+            .map_err(SessionError::PostgresError)?;
+        let (progress, settings) = (channel.login_handle(), &endpoint.connection.postgres);
+        let unbound = || SessionError::PostgresError(PostgresError::NoChannelBinding { host: host.clone() });
+        let mut config = library_config(target, account);
+        if let Some(options) = &settings.options {
+            config.options(options);
+        }
+        if settings.requires_channel_binding {
+            channel.can_bind().then_some(()).ok_or_else(unbound)?;
+            config.channel_binding(ChannelBinding::Require);
+        }
+        let (client, messages) = config.connect_raw(channel, OpenChannel).await.map_err(|error| {
+            match classify_login_error(host, &error, progress.get()) {
+                SessionError::PostgresError(PostgresError::ServerAuthFailed { .. })
+                    if settings.requires_channel_binding =>
+                {
+                    unbound()
+                }
+                other => other,
+            }
+        })?;
+        let connection = Link { messages, has_ignored_grant: false };
+        Ok(Session { host: host.clone(), client, connection, in_transaction: false, acting_role: None })
+    }
+
+    /// Returns the statements that undo any `SET ROLE`, also for the next client of a pooler.
+    pub(super) fn restore_role(&self) -> String {
+        let set = |role| format!("; SET LOCAL ROLE {}", identifier(Dialect::Postgres, role));
+        format!("RESET ROLE{}", self.acting_role.as_deref().map(set).unwrap_or_default())
+    }
+
+    /// Returns whether the server has ignored a grant since the last call.
+    pub(super) fn take_ignored_grant(&mut self) -> bool {
+        std::mem::take(&mut self.connection.has_ignored_grant)
+    }
+
+    /// Runs a query about `role`, which is its parameter, and returns the first column.
+    pub(super) async fn texts(
+        &mut self,
+        query: &str,
+        role: &DatabaseIdentifier,
+    ) -> Result<Vec<String>, PostgresError> {
+        self.ensure_transaction().await?;
+        let rows = self.query(query, &[(&role.as_str(), Type::NAME)]).await?;
+        let texts: Result<_, _> = rows.iter().map(|row| row.try_get(0)).collect();
+        texts.map_err(|_| PostgresError::Protocol { host: self.host.clone() })
+    }
+
+    /// Whether `role` exists and its row in `pg_roles` meets `condition`.
+    pub(super) async fn role_is(
+        &mut self,
+        role: &DatabaseIdentifier,
+        condition: &str,
+    ) -> Result<bool, PostgresError> {
+        let query = format!("SELECT rolname::text FROM pg_roles WHERE rolname = $1 AND ({condition})");
+        Ok(!self.texts(&query, role).await?.is_empty())
     }
 
     /// Begins the transaction, runs `statement` and returns its row like [`Session::fields`].
@@ -121,13 +190,16 @@ impl Session {
     /// Begins a transaction unless one is open.
     pub(super) async fn ensure_transaction(&mut self) -> Result<(), PostgresError> {
         if !self.in_transaction {
-            self.begin("SELECT 1").await?;
+            let statements = format!("{}; SELECT 1", self.restore_role());
+            self.begin(&statements).await?;
         }
         Ok(())
     }
 
     pub(super) async fn roll_back(&mut self) -> Result<(), PostgresError> {
-        self.execute("ROLLBACK").await?;
+        if self.in_transaction {
+            self.execute("ROLLBACK").await?;
+        }
         self.in_transaction = false;
         Ok(())
     }
@@ -184,7 +256,9 @@ impl Session {
 
     /// Runs the final statements and commits the transaction.
     pub(super) async fn execute_and_commit(&mut self, statements: &str) -> Result<(), PostgresError> {
-        self.execute(&format!("{statements}; COMMIT")).await?;
+        let statements = format!("{statements}; COMMIT");
+        let committed = drive(&mut self.connection, self.client.batch_execute(&statements)).await;
+        committed.map_err(|error| PostgresError::classify_commit(&self.host, &error))?;
         self.in_transaction = false;
         Ok(())
     }
@@ -204,7 +278,7 @@ impl Session {
         };
         drive(&mut self.connection, request)
             .await
-            .map_err(|error| PostgresError::classify(&self.host, &error))?;
+            .map_err(|error| PostgresError::classify_commit(&self.host, &error))?;
         self.in_transaction = false;
         Ok(())
     }
@@ -269,7 +343,7 @@ fn classify_login_error(host: &DatabaseHost, error: &Error, progress: LoginProgr
 
 /// Polls the connection while waiting for `response`. A connection error takes precedence because it is more specific.
 async fn drive<T>(
-    connection: &mut Connection<Channel, Channel>,
+    connection: &mut Link,
     response: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
     match select(pin!(wait_closed(connection)), pin!(response)).await {
@@ -279,11 +353,11 @@ async fn drive<T>(
     }
 }
 
-/// Polls the connection until it closes. Server notices are discarded because they may contain statement text.
-async fn wait_closed(connection: &mut Connection<Channel, Channel>) -> Result<(), Error> {
+/// Polls the connection until it closes. The text of notices is discarded, because it may quote a statement.
+async fn wait_closed(connection: &mut Link) -> Result<(), Error> {
     poll_fn(|cx| {
-        while let Some(message) = ready!(connection.poll_message(cx)) {
-            message?;
+        while let Some(message) = ready!(connection.messages.poll_message(cx)) {
+connection.has_ignored_grant |= matches!(message?, AsyncMessage::Notice(notice) if *notice.code() == SqlState::WARNING_PRIVILEGE_NOT_GRANTED);
         }
         Poll::Ready(Ok(()))
     })

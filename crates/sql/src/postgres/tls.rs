@@ -1,15 +1,12 @@
 //! Server certificate verification for each `sslmode`.
 
-use std::path::{Path, PathBuf};
+use std::fmt;
 use std::sync::Arc;
-use std::{fmt, fs, io};
 
 use hyperion_vault_core::target::SslMode;
-use hyperion_vault_core::text_file::{TextFileError, decode_pem};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
@@ -17,85 +14,26 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 use super::certificate::{is_trusted, matches_host, verify_tls12, verify_tls13};
 use super::fault::PostgresError;
 
-/// An error loading the CA file. Includes the path but never the file's contents.
-#[derive(Debug, thiserror::Error)]
-pub enum CaFileError {
-    #[error("can't read {}: {source}", path.display())]
-    Unreadable { path: PathBuf, source: io::Error },
-    #[error("{} {source}", path.display())]
-    NotText { path: PathBuf, source: TextFileError },
-    #[error("{} is not PEM: {source}", path.display())]
-    NotPem { path: PathBuf, source: rustls::pki_types::pem::Error },
-    #[error("{} contains no certificate", path.display())]
-    NoCertificate { path: PathBuf },
-    #[error("{} contains an invalid CA certificate: {source}", path.display())]
-    InvalidCa { path: PathBuf, source: Error },
-    #[error("unsupported TLS configuration: {0}")]
-    Library(#[source] Error),
-}
-
-/// The rustls client configuration for each `sslmode`.
-pub(super) struct TlsModes {
-    /// Accepts any certificate.
-    any: Arc<ClientConfig>,
-    /// `None` if no CA file is configured.
-    verified: Option<VerifyingConfigs>,
-}
-
-struct VerifyingConfigs {
-    verify_ca: Arc<ClientConfig>,
-    verify_full: Arc<ClientConfig>,
-    ca_certs: Arc<CaBundle>,
-}
-
-impl TlsModes {
-    /// Builds the configurations, reading the CA file if one is given.
-    pub(super) fn new(ca_certs: Option<&Path>) -> Result<TlsModes, CaFileError> {
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let any = config(&provider, CertificateCheck::Nothing)?;
-        let verified =
-            ca_certs.map(|path| VerifyingConfigs::new(CaBundle::read(path, &provider)?, &provider));
-        Ok(TlsModes { any, verified: verified.transpose()? })
-    }
-
-    /// Builds the configurations from CA certificates in memory. Returns `None` if one of them is invalid.
-    pub(super) fn with_certificates(certificates: &[CertificateDer<'static>]) -> Option<TlsModes> {
-        let mut modes = TlsModes::new(None).ok()?;
-        if !certificates.is_empty() {
-            let provider = Arc::clone(modes.any.crypto_provider());
-            let mut roots = RootCertStore::empty();
-            certificates.iter().try_for_each(|certificate| roots.add(certificate.clone())).ok()?;
-            let ca_certs = CaBundle::new(roots, certificates.to_vec(), &provider)?;
-            modes.verified = Some(VerifyingConfigs::new(ca_certs, &provider).ok()?);
-        }
-        Some(modes)
-    }
-
-    pub(super) fn ca_certificates(&self) -> &[CertificateDer<'static>] {
-        self.verified.as_ref().map_or(&[], |verified| &verified.ca_certs.certificates)
-    }
-
-    /// Returns `None` if `mode` disables TLS.
-    pub(super) fn config_for(&self, mode: SslMode) -> Result<Option<&Arc<ClientConfig>>, PostgresError> {
-        let verified = || self.verified.as_ref().ok_or(PostgresError::NoCaFile);
-        Ok(match mode {
-            SslMode::Disable => None,
-            SslMode::Prefer | SslMode::Require => Some(&self.any),
-            SslMode::VerifyCa => Some(&verified()?.verify_ca),
-            SslMode::VerifyFull => Some(&verified()?.verify_full),
-        })
-    }
-}
-
-impl VerifyingConfigs {
-    fn new(ca_certs: CaBundle, provider: &Arc<CryptoProvider>) -> Result<VerifyingConfigs, CaFileError> {
-        let ca_certs = Arc::new(ca_certs);
-        Ok(VerifyingConfigs {
-            verify_ca: config(provider, CertificateCheck::Ca(Arc::clone(&ca_certs)))?,
-            verify_full: config(provider, CertificateCheck::CaAndHostName(Arc::clone(&ca_certs)))?,
-            ca_certs,
-        })
-    }
+/// Returns `None` if `mode` disables TLS.
+pub(super) fn config_for(
+    mode: SslMode,
+    certificates: &[CertificateDer<'static>],
+) -> Result<Option<Arc<ClientConfig>>, PostgresError> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let bundle = || CaBundle::new(certificates, &provider).ok_or(PostgresError::NoAuthorities);
+    let check = match mode {
+        SslMode::Disable => return Ok(None),
+        SslMode::Prefer | SslMode::Require => CertificateCheck::Nothing,
+        SslMode::VerifyCa => CertificateCheck::Ca(bundle()?),
+        SslMode::VerifyFull => CertificateCheck::CaAndHostName(bundle()?),
+    };
+    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        .with_protocol_versions(&[&TLS13, &TLS12])
+        .map_err(|_| PostgresError::TlsUnsupported)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Verifier { provider, check }))
+        .with_no_client_auth();
+    Ok(Some(Arc::new(config)))
 }
 
 /// Returns whether `mode` verifies the server certificate against a CA.
@@ -110,49 +48,20 @@ struct CaBundle {
 }
 
 impl CaBundle {
-    fn read(path: &Path, provider: &Arc<CryptoProvider>) -> Result<CaBundle, CaFileError> {
-        let owned_path = || path.to_owned();
-        let pem = fs::read(path).map_err(|source| CaFileError::Unreadable { path: owned_path(), source })?;
-        let pem = decode_pem(&pem).map_err(|source| CaFileError::NotText { path: owned_path(), source })?;
-        let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
-        for certificate in CertificateDer::pem_slice_iter(&pem) {
-            let certificate =
-                certificate.map_err(|source| CaFileError::NotPem { path: owned_path(), source })?;
-            let added = roots.add(certificate.clone());
-            added.map_err(|source| CaFileError::InvalidCa { path: owned_path(), source })?;
-            certificates.push(certificate);
-        }
-        CaBundle::new(roots, certificates, provider)
-            .ok_or_else(|| CaFileError::NoCertificate { path: owned_path() })
-    }
-
     /// Returns `None` if there are no roots.
-    fn new(
-        roots: RootCertStore,
-        certificates: Vec<CertificateDer<'static>>,
-        provider: &Arc<CryptoProvider>,
-    ) -> Option<CaBundle> {
+    fn new(certificates: &[CertificateDer<'static>], provider: &Arc<CryptoProvider>) -> Option<CaBundle> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates.iter().cloned());
         let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
-        Some(CaBundle { webpki: webpki.build().ok()?, certificates })
+        Some(CaBundle { webpki: webpki.build().ok()?, certificates: certificates.to_vec() })
     }
-}
-
-fn config(provider: &Arc<CryptoProvider>, check: CertificateCheck) -> Result<Arc<ClientConfig>, CaFileError> {
-    let verifier = Verifier { provider: Arc::clone(provider), check };
-    let config = ClientConfig::builder_with_provider(Arc::clone(provider))
-        .with_protocol_versions(&[&TLS13, &TLS12])
-        .map_err(CaFileError::Library)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
-    Ok(Arc::new(config))
 }
 
 /// Certificate checks to perform in addition to verifying the handshake signature.
 enum CertificateCheck {
     Nothing,
-    Ca(Arc<CaBundle>),
-    CaAndHostName(Arc<CaBundle>),
+    Ca(CaBundle),
+    CaAndHostName(CaBundle),
 }
 
 /// A certificate verifier that follows libpq's rules.

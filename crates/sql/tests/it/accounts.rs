@@ -46,11 +46,11 @@ impl Admin {
 
     pub(crate) async fn create(&self, sql: &str, name: &str) -> Result<(), DatabaseError> {
         let (name, password) = (identifier(name), plaintext(PASSWORD));
-        self.servers.create(&self.connection, &self.statements(sql), &name, &password, EXPIRY).await
+        self.servers.create(&self.connection, &self.statements(sql), &name, &password, EXPIRY).await.map(drop)
     }
 
     pub(crate) async fn revoke(&self, sql: &str, name: &str) -> Result<(), DatabaseError> {
-        self.servers.revoke(&self.connection, &self.statements(sql), &identifier(name)).await
+        self.servers.revoke(&self.connection, &self.statements(sql), &identifier(name)).await.map(drop)
     }
 
     pub(crate) async fn rotate(
@@ -61,6 +61,8 @@ impl Admin {
         is_retry: bool,
     ) -> Result<(), DatabaseError> {
         let (statements, name, password) = (self.statements(sql), identifier(name), plaintext(password));
-        rotate_account(&self.servers, &self.connection, &statements, &name, &password, is_retry).await
+        rotate_account(&self.servers, &self.connection, &statements, &name, &password, is_retry)
+            .await
+            .map(drop)
     }
 }

@@ -7,8 +7,8 @@ use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server::{Server, quoted};
-use hyperion_vault_sql::postgres::PostgresTarget;
-use hyperion_vault_sql::{CredentialTarget, DatabaseError, Login, Verification};
+use hyperion_vault_sql::accounts::{Connection, DatabaseServers, Passwords, Statements};
+use hyperion_vault_sql::{DatabaseError, Login, Verification};
 
 /// The role whose password rotates.
 pub(crate) const APP: &str = "app";
@@ -38,7 +38,7 @@ pub(crate) struct TestTarget {
     pub(crate) hosts: Vec<String>,
     pub(crate) sslmode: &'static str,
     pub(crate) database: &'static str,
-    pub(crate) client: PostgresTarget,
+    pub(crate) client: DatabaseServers,
 }
 
 impl TestTarget {
@@ -73,7 +73,10 @@ impl TestTarget {
         password: &str,
     ) -> Result<(), DatabaseError> {
         let login = Login { username: identifier(username), password: plaintext(login) };
-        self.client.apply(&self.target(), &login, &identifier(role), &plaintext(password)).await
+        let connection = Connection::of_target(&self.target(), login);
+        self.client
+            .set_password(&connection, &Statements::default(), &identifier(role), &plaintext(password))
+            .await
     }
 
     pub(crate) async fn verify_password(
@@ -81,12 +84,19 @@ impl TestTarget {
         role: &str,
         password: &str,
     ) -> Result<Verification, DatabaseError> {
-        self.client.verify_password(&self.target(), &identifier(role), &plaintext(password)).await
+        let login = Login { username: identifier(role), password: plaintext(password) };
+        self.client
+            .verify_password(
+                &Connection::of_target(&self.target(), login),
+                &identifier(role),
+                &plaintext(password),
+            )
+            .await
     }
 }
 
-pub(crate) fn client(ca_file: Option<&Path>) -> PostgresTarget {
-    PostgresTarget::new(Arc::new(TestEntropy), ca_file).unwrap()
+pub(crate) fn client(ca_file: Option<&Path>) -> DatabaseServers {
+    DatabaseServers::new(Arc::new(TestEntropy)).with_target_ca_file(ca_file).unwrap()
 }
 
 pub(crate) fn identifier(name: &str) -> DatabaseIdentifier {

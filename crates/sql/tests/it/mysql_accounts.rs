@@ -1,16 +1,12 @@
 //! Leased accounts, static accounts and rotation targets in MariaDB.
 
-use std::sync::Arc;
-
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_core::target::{Target, TargetText};
-use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::mariadb_server::Server;
+use hyperion_vault_sql::Verification;
 use hyperion_vault_sql::accounts::Dialect;
-use hyperion_vault_sql::{CredentialTarget, DatabaseTargets, Login, Verification};
 
 use crate::accounts::{ADMIN_PASSWORD, AWKWARD_NAME, Admin, PASSWORD};
-use crate::fixture::{identifier, plaintext};
+use crate::fixture::TestTarget;
 
 pub(crate) const CREATE: &str = "CREATE USER '{{name}}'@'%' IDENTIFIED BY '{{password}}';
     CREATE USER `{{name}}`@'10.%' IDENTIFIED BY '{{password}}'; GRANT ALL ON app.* TO '{{name}}'@'%';";
@@ -131,15 +127,14 @@ async fn target_changes_only_the_writable_host() {
         server.sql("CREATE USER app IDENTIFIED BY 'old'");
     }
     let hosts: Vec<String> = servers.iter().map(Server::host).collect();
-    let text = TargetText { kind: "mysql", hosts: &hosts, sslmode: Some("prefer"), ..TargetText::default() };
-    let (target, app) = (Target::parse(&text).unwrap(), identifier("app"));
-    let targets = DatabaseTargets::new(Arc::new(TestEntropy), None).unwrap();
-    let apply = async |old, new| {
-        targets
-            .apply(&target, &Login { username: app.clone(), password: plaintext(old) }, &app, &plaintext(new))
-            .await
+    let target = TestTarget {
+        kind: "mysql",
+        sslmode: "prefer",
+        database: "information_schema",
+        ..TestTarget::at(hosts)
     };
-    let verify = async |password| targets.verify_password(&target, &app, &plaintext(password)).await;
+    let apply = async |old, new| target.apply_as(("app", old), "app", new).await;
+    let verify = async |password| target.verify_password("app", password).await;
 
     servers[0].sql("SET GLOBAL read_only = 0");
     assert_eq!(apply("old", "new").await.unwrap_err().fault, RotationFault::SeveralPrimaries);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server, quoted};
-use hyperion_vault_sql::postgres::TARGET_SECONDS_MAX;
 use hyperion_vault_sql::{DatabaseError, Verification};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::Instant;
@@ -105,7 +104,7 @@ async fn rejects_invalid_password_before_connecting() {
     let database = TestTarget::at(vec!["127.0.0.1:1".to_owned()]);
     for password in ["", "nul\0inside"] {
         let fault = database.apply(APP, password).await.unwrap_err();
-        assert_eq!(fault.detail, "a PostgreSQL password must be non-empty UTF-8 without NUL bytes");
+        assert_eq!(fault.detail, "a password must be non-empty UTF-8 without NUL bytes");
     }
 }
 
@@ -235,7 +234,7 @@ async fn recovers_from_connection_limit_and_timeout() {
     let held = server.hold("BEGIN; ALTER ROLE app CONNECTION LIMIT 5");
     let start = Instant::now();
     let fault = database.apply(APP, "new").await.unwrap_err();
-    assert!(start.elapsed() < Duration::from_secs(TARGET_SECONDS_MAX));
+    assert!(start.elapsed() < Duration::from_secs(10));
     assert_eq!(fault.fault, RotationFault::TimedOut);
     drop(held);
     database.apply(APP, "new").await.unwrap();
@@ -261,7 +260,7 @@ async fn reports_unreachable_database_within_timeout() {
         assert_eq!(database.apply(APP, "new").await.unwrap_err().fault, RotationFault::Unreachable);
     }))
     .await;
-    assert!(start.elapsed() < Duration::from_secs(TARGET_SECONDS_MAX));
+    assert!(start.elapsed() < Duration::from_secs(10));
     server.restart();
     let database = TestTarget::of(&[&server]);
     database.apply(APP, "new").await.unwrap();

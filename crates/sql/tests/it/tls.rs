@@ -7,9 +7,9 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::mariadb_server;
 use hyperion_vault_fixtures::postgres_server::{Identity, Server};
+use hyperion_vault_sql::CaFileError;
 use hyperion_vault_sql::Verification;
-use hyperion_vault_sql::accounts::{ConnectionText, Dialect};
-use hyperion_vault_sql::postgres::{CaFileError, PostgresTarget};
+use hyperion_vault_sql::accounts::{ConnectionText, DatabaseServers, Dialect};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, PKCS_ECDSA_P256_SHA256,
     PKCS_ED25519, SignatureAlgorithm,
@@ -212,7 +212,7 @@ async fn prefer_falls_back_after_failed_handshake() {
 fn reports_invalid_ca_file() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("authorities.pem");
-    let refused = || PostgresTarget::new(Arc::new(TestEntropy), Some(&path));
+    let refused = || DatabaseServers::new(Arc::new(TestEntropy)).with_target_ca_file(Some(&path));
     assert!(matches!(refused(), Err(CaFileError::Unreadable { .. })));
     for (text, expected) in
         [("", "contains no certificate"), ("-----BEGIN CERTIFICATE-----\nAAAA\n", "is not PEM")]
@@ -250,4 +250,44 @@ async fn connection_settings_verify_the_server() {
         let verified = Admin::with(dialect, text).verify().await;
         assert_eq!(verified.err().map(|error| error.fault), expected, "{url} {tls_server_name}");
     }
+}
+
+#[tokio::test]
+async fn honors_the_url_parameters_of_providers() {
+    let (ca, dir) = (TestCa::new(), tempfile::tempdir().unwrap());
+    let (server, unbindable) = (ca.server(), TestCa::with(&PKCS_ED25519).server());
+    let root = |name: &str, pem: String| {
+        std::fs::write(dir.path().join(name), pem).unwrap();
+        format!("sslmode=verify-full&sslrootcert={}", dir.path().join(name).display())
+    };
+    let admin = |server: &Server, query: &str| {
+        Admin::new(Dialect::Postgres, &format!("postgres://{NAME}:{}/postgres?{query}", server.port()))
+    };
+    for server in [&server, &unbindable] {
+        server.sql(&format!("CREATE ROLE manager CREATEROLE; CREATE ROLE vault LOGIN PASSWORD '{ADMIN_PASSWORD}' IN ROLE manager"));
+    }
+    for (server, query, problem) in [
+        (&server, root("right", ca.issuer.pem()), None),
+        (&server, root("other", TestCa::new().issuer.pem()), Some("not signed by a trusted CA")),
+        (&server, root("text", "no certificate".to_owned()), Some("sslrootcert is not a readable file")),
+        (
+            &server,
+            format!("sslrootcert={}", dir.path().display()),
+            Some("sslrootcert is not a readable file"),
+        ),
+        (&server, "sslmode=verify-full".to_owned(), Some(" CA")),
+        (&server, "sslmode=require&channel_binding=require".to_owned(), None),
+        (&unbindable, "channel_binding=require".to_owned(), Some("channel_binding=require is set")),
+    ] {
+        match (admin(server, &query).verify().await, problem) {
+            (Ok(()), None) => {}
+            (Err(error), Some(problem)) if error.detail.contains(problem) => {}
+            (result, _) => panic!("{query}: {result:?}"),
+        }
+    }
+    let (switched, create) = (admin(&server, "options=-c%20role%3Dmanager"), "CREATE ROLE {{name}}");
+    admin(&server, "").create(create, "v-1").await.unwrap_err();
+    switched.create(create, "v-1").await.unwrap();
+    switched.revoke("", "v-1").await.unwrap();
+    switched.rotate("", "vault", "rotated", false).await.unwrap();
 }

@@ -95,6 +95,7 @@ async fn test(
     };
     page.logins.extend(tests.iter().map(|test| TestedLogin {
         secret: test.secret.to_string(),
+        notes: test.notes.clone(),
         failure: test.fault.map(|fault| failure_message(fault).to_owned()),
     }));
     render_view(StatusCode::OK, &page, render_mode(&call.headers))

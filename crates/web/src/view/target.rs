@@ -46,6 +46,7 @@ pub struct TargetFields {
 pub struct TestedLogin {
     pub secret: String,
     pub failure: Option<String>,
+    pub notes: Vec<String>,
 }
 
 impl Target {

@@ -161,6 +161,7 @@ fn signing_key(text: Text) -> Secret {
 
 fn target(text: Text) -> Target {
     let login = |secret: &str, failure: Option<&str>| TestedLogin {
+        notes: Vec::new(),
         secret: text(secret),
         failure: failure.map(text),
     };

@@ -58,6 +58,8 @@ struct Queue {
     /// Consecutive failures of any items.
     failures: u32,
     not_before: Option<Instant>,
+    /// Whether the last failure lay with its item. Only retries are slowed then, so that new leases are locked at once.
+    is_reachable: bool,
 }
 
 impl Queue {
@@ -68,7 +70,9 @@ impl Queue {
     fn is_ready(&self, lane: &Lane, now: Instant) -> bool {
         let has_capacity = match lane {
             Lane::Deadlines { .. } => self.running < DEADLINES_RUNNING_MAX,
-            Lane::Leases { .. } if self.failures == 0 => self.running < RESOURCE_RUNNING_MAX,
+            Lane::Leases { .. } if self.failures == 0 || (self.is_reachable && !self.fresh.is_empty()) => {
+                self.running < RESOURCE_RUNNING_MAX
+            }
             Lane::Leases { .. } => self.running == 0 && self.not_before <= Some(now),
         };
         has_capacity
@@ -130,6 +134,15 @@ impl Schedule {
         queue.retries.insert((at, task.item), task.failures);
     }
 
+    /// Finishes a task that failed although its resource works.
+    pub(super) fn postpone(&mut self, task: Task, now: Instant) {
+        let lane = task.lane.clone();
+        self.finish(task, false, now);
+        if let Some(queue) = self.lanes.get_mut(&lane) {
+            queue.is_reachable = true;
+        }
+    }
+
     pub(super) fn finish(&mut self, task: Task, is_done: bool, now: Instant) {
         let Some(queue) = self.lanes.get_mut(&task.lane) else { return };
         queue.running -= 1;
@@ -140,7 +153,7 @@ impl Schedule {
         } else {
             let failures = task.failures.saturating_add(1);
             queue.retries.insert((now + ITEM_BACKOFF.pause(failures), task.item), failures);
-            queue.failures = queue.failures.saturating_add(1);
+            (queue.failures, queue.is_reachable) = (queue.failures.saturating_add(1), false);
             queue.not_before = Some(now + RESOURCE_BACKOFF.pause(queue.failures));
         }
         if queue.len() == 0 {
@@ -204,6 +217,15 @@ mod tests {
         add(&mut schedule, "db", ["new"].iter());
         assert!(run(&mut schedule, &mut now, 6, |key| key == "db/new").contains(&"db/new".to_owned()));
         assert_eq!(schedule.items.len(), 50);
+    }
+
+    #[test]
+    fn unfinished_items_slow_only_retries() {
+        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        add(&mut schedule, "db", 0..50);
+        let mut attempts_at =
+            |now| std::iter::from_fn(|| schedule.start(now).map(|task| schedule.postpone(task, now))).count();
+        assert_eq!((attempts_at(now), attempts_at(now + Duration::from_secs(60))), (50, 1));
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! A crash-safe attempt to rotate a secret with a target. The new password is stored as a pending version, applied to
-//! the database, verified by logging in, and then promoted. Progress is replicated, so any later leader can resume.
+//! the database by [`rotate_account`], and then promoted. Progress is replicated, so any later leader can resume.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,11 @@ use hyperion_vault_core::secret::{Secret, VersionNumber};
 use hyperion_vault_core::state::command::{BeginAttempt, PromoteVersion};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
-use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetRoles};
+use hyperion_vault_core::target::{DatabaseAccount, DatabaseIdentifier, Target, TargetRoles};
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
-use hyperion_vault_sql::rotation::apply_pending;
-use hyperion_vault_sql::{CredentialTarget, DatabaseError, Login};
+use hyperion_vault_sql::accounts::{Connection, Logins, Passwords, Statements};
+use hyperion_vault_sql::rotation::rotate_account;
+use hyperion_vault_sql::{DatabaseError, Login};
 use hyperion_vault_telemetry::request_id::RequestIds;
 use tokio::sync::RwLock;
 use tokio::time::timeout;
@@ -36,7 +37,7 @@ pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(ATTEMPT_MAX.get
 
 /// The decrypted credentials needed to apply a pending version.
 struct PendingLogin {
-    login: Login,
+    logins: Logins,
     role: DatabaseIdentifier,
     password: Plaintext,
 }
@@ -110,7 +111,7 @@ impl From<AppError> for AttemptError {
 }
 
 pub struct RotationDependencies {
-    pub target: Arc<dyn CredentialTarget>,
+    pub target: Arc<dyn Passwords>,
     pub audit_log: Arc<AuditLog>,
     pub request_ids: RequestIds,
     /// Read-locked from the time a change is audited until its outcome is known.
@@ -193,18 +194,25 @@ impl Secrets {
         else {
             return Err(AttemptError::of(RotationFault::Internal, "no pending version to apply"));
         };
-        let PendingLogin { login, role, password } = self.open_pending(started, target).await?;
-        let apply = async {
-            self.apply_as(started, target, dependencies, (&login, &role, &password)).await?;
-            reached("rotation", "applied").await;
-            Ok(())
-        };
-        let verify = || dependencies.target.verify_password(target, &role, &password);
-        apply_pending(attempt > 1, apply, verify).await?;
-        reached("rotation", "proved").await;
+        let PendingLogin { logins, role, password } = self.open_pending(started, target).await?;
+        let (passwords, statements) = (self.open_database(dependencies)?, Statements::default());
+        logins
+            .call(|login| rotate_account(passwords, login, &statements, &role, &password, attempt > 1))
+            .await?;
+        reached("rotation", "applied").await;
+
         self.promote(started, attempt, dependencies).await?;
         reached("rotation", "promoted").await;
         Ok(())
+    }
+
+    /// A restore may have paused this vault since the attempt was queued.
+    pub(super) fn open_database<'a>(
+        &self,
+        dependencies: &'a RotationDependencies,
+    ) -> Result<&'a dyn Passwords, AttemptError> {
+        self.require_targets_enabled().map_err(|error| AttemptError::of(RotationFault::Changed, error))?;
+        Ok(&*dependencies.target)
     }
 
     async fn promote(
@@ -223,13 +231,30 @@ impl Secrets {
     }
 
     async fn open_pending(&self, started: &Secret, target: &Target) -> Result<PendingLogin, AttemptError> {
+        if target.is_unreadable() {
+            return Err(AttemptError::of(
+                RotationFault::Internal,
+                "the stored target failed authentication; set it again",
+            ));
+        }
         let view = self.replica.view();
         let kms_timeout = KeyTimeout::begin();
         let number = started.current.next();
         let (username, password) = kms_timeout.of(self.open_login(&view, started, number)).await?;
         let role = database_role(target, &username)?;
         let login = self.login(&view, started, target, kms_timeout).await?;
-        Ok(PendingLogin { login, role, password })
+        let mut logins = Logins { current: Connection::of_target(target, login), fallbacks: Vec::new() };
+        let fallbacks = if target.login_secret.is_none() { started.fallbacks() } else { &[] };
+        for number in fallbacks.iter().rev() {
+            // The current password may work. If not, the next attempt decrypts this one again.
+            let Ok((username, password)) = kms_timeout.of(self.open_login(&view, started, *number)).await
+            else {
+                break;
+            };
+            let Ok(username) = database_role(target, &username) else { break };
+            logins.fallbacks.push(Connection::of_target(target, Login { username, password }));
+        }
+        Ok(PendingLogin { logins, role, password })
     }
 
     /// Returns the database credentials: the target's login secret if set, otherwise the secret's current version.
@@ -287,10 +312,10 @@ pub(super) async fn retract_on_error<T>(
 
 /// Returns the next version's username. With alternating roles, this is the role that is not in use.
 pub(super) fn next_username(secret: &Secret, current: Plaintext) -> Plaintext {
-    match secret.target.as_ref().map(|target| &target.roles) {
-        Some(TargetRoles::Alternating(first, second)) => {
-            let in_use = if current.expose() == first.as_str().as_bytes() { second } else { first };
-            Plaintext::from(in_use.as_str().as_bytes())
+    match secret.target.as_ref().map(|target| super::rotated_accounts(target, None)).as_deref() {
+        Some([first, second]) => {
+            let next = if current.expose() == first.username.as_str().as_bytes() { second } else { first };
+            Plaintext::from(next.username.as_str().as_bytes())
         }
         _ => current,
     }
@@ -303,7 +328,14 @@ pub(super) fn database_role(
 ) -> Result<DatabaseIdentifier, AttemptError> {
     match &target.roles {
         TargetRoles::One(role) => Ok(role.clone()),
-        TargetRoles::Username | TargetRoles::Alternating(..) => identifier(username),
+        TargetRoles::Username => identifier(username),
+        TargetRoles::Alternating(first, second) => {
+            let name = identifier(username)?;
+            let role = [first, second]
+                .into_iter()
+                .find(|role| DatabaseAccount::new(target.kind, &target.hosts, role).username == name);
+            Ok(role.cloned().unwrap_or(name))
+        }
     }
 }
 

@@ -8,9 +8,10 @@ use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Refusal;
-use hyperion_vault_core::target::Target;
+use hyperion_vault_core::target::{Target, TargetKind};
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_sql::{CredentialTarget, Login, Verification};
+use hyperion_vault_sql::accounts::{Connection, Passwords};
+use hyperion_vault_sql::{Login, Verification};
 
 use super::attempt::{AttemptError, database_role};
 use crate::error::AppError;
@@ -25,6 +26,8 @@ pub struct LoginTest {
     pub secret: SecretName,
     /// `None` if the database accepted the login.
     pub fault: Option<RotationFault>,
+    /// Sentences about what a rotation would change, or lacks.
+    pub notes: Vec<String>,
 }
 
 /// Checks that `principal` may point the secret `name` at `target`, and resolves its login secret in the same mount.
@@ -48,12 +51,12 @@ pub fn authorize_target(
 /// Connects to rotation targets from this node.
 pub struct TargetTester {
     secrets: Arc<Secrets>,
-    database: Arc<dyn CredentialTarget>,
+    database: Arc<dyn Passwords>,
 }
 
 impl TargetTester {
     #[must_use]
-    pub fn new(secrets: Arc<Secrets>, database: Arc<dyn CredentialTarget>) -> TargetTester {
+    pub fn new(secrets: Arc<Secrets>, database: Arc<dyn Passwords>) -> TargetTester {
         TargetTester { secrets, database }
     }
 
@@ -81,12 +84,12 @@ impl TargetTester {
         audit.set_secrets(&[name].into_iter().chain(&target.login_secret).cloned().collect::<Vec<_>>());
         audit.record_before_change().await?;
         let own = self.own_login(&secret, &target, password).await;
-        let mut tests = vec![LoginTest { secret: name.clone(), fault: self.log_in(&target, own).await }];
+        let mut tests = vec![self.log_in(name, (&secret, &target), own).await];
         if let Some(other) = &target.login_secret {
             let view = self.secrets.replica.view();
             let login = self.secrets.login(&view, &secret, &target, KeyTimeout::begin()).await;
             drop(view);
-            tests.push(LoginTest { secret: other.clone(), fault: self.log_in(&target, login).await });
+            tests.push(self.log_in(other, (&secret, &target), login).await);
         }
         Ok(tests)
     }
@@ -103,20 +106,47 @@ impl TargetTester {
         Ok(Login { username: database_role(target, &username)?, password: password.unwrap_or(stored) })
     }
 
-    async fn log_in(&self, target: &Target, login: Result<Login, AttemptError>) -> Option<RotationFault> {
-        let verified = match login {
-            Ok(Login { username, password }) => {
-                self.database.verify_password(target, &username, &password).await.map_err(AttemptError::from)
+    async fn log_in(
+        &self,
+        name: &SecretName,
+        (secret, target): (&Secret, &Target),
+        login: Result<Login, AttemptError>,
+    ) -> LoginTest {
+        let tested = async {
+            let login = login?;
+            let connection = self.secrets.test_connection(secret, target, &login).await;
+            match self.database.verify_password(&connection, &login.username, &login.password).await? {
+                Verification::Refused => Err(AttemptError::of(RotationFault::LoginRefused, "wrong password")),
+                Verification::Accepted if *name != secret.name || target.kind == TargetKind::PgReplica => {
+                    Ok(Vec::new())
+                }
+                Verification::Accepted => Ok(self.notes(&connection, &login).await),
             }
-            Err(error) => Err(error),
         };
-        match verified {
-            Ok(Verification::Accepted) => None,
-            Ok(Verification::Refused) => Some(RotationFault::LoginRefused),
+        match tested.await {
+            Ok(notes) => LoginTest { secret: name.clone(), fault: None, notes },
             Err(error) => {
                 tracing::info!("test of a rotation target failed: {error}");
-                Some(error.fault())
+                LoginTest { secret: name.clone(), fault: Some(error.fault()), notes: Vec::new() }
             }
         }
+    }
+
+    async fn notes(&self, connection: &Connection, login: &Login) -> Vec<String> {
+        let found = match self.database.inspect(connection, &login.username).await {
+            Ok(found) => found,
+            Err(error) => {
+                return vec![format!(
+                    "The privileges for a rotation could not be checked: {}.",
+                    error.detail
+                )];
+            }
+        };
+        let lacks = |privilege| format!("To rotate it, the login secret's user needs {privilege}.");
+        let mut notes: Vec<String> = found.missing_privileges.into_iter().map(lacks).collect();
+        if found.client_hosts.len() > 1 {
+            notes.push(format!("A rotation changes the password for the hosts {}. To choose one, enter the role as 'name'@'host'.", found.client_hosts.join(", ")));
+        }
+        notes
     }
 }

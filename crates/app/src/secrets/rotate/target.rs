@@ -13,6 +13,7 @@ use hyperion_vault_core::state::{Command, Effect, Refusal};
 use tokio::time::Instant;
 
 use super::rotatable;
+use crate::engines::Pause;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::replica::ChangeError;
@@ -41,9 +42,14 @@ impl Prepared {
 }
 
 impl Secrets {
-    pub(super) fn require_targets_enabled(&self) -> Result<(), AppError> {
-        let message = "database rotation is disabled: VAULT_ROTATION_ENABLED is false";
-        if self.changes_targets { Ok(()) } else { Err(AppError::Conflict(message.to_owned())) }
+    /// Fails while this vault is paused as a copy.
+    pub(crate) fn require_targets_enabled(&self) -> Result<(), AppError> {
+        if !self.changes_targets {
+            return Err(AppError::Conflict(
+                "database rotation is disabled: VAULT_ROTATION_ENABLED is false".to_owned(),
+            ));
+        }
+        Pause::check(&*self.replica.view(), self.changes_targets)
     }
 
     /// Prepares a pending version, or expedites an existing one, and waits for the leader to promote it.

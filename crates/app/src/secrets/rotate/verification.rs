@@ -6,9 +6,10 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::ConfirmVersion;
-use hyperion_vault_core::target::{DatabaseIdentifier, Target};
+use hyperion_vault_core::target::Target;
 use hyperion_vault_crypto::Plaintext;
-use hyperion_vault_sql::{DatabaseError, Login, Verification};
+use hyperion_vault_sql::accounts::Connection;
+use hyperion_vault_sql::{Login, Verification};
 use tokio::time::timeout;
 
 use super::attempt::{ATTEMPT_TIMEOUT, AttemptError, RotationDependencies, database_role, retract_on_error};
@@ -59,32 +60,23 @@ impl Secrets {
         let opened = self.open_login(&view, secret, secret.current);
         let (username, password) = KeyTimeout::begin().of(opened).await?;
         drop(view);
-        Ok(dependencies.target.verify_password(target, &database_role(target, &username)?, &password).await?)
+        let own = Login { username: database_role(target, &username)?, password };
+        let connection = self.test_connection(secret, target, &own).await;
+        Ok(self
+            .open_database(dependencies)?
+            .verify_password(&connection, &own.username, &own.password)
+            .await?)
     }
 
-    /// Sets the role's new password. If the secret's own login is refused, tries its fallback versions, newest first.
-    pub(super) async fn apply_as(
-        &self,
-        started: &Secret,
-        target: &Target,
-        dependencies: &RotationDependencies,
-        (login, role, password): (&Login, &DatabaseIdentifier, &Plaintext),
-    ) -> Result<(), DatabaseError> {
-        let mut applied = dependencies.target.apply(target, login, role, password).await;
-        let fallbacks = if target.login_secret.is_none() { started.fallbacks() } else { &[] };
-        for number in fallbacks.iter().rev() {
-            if !applied.as_ref().is_err_and(|fault| fault.fault == RotationFault::LoginRefused) {
-                break;
-            }
-            let view = self.replica.view();
-            // If decryption fails, report the login error. The next attempt retries.
-            let opened = KeyTimeout::begin().of(self.open_login(&view, started, *number)).await;
-            drop(view);
-            let Ok((username, known)) = opened else { break };
-            let Ok(username) = database_role(target, &username) else { break };
-            applied =
-                dependencies.target.apply(target, &Login { username, password: known }, role, password).await;
-        }
-        applied
+    /// Returns the connection with which to test `own`. A usable login secret lets MySQL accounts be tested that the vault
+    /// can't log in as.
+    pub(super) async fn test_connection(&self, secret: &Secret, target: &Target, own: &Login) -> Connection {
+        let administrator = match target.login_secret {
+            Some(_) => self.login(&self.replica.view(), secret, target, KeyTimeout::begin()).await.ok(),
+            None => None,
+        };
+        let copy =
+            || Login { username: own.username.clone(), password: Plaintext::from(own.password.expose()) };
+        Connection::of_target(target, administrator.unwrap_or_else(copy))
     }
 }

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use clap::{Args, Subcommand};
 use hyperion_vault_admin::{ConnectionSettings, Database, DatabaseRecord, contains_password};
 
-use super::{Confirmed, Selected, delete, list, set, show};
+use super::{Confirmed, Selected, delete, list, report_check, set, show};
 use crate::admin::assignments::Assignments;
 use crate::admin::say;
 use crate::output::Format;
@@ -28,6 +28,16 @@ pub(super) struct ConnectionArgs {
 #[derive(Subcommand)]
 enum ConnectionCommand {
     Set(SetConnection),
+    /// Log in, and show whether a static role could manage an account
+    #[command(after_help = "Example:
+  hyperion-vault database connection check shop --username reporting")]
+    Check {
+        #[command(flatten)]
+        record: Selected,
+        /// Existing account, whose password stays as it is
+        #[arg(long, value_name = "NAME")]
+        username: Option<String>,
+    },
     /// List the names of the connections
     #[command(after_help = "Example:
   hyperion-vault database connection list")]
@@ -83,6 +93,9 @@ pub(super) async fn run(database: &Database<'_>, args: &ConnectionArgs) -> anyho
             // An error in the fields must not follow a password prompt.
             args.fields.check_engine_settings()?;
             set(database, KIND, &args.record, args.settings()?.body(), &args.fields).await
+        }
+        ConnectionCommand::Check { record, username } => {
+            report_check(&record.format, &database.check_connection(&record.name, username.as_deref()).await?)
         }
         ConnectionCommand::List(format) => list(database, KIND, format).await,
         ConnectionCommand::Show(record) => show(database, KIND, record).await,

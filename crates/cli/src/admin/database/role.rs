@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use hyperion_vault_admin::{Database, DatabaseRecord, RoleSettings};
 
-use super::{Confirmed, Selected, delete, list, set, show, sql};
+use super::{Confirmed, Selected, delete, list, report_check, set, show, sql};
 use crate::admin::assignments::Assignments;
 use crate::duration::parse_secs;
 use crate::output::Format;
@@ -22,6 +22,10 @@ pub(super) struct RoleArgs {
 #[derive(Subcommand)]
 enum RoleCommand {
     Set(SetRole),
+    /// Issue, use and revoke a trial account, and name any missing privilege
+    #[command(after_help = "Example:
+  hyperion-vault database role check app")]
+    Check(Selected),
     /// List the names of the roles
     #[command(after_help = "Example:
   hyperion-vault database role list")]
@@ -38,7 +42,8 @@ enum RoleCommand {
 
 /// Create a role, or change the given settings.
 ///
-/// Statements can use {{name}}, {{password}} and {{expiration}}. FIELD sets any other field of the API.
+/// Statements can use {{name}}, {{password}} and {{expiration}}. FIELD sets any other field of the API. Try the role
+/// afterwards with `database role check`.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault database role set app --connection shop --creation-sql @app.sql --default-ttl 1h --max-ttl 1d")]
@@ -71,6 +76,9 @@ pub(super) async fn run(database: &Database<'_>, args: &RoleArgs) -> anyhow::Res
     match &args.command {
         RoleCommand::Set(args) => {
             set(database, KIND, &args.record, args.settings()?.body(), &args.fields).await
+        }
+        RoleCommand::Check(Selected { name, format }) => {
+            report_check(format, &database.check_role(name).await?)
         }
         RoleCommand::List(format) => list(database, KIND, format).await,
         RoleCommand::Show(record) => show(database, KIND, record).await,

@@ -54,7 +54,7 @@ struct SetStaticRole {
     /// Name of the connection
     #[arg(long, value_name = "NAME")]
     connection: Option<String>,
-    /// Existing account in the database
+    /// Existing account in the database; in MySQL, "'app'@'10.%'" selects one host
     #[arg(long, value_name = "NAME")]
     username: Option<String>,
     /// Interval between password changes, such as 1d

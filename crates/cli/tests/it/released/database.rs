@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -38,6 +39,24 @@ pub(super) fn connection_url(host: &str) -> String {
     format!("postgresql://{host}/postgres?sslmode=disable")
 }
 
+async fn end_pause(nodes: &mut [Vault]) {
+    // The ports of the recorded targets could belong to another test.
+    let secrets = nodes[0].expect(Method::GET, "/v1/secrets", Value::Null, 200).await;
+    for secret in secrets.as_array().unwrap().iter().filter(|secret| secret["target"].is_object()) {
+        let path = format!("/v1/secrets/{}", secret["name"].as_str().unwrap());
+        nodes[0].expect(Method::DELETE, &path, Value::Null, 204).await;
+    }
+    for node in &mut *nodes {
+        node.kill();
+        node.set("VAULT_ROTATION_ENABLED", "true");
+    }
+    nodes.iter_mut().for_each(Vault::resume);
+    for node in &*nodes {
+        ready(node).await;
+    }
+    send(&nodes[0], ADMIN, "POST sys/leases/resume", Value::Null, 204).await;
+}
+
 /// A new server with the accounts of a recording.
 pub(super) struct Database<'a> {
     server: Server,
@@ -46,10 +65,12 @@ pub(super) struct Database<'a> {
 }
 
 impl<'a> Database<'a> {
-    /// Returns `None` if the recording has no accounts.
-    pub(super) async fn connect(manifest: &'a Manifest, vault: &Vault) -> Option<Database<'a>> {
+    /// Restarts the nodes so that they may contact databases. Returns `None` if the recording has no accounts.
+    pub(super) async fn connect(manifest: &'a Manifest, nodes: &mut [Vault]) -> Option<Database<'a>> {
         let accounts = manifest.accounts.as_ref()?;
         let server = Server::start();
+        end_pause(nodes).await;
+        let vault = nodes.last().unwrap();
         let create = |name: &str| {
             format!("CREATE ROLE {} LOGIN PASSWORD '{}'", quoted(name), accounts.verifiers[name])
         };

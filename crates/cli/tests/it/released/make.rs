@@ -222,7 +222,7 @@ fn time_in(delay: &str) -> String {
 /// Records a node killed during writes, and its state after restoring a backup.
 async fn killed(launcher: &[String], release: &Path, backed_up: &Filled) {
     let mut manifest = manifest(&[]);
-    let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
+    let mut vault = manifest.vault(&[("VAULT_ROTATION_ENABLED", "true")]).launched_by(launcher.to_vec());
     vault.resume();
     ready(&vault).await;
     manifest.tokens = content::fill(&vault).await;
@@ -289,6 +289,7 @@ async fn cluster(launcher: &[String], release: &Path, recipient: &str) {
     // These changes produce more audit records than the fixture needs.
     manifest.settings.insert("VAULT_AUDIT_SEGMENTS_MAX".to_owned(), "2".to_owned());
     let mut nodes = Nodes::prepare(&manifest, launcher);
+    nodes.all_mut().iter_mut().for_each(|node| node.set("VAULT_ROTATION_ENABLED", "true"));
     nodes.start().await;
     manifest.tokens = content::fill(nodes.node(0)).await;
     let filled = fill(nodes.node(0), &mut manifest).await;

@@ -49,6 +49,10 @@ impl Nodes {
         &self.nodes
     }
 
+    pub(super) fn all_mut(&mut self) -> &mut [Vault] {
+        &mut self.nodes
+    }
+
     pub(super) fn node(&self, index: usize) -> &Vault {
         &self.nodes[index]
     }

@@ -29,11 +29,6 @@ async fn survives_crash_after_database_update() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn survives_crash_after_verification() {
-    killed_at("proved").await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survives_crash_after_promotion() {
     killed_at("promoted").await;
 }
@@ -64,7 +59,7 @@ impl RotationFixture {
         self.change(KILLED, json!({"rotation_interval_secs": 1})).await;
         self.cluster.nodes[&KILLED].wait_for_log(&format!("rotation paused: {step}")).await;
         self.change(KILLED, json!({"rotation_interval_secs": NEVER_DUE_SECS})).await;
-        let is_applied_alone = matches!(step, "applied" | "proved");
+        let is_applied_alone = step == "applied";
         assert_eq!(self.can_log_in(&self.password(KILLED).await), !is_applied_alone, "at {step}");
     }
 }
