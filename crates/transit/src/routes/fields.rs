@@ -182,8 +182,15 @@ pub(super) const VALID: Field = Field::new(
     Verdict("The signature is valid.", "The signature is not valid for this message and key."),
     "",
 );
-pub(super) const AUTHENTICATE: &[Field] =
-    &[INPUT, KEY_VERSION, ALGORITHM.advanced(), HASH.api_only(), BATCH, PARTIAL_FAILURE];
+pub(super) const AUTHENTICATE: &[Field] = &[
+    INPUT,
+    KEY_VERSION,
+    ALGORITHM.advanced(),
+    HASH.api_only(),
+    Field::new("context", Bytes, "Has no effect on an HMAC.").api_only(),
+    BATCH,
+    PARTIAL_FAILURE,
+];
 
 const ENCODING: Field = Field::new("format", Choice(&["hex", "base64"]), "The encoding of the result.");
 pub(super) const LENGTH: Field = Field::new("bytes", Number, "How many bytes to return.").with_default("32");

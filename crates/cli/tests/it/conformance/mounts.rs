@@ -12,7 +12,7 @@ use self::sample::Sample;
 use super::{Cell, Service};
 use crate::backup::{backup, restore};
 use crate::disk_reserve::{self, DISK_KIB};
-use crate::engines::{registered, send, token_with};
+use crate::engines::{registered, send, token_with, wait_until};
 use crate::small_disk::SmallDisk;
 use crate::terminal::{expect_code, run};
 use crate::vault::{ADMIN, MASTER_KEY, Vault, expect};
@@ -127,7 +127,11 @@ async fn full_disk(kind: &'static str) {
         let validated = send(&sample.vault, ADMIN, "POST team/code/old", json!({"code": secret}), 200).await;
         assert_eq!(validated["data"]["valid"], true);
     }
-    disk_reserve::leave(&sample.vault, &disk, 3 << 20).await;
+    wait_until("only removals are served", async || {
+        disk.leave(3 << 20);
+        sample.vault.admin(Method::GET, "/v1/admin/usage").send().await.unwrap().status() == 503
+    })
+    .await;
     sample.remove("old").await;
 }
 

@@ -4,6 +4,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::engines::{create_token, send, token_with};
+use crate::terminal::{expect_code, run};
 use crate::vault::{ADMIN, Vault, expect};
 
 const PASSWORD: &str = "correct horse battery";
@@ -31,4 +32,17 @@ async fn end_with_their_parent_user_or_person() {
         vault.expect(method, &format!("/v1/{path}"), body, status).await;
         send(&vault, &token, LOOKUP, Value::Null, 403).await;
     }
+}
+
+#[tokio::test]
+async fn an_admin_finds_and_revokes_one() {
+    let vault = Vault::start(&[]);
+    let token = create_token(&vault, ADMIN, json!({"type": "batch", "policies": ["default"]})).await;
+    let listed = vault.expect(Method::GET, "/v1/tokens?given=true", Value::Null, 200).await;
+    expect_code(
+        &run(&vault, &["token", "revoke", "--yes", listed[0]["accessor"].as_str().unwrap()]),
+        0,
+        "revoked",
+    );
+    send(&vault, &token, LOOKUP, Value::Null, 403).await;
 }

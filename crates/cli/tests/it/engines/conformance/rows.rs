@@ -152,5 +152,6 @@ async fn rows_are_encrypted_and_survive_rewrap_restore_and_recovery() {
     expect_code(&recover.output().unwrap(), 0, "recovered");
     let new = Vault::start(&[]);
     assert_eq!(restore(&new, "", fs::read(vault.home().join("new.jsonl")).unwrap()).await.status(), 204);
+    call(&new, "POST", "sys/leases/resume", Value::Null).await;
     assert_intact(&new, &samples, "after recovery").await;
 }

@@ -202,7 +202,7 @@ fn page(
     let is_overview = route.is_none_or(|route| route.placement == Placement::Tab);
     let tabs: Vec<_> =
         links(Placement::Tab).map(|link| (link.address.as_ref() == Some(&page.address), link)).collect();
-    if is_overview && tabs.len() > 1 {
+    if is_overview && !tabs.is_empty() {
         page.panes.insert(0, Pane::Tabs(tabs));
     }
     match screen.item_route(Verb::Read).zip(settings) {
