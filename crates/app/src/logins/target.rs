@@ -9,6 +9,7 @@ use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthKind, AuthName, Au
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::policy::{ApiCall, Permit};
 use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::state::table::meta;
 use hyperion_vault_engine::fields::Fields;
 
 use super::{Logins, Mode};
@@ -39,6 +40,7 @@ impl Target for RouteTarget<'_> {
         change: &(dyn Fn(Option<AuthSetting>) -> Result<AuthSetting, AuthError> + Sync),
     ) -> Result<(), AuthError> {
         let (mode, route, logins, (mount, kind, name)) = (self.mode, self.route, self.logins, self.key);
+        self.check_encrypted()?;
         let can_fall_back = route.is_upsert && matches!(kind, AuthKind::User | AuthKind::AppRole);
         let at_source = if can_fall_back { self.fields.flag(AT_SOURCE)? } else { None };
         self.check_fields()?;
@@ -102,6 +104,16 @@ fn is_equivalent(mut one: AuthSetting, mut other: AuthSetting) -> bool {
 }
 
 impl RouteTarget<'_> {
+    /// These rows hold credentials that have no other protection. Row encryption starts shortly after an upgrade.
+    fn check_encrypted(&self) -> Result<(), AppError> {
+        let needs_encryption = matches!(self.key.1, AuthKind::MethodRole | AuthKind::MethodData);
+        if needs_encryption && meta::key_ring(&*self.logins.replica.view())?.is_none() {
+            let message = "this cluster does not encrypt settings yet; finish the upgrade and try again";
+            return Err(AppError::unavailable(message, "no key ring"));
+        }
+        Ok(())
+    }
+
     /// Authorizes a call on the addressed role.
     fn permit<C: ApiCall>(
         &self,

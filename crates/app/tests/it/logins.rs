@@ -330,11 +330,13 @@ async fn reviews_bound_accounts_with_reviewer_token() {
     let rows = fixture.env.disk.rows();
     let is_stored =
         |text: &str| rows.values().any(|row| row.windows(text.len()).any(|part| part == text.as_bytes()));
-    assert!(is_stored("kubernetes.example") && !is_stored("eyJ-of-the-reviewer"));
+    assert!(is_stored("kubernetes") && !is_stored("kubernetes.example") && !is_stored("eyJ-of-the-reviewer"));
     let role = json!({
         "bound_service_account_names": "app", "bound_service_account_namespaces": "prod", "audience": "vault",
     });
     fixture.write("kubernetes/role/shop", role).await;
+    // The reviewer token has its own encryption, which must follow the integrity key.
+    crate::sealed_rows::replace_key(&fixture.env, &fixture.node).await;
     let user = json!({"username": "system:serviceaccount:prod:app", "uid": "7"});
     let login = |jwt: String| fixture.log_in(&mounted, json!({"role": "shop", "jwt": jwt}));
     for (status, succeeds) in [
@@ -386,7 +388,9 @@ async fn altered_policy_is_withheld_and_can_be_replaced() {
     policies.write(&write, (text, None), None, false, &mut fixture.node.audit_context()).await.unwrap();
     let mut rows = fixture.env.disk.rows();
     let key = rows.keys().find(|key| key.ends_with(b"shop")).unwrap().clone();
-    edit(&mut rows, &key, |row: &mut StoredPolicy| row.text = text.replace("shop", "*"));
+    edit(&mut rows, &key, |row: &mut StoredPolicy| {
+        (row.text, row.sealed) = (text.replace("shop", "*"), None)
+    });
     fixture.env.disk.overwrite(rows);
     assert_eq!(policies.read(&read), Err(AppError::internal("altered policy row")));
     policies.write(&write, (text, None), None, false, &mut fixture.node.audit_context()).await.unwrap();

@@ -72,12 +72,12 @@ async fn restore_preview(kind: &'static str) {
     let (sample, earlier) = Sample::start(kind, |_| {}).await;
     let file = backup(&sample.vault).await;
     let later = sample.add_client("later").await;
-    sample.admin(&format!("DELETE {}", earlier.path), NONE, 204).await;
+    sample.admin(&format!("POST {}", earlier.path), json!({"token_policies": []}), 204).await;
     let login = sample.log_in(&later, 200).await;
 
     let preview: Value = restore(&sample.vault, "?dry_run=true", file.clone()).await.json().await.unwrap();
     let names = ["added", "removed", "changed"].map(|list| &preview["settings"][list]["names"]);
-    assert_eq!(json!(names), json!([[earlier.path], [later.path], []]), "{kind}: {preview}");
+    assert_eq!(json!(names), json!([[], [later.path], [earlier.path]]), "{kind}: {preview}");
     sample.with_login(&login, READ, 200).await;
     assert_eq!(restore(&sample.vault, "", file).await.status(), 204);
     sample.with_login(&login, READ, 403).await;
@@ -98,9 +98,11 @@ async fn full_disk(kind: &'static str) {
     disk.leave(5 << 20);
     sample.admin(&format!("POST {}", client.path), json!({"token_policies": []}), 204).await;
     sample.admin(&format!("DELETE {}", client.path), NONE, 204).await;
-    disk.leave(16 << 20);
-    sample.with_login(&login, READ, 403).await;
     sample.admin("DELETE sys/auth/m", NONE, 204).await;
+    disk.free();
+    let read = || sample.vault.admin(reqwest::Method::GET, "/v1/secret/data/allowed").send();
+    wait_until("reads work again", async || read().await.unwrap().status() == 200).await;
+    sample.with_login(&login, READ, 403).await;
 }
 
 async fn shares(kind: &'static str) {

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 use crate::engines::{send, token_with};
 use crate::jwt_issuer::JwtIssuer;
-use crate::vault::{ADMIN, Vault, expect};
+use crate::vault::{Vault, expect};
 
 pub(super) const KINDS: [&str; 5] = ["approle", "cert", "jwt", "kubernetes", "userpass"];
 const ACCOUNT: &str = "system:serviceaccount:prod:shop";
@@ -71,7 +71,8 @@ impl Sample {
     }
 
     pub(super) async fn admin(&self, line: &str, body: Value, status: u16) -> Value {
-        send(&self.vault, ADMIN, line, body, status).await
+        let (method, path) = line.split_once(' ').unwrap();
+        self.vault.expect(method.parse().unwrap(), &format!("/v1/{path}"), body, status).await
     }
 
     pub(super) fn client(&self, name: &str) -> Client {
