@@ -103,7 +103,7 @@ def test_alias_metadata_fills_policy_templates(by_tls: ByTls, pki: Pki, name: st
     root = by_tls(None)
     root.post(f"sys/auth/{name}", {"type": "cert"}).expect_nothing()
     root.post(f"auth/{name}/config", {"enable_identity_alias_metadata": is_enabled}).expect_nothing()
-    accessor = root.get("sys/auth").expect_data(having())[f"{name}/"]["accessor"]
+    accessor = root.get("sys/auth").data()[f"{name}/"]["accessor"]
     certificate = x509.load_pem_x509_certificate(pki.text("client").encode())
     key_id = certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value.digest
     values = {

@@ -56,6 +56,9 @@ impl AccessReview {
 
     /// Returns `None` if the row of a role or policy was altered.
     pub(super) fn acl(&self, rights: &Rights) -> Result<Option<Arc<Acl>>, AppError> {
+        if let Some(token) = &rights.named {
+            return self.acls.of_named(token, &self.replica.view(), &self.grants);
+        }
         let names = (&rights.policies, rights.roles.as_slice());
         self.acls.of(names, rights.entity.as_deref(), &self.replica.view(), &self.grants)
     }

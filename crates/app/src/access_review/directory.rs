@@ -165,6 +165,7 @@ impl Collector<'_> {
         for token in tokens::all(&**self.view)?.into_iter().filter(|token| token.is_live(self.now)) {
             let Some(token) = self.review.grants.authentic(token)? else { continue };
             let rights = Rights {
+                named: Some(Arc::new(token.clone())),
                 roles: token.permissions.roles,
                 policies: token.permissions.policies,
                 allowed_ips: token.allowed_ips,

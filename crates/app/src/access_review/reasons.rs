@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Acl, Action, Decision, MatchedRule, Role};
+use hyperion_vault_core::policy::{Acl, Action, Decision, MatchedRule, Policy, Role};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::table::{policies, roles};
 
@@ -143,6 +143,16 @@ impl AccessReview {
                 text: format!("{source}{text}"),
             };
             reasons.extend(found.into_iter().map(reason));
+        }
+        let is_default = || {
+            question.decide(&Arc::new(Acl::compile(&[], &[&Policy::built_in_default()]))) != Decision::Denied
+        };
+        if is_allowed
+            && rights.named.is_some()
+            && reasons.iter().all(|reason| reason.verdict != Verdict::Allows)
+            && is_default()
+        {
+            reasons.push(Reason::new(Verdict::Allows, "a named token has the built-in default policy"));
         }
         if is_allowed && question.changes_rights() && !acl.is_admin() {
             reasons.push(Reason::new(

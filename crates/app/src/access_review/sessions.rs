@@ -79,7 +79,8 @@ impl Collector<'_> {
             .map(|entity| self.reader().for_token(Arc::unwrap_or_clone(entity), &grant).map(Arc::new))
             .transpose()?;
         let (roles, policies, allowed_ips) = (grant.roles, grant.policies, grant.allowed_ips);
-        let rights = Rights { roles, policies, entity, allowed_ips, session: Some(grant.accessor) };
+        let rights =
+            Rights { roles, policies, entity, allowed_ips, session: Some(grant.accessor), named: None };
         Ok(chain.pop().map(|origin| (rights, origin)))
     }
 

@@ -8,6 +8,7 @@ use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::DEFAULT_POLICY;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::token::Token;
 
 use crate::identity::identity_policies;
 
@@ -82,6 +83,8 @@ pub(super) struct Rights {
     pub allowed_ips: Option<Vec<String>>,
     /// The existing service token. It keeps its roles and policies when its user or login role changes.
     pub session: Option<Accessor>,
+    /// The named token, which also has the built-in `default` policy.
+    pub named: Option<Arc<Token>>,
 }
 
 impl Rights {

@@ -65,6 +65,13 @@ fn logs_in(server: &Server, issued: &Value) -> bool {
     server.can_log_in(field("username"), field("password"))
 }
 
+/// Polls the catalog, because a login that races with the removal fails in other ways.
+async fn wait_until_dropped(server: &Server, issued: &Value) {
+    let query =
+        format!("SELECT 1 FROM pg_roles WHERE rolname = '{}'", issued["data"]["username"].as_str().unwrap());
+    crate::engines::wait_until("the account is dropped", async || server.sql(&query).is_empty()).await;
+}
+
 async fn get_as(vault: &Vault, token: &str, path: &str) -> Value {
     expect(vault.request(Method::GET, &format!("/v1/{path}")).bearer_auth(token), 200).await
 }

@@ -71,6 +71,7 @@ fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> b
                     route.endpoint,
                     Endpoint::OpenShare
                         | Endpoint::ListHolders
+                        | Endpoint::ReplaceRowKey
                         | Endpoint::DisablePerson
                         | Endpoint::EnablePerson
                         | Endpoint::OffboardPerson

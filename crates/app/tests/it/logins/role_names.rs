@@ -2,8 +2,8 @@
 
 use hyperion_vault_auth::Verb;
 use hyperion_vault_core::auth::{AuthMethod, AuthSetting, KubernetesRole};
+use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutAuthSetting;
-use hyperion_vault_core::state::{Command, Outcome};
 use serde_json::json;
 
 use super::{Fixture, admin, auth_name};
@@ -18,7 +18,12 @@ async fn exact_name_wins_and_an_ambiguous_one_is_refused() {
         let mut put =
             PutAuthSetting { mount: auth_name("pods"), name: auth_name(name), setting, mac, replaces: None };
         put.mac = fixture.node.grants.mac(&put.mac_input().unwrap()).unwrap();
-        assert!(matches!(fixture.env.disk.apply(Command::PutAuthSetting(put)), Outcome::Applied(_)));
+        fixture
+            .node
+            .replica
+            .change(Command::PutAuthSetting(put), &mut fixture.node.audit_context())
+            .await
+            .unwrap();
     }
     let stored = |name: &str| fixture.logins.stored_path(Verb::Read, &format!("pods/role/{name}")).unwrap();
     assert_eq!(

@@ -8,13 +8,15 @@ use serde_json::{Value, json};
 
 use super::{get, log_in, post, put_secret, status, texts, user, with_userpass};
 use crate::engines::create_token;
+use crate::test_env;
 use crate::vault::{ADMIN, Vault};
 
-const SEED: u64 = 64;
-const ROUNDS: usize = 60;
 const REQUESTS_PER_ROUND: usize = 4;
 const NAMES: [&str; 2] = ["ada", "bob"];
 const CAPABILITIES: [&str; 7] = ["create", "read", "update", "patch", "delete", "list", "sudo"];
+/// The policy of the first round, which sends every request and gets all three answers.
+const CONSTRAINED: &str =
+    r#"path "*" { capabilities = ["create", "read", "update", "list"] required_parameters = ["extra"] }"#;
 const ALIAS: &str = "{{identity.entity.aliases.userpass.name}}";
 
 /// The request, the question about it, and the body. `@` is a name. If the question has a third word, that path tells
@@ -154,13 +156,18 @@ async fn is_authorized(vault: &Vault, token: &str, (line, body): (&str, &str), h
     status != 403
 }
 
+/// A sample of the run in `cargo xtask soak agreement`.
 #[tokio::test]
 async fn check_agrees_with_requests_for_random_principals_and_paths() {
-    let (vault, mut random) = (with_mounts().await, Rng::with_seed(SEED));
+    let seed = test_env::seed();
+    let (vault, mut random) = (with_mounts().await, Rng::with_seed(seed));
     let (principals, mut outcomes) = (principals(&vault).await, BTreeSet::new());
-    for round in 0..ROUNDS {
+    for round in 0..test_env::rounds(12) {
         let name = random.choice(NAMES).unwrap();
-        let chosen = random.choose_multiple(REQUESTS.iter(), REQUESTS_PER_ROUND);
+        let chosen = match round {
+            0 => REQUESTS.iter().collect(),
+            _ => random.choose_multiple(REQUESTS.iter(), REQUESTS_PER_ROUND),
+        };
         let chosen: Vec<_> = chosen
             .iter()
             .map(|(line, question, body)| (line.replace('@', name), question.replace('@', name), *body))
@@ -171,6 +178,7 @@ async fn check_agrees_with_requests_for_random_principals_and_paths() {
                 .iter()
                 .map(|(line, ..)| rule_near(&mut random, line.split_once(' ').unwrap().1))
                 .collect();
+            let text = if round == 0 { CONSTRAINED.to_owned() } else { text };
             put_policy(&vault, policy, &text).await;
             rules += &text;
         }
@@ -192,12 +200,11 @@ async fn check_agrees_with_requests_for_random_principals_and_paths() {
             } else {
                 "no"
             };
-            assert_eq!(said, real, "round {round}: {who} {line}\n{rules}{role}");
-            outcomes.insert((who, real));
+            assert_eq!(said, real, "seed {seed}, round {round}: {who} {line}\n{rules}{role}");
+            outcomes.insert(real);
         }
     }
-    // Only the named token has no policy, and so no constraints.
-    assert_eq!(outcomes.len(), 3 * principals.len() - 1, "{outcomes:?}");
+    assert_eq!(outcomes.len(), 3, "seed {seed} gave only {outcomes:?}");
 }
 
 /// Regression test: templates were dropped for a login role, so the answer was no although its logins could read.

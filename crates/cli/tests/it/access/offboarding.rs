@@ -4,9 +4,10 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{
-    get, get_as, log_in, logs_in, mount_database, post, post_as, status, texts, user, with_userpass,
+    get, get_as, log_in, logs_in, mount_database, post, post_as, status, texts, user, wait_until_dropped,
+    with_userpass,
 };
-use crate::engines::{audit_records, send, wait_until};
+use crate::engines::audit_records;
 use crate::postgres_server::Server;
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -149,7 +150,7 @@ async fn clean_up_revokes_exactly_the_previewed_credentials() {
     let (doomed, kept, own) =
         (issue(&ada, "doomed").await, issue(&ada, "kept").await, issue(&ada, "own").await);
     issue(&ada, "reused").await;
-    send(&vault, ADMIN, "DELETE tokens/reused", Value::Null, 204).await;
+    vault.expect(Method::DELETE, "/v1/tokens/reused", Value::Null, 204).await;
     let reused = issue(ADMIN, "reused").await;
 
     let request = |confirm: &Value| json!({"name": "ada", "keep": ["token:kept"], "confirm": confirm});
@@ -220,7 +221,7 @@ async fn clean_up_rotates_what_engines_disclosed() {
         "/transit/keys/used used none",
     ];
     assert_eq!((items(&report), &report["queued_leases"]), (expected.map(str::to_owned).to_vec(), &json!(1)));
-    wait_until("her lease is revoked", async || !logs_in(&server, &leased)).await;
+    wait_until_dropped(&server, &leased).await;
     assert!(logs_in(&server, &fixed));
 
     server.sql("DROP ROLE broken");

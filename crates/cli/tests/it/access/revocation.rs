@@ -1,13 +1,14 @@
 //! The revocation of a prefix and the preview of a restore report what really ends.
 
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{
     get, get_as, log_in, logs_in, mount_database, post, post_as, put_secret, status, texts, user,
-    with_userpass,
+    wait_until_dropped, with_userpass,
 };
 use crate::backup::{backup, restore};
-use crate::engines::{create_token, send, token_with, wait_until};
+use crate::engines::{create_token, token_with};
 use crate::postgres_server::Server;
 use crate::vault::{ADMIN, Vault};
 
@@ -105,9 +106,9 @@ async fn restore_preview_lists_all_that_ends() {
 
     post(&vault, "admin/people/disable", json!({"name": "grace"})).await;
     post(&vault, "identity/group", json!({"name": "newer"})).await;
-    send(&vault, ADMIN, "DELETE db/roles/other", Value::Null, 204).await;
+    vault.expect(Method::DELETE, "/v1/db/roles/other", Value::Null, 204).await;
     put_secret(&vault, "binned").await;
-    send(&vault, ADMIN, "DELETE secrets/binned?recoverable=true", Value::Null, 204).await;
+    vault.expect(Method::DELETE, "/v1/secrets/binned?recoverable=true", Value::Null, 204).await;
     let shown = preview().await;
     let (data, people) = (
         ["deleted secrets +0 ~0 -1", "database roles +1 ~0 -0"],
@@ -119,7 +120,7 @@ async fn restore_preview_lists_all_that_ends() {
     assert!(logs_in(&server, &dropped) && is_valid(&vault, &login).await);
 
     assert_eq!(restore(&vault, "", file.clone()).await.status(), 204);
-    wait_until("the listed account is dropped", async || !logs_in(&server, &dropped)).await;
+    wait_until_dropped(&server, &dropped).await;
     assert!(logs_in(&server, &kept) && is_valid(&vault, &service).await && !is_valid(&vault, &login).await);
     for (id, expected) in [(lasting_id, 200), (limited_id, 400)] {
         post_as(
@@ -141,13 +142,12 @@ async fn restore_preview_is_refused_like_the_restore() {
     let vault = with_userpass().await;
     post(&vault, "roles", json!({"name": "ops"})).await;
     let file = backup(&vault).await;
-    send(&vault, ADMIN, "DELETE roles/ops", Value::Null, 204).await;
+    vault.expect(Method::DELETE, "/v1/roles/ops", Value::Null, 204).await;
     post(&vault, "roles", json!({"name": "ops", "is_admin": true})).await;
     let token = post(&vault, "tokens", json!({"name": "ops", "role": "ops"})).await["token"].take();
     for query in ["?dry_run=true", ""] {
-        let request = vault
-            .request(reqwest::Method::POST, &format!("/v1/restore{query}"))
-            .bearer_auth(token.as_str().unwrap());
+        let request =
+            vault.request(Method::POST, &format!("/v1/restore{query}")).bearer_auth(token.as_str().unwrap());
         crate::vault::expect(request.header("content-type", "application/x-ndjson").body(file.clone()), 409)
             .await;
     }

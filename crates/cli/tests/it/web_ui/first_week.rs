@@ -115,6 +115,8 @@ async fn first_week() {
     browser.confirm("Offboard", "Secrets to change");
     browser.wait_for_text("/secret/shop/db");
     assert_accessible(&mut browser);
+    browser.confirm("Keep", "Include");
+    browser.confirm("Include", "Revoke and rotate");
     browser.confirm("Revoke and rotate", "Steps taken");
     assert!(!database.can_log_in("app", known.as_str().unwrap()));
     assert_eq!(

@@ -11,7 +11,7 @@ use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::response::secret_url;
 use crate::session::User;
-use crate::view::{AdminPage, Block, Confirmed, Input, InputKind, Link, LinkStyle, Row, Table};
+use crate::view::{AdminPage, Block, Confirmed, Link, LinkStyle, Row, Table};
 
 pub(super) fn report(page: &mut AdminPage, done: &Offboarded) {
     page.blocks.push(Block::Text(format!(
@@ -22,11 +22,11 @@ pub(super) fn report(page: &mut AdminPage, done: &Offboarded) {
         pluralize(done.ended_wrapped_responses, "wrapped response"),
         pluralize(done.queued_leases, "lease"),
     )));
-    list(page, &done.exposure);
+    list(page, &done.exposure, &[]);
     offer_clean_up(page, &done.exposure, &[]);
 }
 
-/// The value of the button `clean_up` is the previewed plan, followed by the kept items on lines of their own.
+/// The value of the button has one line for each kept item. That of `clean_up` begins with the previewed plan.
 pub(super) async fn clean_up(
     ui: &WebUi,
     user: &User,
@@ -36,7 +36,7 @@ pub(super) async fn clean_up(
 ) -> Result<(), AppError> {
     let mut lines = form.button("clean_up").unwrap_or_default().lines();
     let confirmed = lines.next();
-    let keep: Vec<_> = lines.chain(form.all("keep")).map(str::to_owned).collect();
+    let keep: Vec<_> = lines.chain(form.text("preview").lines()).map(str::to_owned).collect();
     let request = CleanUp { person, keep: &keep, confirmed, client: call.client };
     let CleanedUp { steps, exposure } = ui.people.clean_up(&user.principal, request, &mut call.audit).await?;
     let rows = steps.iter().map(|(item, result)| {
@@ -55,14 +55,14 @@ pub(super) async fn clean_up(
             ..Table::default()
         }));
     }
-    list(page, &exposure);
+    list(page, &exposure, &keep);
     if person.is_disabled() {
         offer_clean_up(page, &exposure, &keep);
     }
     Ok(())
 }
 
-fn list(page: &mut AdminPage, exposure: &Exposure) {
+fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
     page.blocks.extend(
         exposure.gaps().iter().map(|gap| Block::Warning(format!("The list is incomplete, because {gap}."))),
     );
@@ -85,7 +85,9 @@ fn list(page: &mut AdminPage, exposure: &Exposure) {
             step,
             Link::plain(item.advice),
         ];
-        rows.push(Row { cells: cells.map(|cell| vec![cell]).into(), action: None });
+        let action = exception(item, keep);
+        let cells = cells.into_iter().map(|cell| vec![cell]).chain(action.is_none().then(Vec::new)).collect();
+        rows.push(Row { cells, action });
     }
     for (title, rows, empty) in [
         ("Secrets to change", secrets, "The audit logs show no secret that still has a value that they saw."),
@@ -93,7 +95,7 @@ fn list(page: &mut AdminPage, exposure: &Exposure) {
         ("No change needed", harmless, ""),
     ] {
         if !rows.is_empty() || !empty.is_empty() {
-            let columns = &["Item", "What", "Last seen", "State", "Step", "Advice"];
+            let columns = &["Item", "What", "Last seen", "State", "Step", "Advice", "Exception"];
             page.blocks.push(Block::Table(Table { title, columns, rows, empty, links: Vec::new() }));
         }
     }
@@ -119,16 +121,23 @@ fn offer_clean_up(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
                     .to_owned(),
         }
     }));
-    let offered = exposure.items.iter().filter(|item| item.is_planned() || keep.contains(&item.id()));
-    let offered: Vec<_> = offered.map(Item::id).collect();
-    if !offered.is_empty() {
-        let input = Input::new(InputKind::Choices(offered), "keep", "Leave alone", &keep.join("\n"));
-        page.add_form(
-            "Exceptions",
-            vec![input.hint("Update the list before you revoke and rotate.")],
-            ("preview", "Update the list"),
-        );
-    }
+}
+
+/// Returns the button that previews the steps again, without this item or with it.
+fn exception(item: &Item, keep: &[String]) -> Option<Confirmed> {
+    let id = item.id();
+    let is_kept = keep.contains(&id);
+    let kept: Vec<_> =
+        keep.iter().filter(|other| **other != id).chain((!is_kept).then_some(&id)).cloned().collect();
+    let label = if is_kept { "Include" } else { "Keep" };
+    (is_kept || item.is_planned()).then(|| Confirmed {
+        label,
+        name: "preview",
+        value: kept.join("\n"),
+        question: format!("{label} {id}?"),
+        consequence: "This changes only the list. An item that you keep is neither revoked nor rotated."
+            .to_owned(),
+    })
 }
 
 fn link(item: &Item) -> Link {
