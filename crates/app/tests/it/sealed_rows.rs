@@ -126,6 +126,18 @@ async fn restarted(env: &TestEnv) -> Node {
     node
 }
 
+/// Runs a whole replacement of the integrity key.
+pub(crate) async fn replace_key(env: &TestEnv, node: &Node) {
+    let clock = MockClock::new();
+    let keys = replacement(env, node, &clock);
+    keys.replace_integrity_key(permit(), &mut node.audit_context()).await.unwrap();
+    for _ in 0..4 {
+        clock.advance(5_000);
+        KeyUpkeep::new(Arc::clone(&keys), CancellationToken::new()).round().await;
+    }
+    assert!(!keys.status(permit()).unwrap().is_replacing);
+}
+
 async fn altered_rows(node: &Node) -> u64 {
     node.check.round().await;
     node.grants.altered()

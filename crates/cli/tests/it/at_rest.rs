@@ -20,8 +20,8 @@ use crate::vault::Vault;
 const RESOURCES: &str = r#"
 secrets {"name": "<+secret>", "kind": "manual", "value": "<-value>", "description": "<+description>"}
 secrets {"name": "pair", "kind": "manual", "username": "<-username>", "password": "<-password>"}
-secrets {"name": "db", "kind": "automatic", "username": "<-db user>", "rotation_interval_secs": 86400, "target": {"type": "postgres", "hosts": ["<-host>.localhost:1"], "database": "<-database>", "role": "<-db role>", "login_secret": "pair"}}
-secrets {"name": "db2", "kind": "automatic", "username": "<-blue>", "rotation_interval_secs": 86400, "target": {"type": "postgres", "hosts": ["127.0.0.1:1"], "strategy": "alternating", "roles": ["<-blue>", "<-green>"], "login_secret": "pair"}}
+secrets {"name": "db", "kind": "automatic", "username": "<-db user>", "password": "<-db password>", "rotation_interval_secs": 86400, "target": {"type": "postgres", "hosts": ["<-host>.localhost:1"], "database": "<-database>", "role": "<-db role>", "login_secret": "pair"}}
+secrets {"name": "db2", "kind": "automatic", "username": "<-blue>", "password": "<-db password>", "rotation_interval_secs": 86400, "target": {"type": "postgres", "hosts": ["127.0.0.1:1"], "strategy": "alternating", "roles": ["<-blue>", "<-green>"], "login_secret": "pair"}}
 secrets/db/move {"to": "moved"}
 shares {"value": "<-share>"}
 sys/wrapping/wrap {"<-wrapped key>": "<-wrapped value>"}

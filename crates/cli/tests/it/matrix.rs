@@ -36,7 +36,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 60] = [
+const TABLE: [(&str, Access); 67] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -283,6 +283,13 @@ impl Matrix {
         }
     }
 
+    async fn engine<'a>(&self, path: &'a str) -> &'a str {
+        self.vault
+            .expect(Method::POST, &format!("/v1/sys/mounts/{path}"), json!({"type": "transit"}), 204)
+            .await;
+        path
+    }
+
     /// Creates the resources that `route` needs under a unique name, and returns a valid path and body.
     async fn request(&self, route: &Route, number: usize) -> (String, Value) {
         let vault = &self.vault;
@@ -339,6 +346,7 @@ impl Matrix {
             | Endpoint::OffboardPerson
             | Endpoint::CleanUpAfter => (path(""), json!({"name": name})),
             Endpoint::SetUpLogin => (path("kubernetes"), crate::access::pod_answers()),
+            Endpoint::ReplaceRowKey => (path(""), json!({"mount": self.engine(&name).await})),
             Endpoint::FreeUsage => (path(""), json!({"resource": "tokens", "owner": "unknown"})),
             Endpoint::ViewFile => (path("index.css"), Value::Null),
             Endpoint::LiftLockout => (path(&self.lockout(number).await), Value::Null),

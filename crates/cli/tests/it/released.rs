@@ -114,7 +114,7 @@ async fn opens_data_of_stopped_node() {
         let reads: Vec<_> = reads.cloned().collect();
         assert_compatible(STORED, &release, &manifest.client(&vault).repeat(&reads).await);
         run_programs(&vault).await;
-        if let Some(database) = Database::connect(&manifest, &vault).await {
+        if let Some(database) = Database::connect(&manifest, std::slice::from_mut(&mut vault)).await {
             database.assert_revokes_and_rotates(&vault).await;
             database.assert_meets_deadlines(&mut vault).await;
         }
@@ -140,7 +140,7 @@ fn is_read_of_value(exchange: &Exchange) -> bool {
 #[tokio::test]
 async fn opens_data_of_crashed_node_and_restores_backup() {
     for (release, manifest) in recordings("killed") {
-        let vault = open(&release, "killed", &manifest).await;
+        let mut vault = open(&release, "killed", &manifest).await;
         assert_audit_log_intact(&vault, 1).await;
         expect_write(&vault, "amid/today").await;
         let backup = fs::read(release.join("backup.jsonl")).unwrap();
@@ -149,10 +149,8 @@ async fn opens_data_of_crashed_node_and_restores_backup() {
         let manifest = Manifest::read(&release, "restored");
         assert_reads_replay(&release, &manifest, &vault).await;
         assert_changes_replay(&release, &manifest, &vault).await;
-        if manifest.accounts.is_some() {
-            vault.expect(Method::POST, "/v1/sys/leases/resume", Value::Null, 204).await;
-        }
-        if let Some(database) = Database::connect(&manifest, &vault).await {
+
+        if let Some(database) = Database::connect(&manifest, std::slice::from_mut(&mut vault)).await {
             database.assert_revokes_and_rotates(&vault).await;
         }
     }
@@ -171,7 +169,7 @@ async fn opens_data_of_cluster() {
         join_all(checks).await;
         assert_changes_replay(&release, &manifest, nodes.node(2)).await;
         expect_write(nodes.node(2), "team/today").await;
-        if let Some(database) = Database::connect(&manifest, nodes.node(2)).await {
+        if let Some(database) = Database::connect(&manifest, nodes.all_mut()).await {
             database.assert_revokes_and_rotates(nodes.node(2)).await;
         }
     }

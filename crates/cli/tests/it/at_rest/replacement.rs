@@ -148,7 +148,7 @@ async fn command_names_exactly_one_existing_key() {
     let vault = Vault::start(&[]);
     send(&vault, r#"sys/mounts/transit {"type": "transit"}"#).await;
     expect_code(&run(&vault, &["kms", "replace-key"]), 2, "--integrity");
-    expect_code(&run(&vault, &["kms", "replace-key", "secret"]), 1, "no secrets engine");
+    expect_code(&run(&vault, &["kms", "replace-key", "secret"]), 3, "no secrets engine");
     vault.expect(Method::POST, REPLACE, json!({"integrity_key": true, "mount": "transit"}), 400).await;
     let before = send(&vault, "admin/kms/keys").await;
     expect_code(&run(&vault, &["kms", "replace-key", "/transit"]), 0, "mount key      transit");

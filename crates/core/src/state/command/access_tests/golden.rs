@@ -324,7 +324,11 @@ fn access_command_encoding_is_stable() {
     assert_eq!(encoded, expected, "\n{}\n", encoded.join("\n"));
     let read = expected.into_iter().map(|line| Proposal::decode(&hex::decode(line).unwrap()).unwrap());
     assert!(read.eq(proposals.clone()));
-    assert!(proposals.into_iter().all(|proposal| proposal.command.level() == 9));
+    for proposal in proposals {
+        // The sample token role has `allowed_roles`, which no release could write.
+        let is_token_role = matches!(&proposal.command, Command::PutAuthSetting(put) if matches!(put.setting, AuthSetting::TokenRole(_)));
+        assert_eq!(proposal.command.level(), if is_token_role { 14 } else { 9 }, "{:?}", proposal.command);
+    }
 }
 
 #[test]
