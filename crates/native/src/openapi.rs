@@ -233,15 +233,25 @@ impl EndpointDoc {
             Endpoint::VerifyKeys => new("Start unwrapping all stored keys on every node", Token).response::<KeyVerification>(schemas),
             Endpoint::ReadVerification => new("Get the verification's progress, and what is safe to retire", Token).response::<KeyVerification>(schemas),
             Endpoint::ReadRewrapStatus => new("Get rewrap progress", Token).response::<RewrapStatus>(schemas),
+            Endpoint::Describe | Endpoint::View | Endpoint::ViewFile | Endpoint::Metrics | Endpoint::Health | Endpoint::Serving | Endpoint::Ready => EndpointDoc::without_schema(endpoint),
+        };
+        doc.with_query_parameters(endpoint)
+    }
+
+    /// Describes the probes, the metrics and the API's own documentation.
+    #[rustfmt::skip]
+    fn without_schema(endpoint: Endpoint) -> EndpointDoc {
+        use Access::{Public, Readers};
+        let new = EndpointDoc::new;
+        match endpoint {
             Endpoint::Describe => EndpointDoc { response: Some((JSON, Schema::Object(ObjectBuilder::new().build()).into())), ..new("Get the OpenAPI document", Public) },
             Endpoint::View => new("Browse the API in Swagger UI", Public).text_response(HTML),
             Endpoint::ViewFile => new("Get a Swagger UI asset", Public).text_response("*/*"),
             Endpoint::Metrics => new("Get metrics in OpenMetrics format", Readers).text_response(METRICS),
             Endpoint::Health => new("Check liveness", Public).text_response(TEXT),
             Endpoint::Serving => new("Check readiness, except for the KMS", Public).text_response(TEXT),
-            Endpoint::Ready => new("Check readiness", Public).text_response(TEXT),
-        };
-        doc.with_query_parameters(endpoint)
+            _ => new("Check readiness", Public).text_response(TEXT),
+        }
     }
 
     /// Adds the endpoint-specific query parameters.

@@ -104,7 +104,7 @@ impl ServiceAcls {
     }
 
     /// Like [`ServiceAcls::of`]. A named token has the built-in text of `default`, unless it was given that policy.
-    pub(super) fn of_named(
+    pub(crate) fn of_named(
         &self,
         token: &Token,
         view: &View,

@@ -208,7 +208,7 @@ fn describe(group: &Group) -> String {
         ("type", or_dash(summary.kind.as_ref())),
         ("sso group", summary.sso.as_ref().map(login_label).unwrap_or_default()),
         ("policies", names(summary.policies.as_deref())),
-        ("roles", names(summary.roles.as_deref())),
+        ("roles", printable(&summary.roles.as_deref().unwrap_or_default().join(", "))),
         ("members", if members.is_empty() { "-".to_owned() } else { lines(&members) }),
         ("member groups", lines(&group.member_groups)),
         ("member of", lines(&group.parent_groups)),

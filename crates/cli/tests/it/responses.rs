@@ -48,7 +48,7 @@ async fn unsupported_method_returns_405_with_allow() {
         ("GET", "/v1/batch/secrets", "POST"),
         ("PUT", "/v1/roles/ops", "GET, DELETE"),
         ("GET", "/v1/roles/ops/permissions", "PUT"),
-        ("GET", "/v1/tokens/t", "DELETE"),
+        ("PUT", "/v1/tokens/t", "GET, DELETE"),
         ("POST", "/v1/admin/audit", "GET"),
         ("DELETE", "/metrics", "GET"),
         ("POST", "/healthz", "GET"),

@@ -85,7 +85,7 @@ impl<C: ApiCall> Permit<C> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::auth::{AuthName, CertificateRole, MethodSetting, SettingName, User};
+    use crate::auth::{AuthName, MethodSetting, SettingName, User};
     use crate::name::TokenName;
     use crate::policy::{Policy, call};
     use crate::token::TokenFingerprint;
@@ -116,7 +116,9 @@ mod tests {
             assert_eq!(permit.path(), "auth/m/users/ada");
             assert_eq!((permit.check_write(exists), permit.check_write(!exists)), (Ok(()), Err(Denied)));
         }
-        let permit = caller(&[("*", &["update"])]).permit(write::<CertificateRole>("new")).unwrap();
+        let new =
+            call::CallAuthMethod(("auth/m/certs/new".to_owned(), Requirement::Only(Capability::Update)));
+        let permit = caller(&[("*", &["update"])]).permit(new).unwrap();
         assert_eq!(permit.check_write(false), Ok(()));
     }
 

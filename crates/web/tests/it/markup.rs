@@ -17,6 +17,7 @@ const ADDRESSES: &[&str] = &[
     "/ui/audit",
     "/ui/audit.jsonl",
     "/ui/auth-entry",
+    "/ui/auth-method",
     "/ui/backup",
     "/ui/compare",
     "/ui/copy/…",

@@ -148,3 +148,13 @@ async fn created_tokens_get_an_admin_role_only_when_an_admin_names_it() {
     api.set("identity/group/name/leads", json!({"member_entity_ids": []})).await;
     api.expect_admin(&ada, false).await;
 }
+
+#[tokio::test]
+async fn admin_through_a_group_is_told_which_token_a_restore_needs() {
+    let Team { api, .. } = Team::start().await;
+    let request =
+        api.0.request(reqwest::Method::POST, "/v1/restore").bearer_auth(token(&api.log_in_as("ada").await));
+    let request =
+        request.header("content-type", "application/x-ndjson").body(crate::backup::backup(&api.0).await);
+    assert!(crate::vault::expect(request, 403).await.to_string().contains("--role admin"));
+}

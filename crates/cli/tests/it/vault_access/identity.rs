@@ -95,7 +95,7 @@ async fn changes_reach_existing_tokens_on_every_frontend() {
     assert_eq!(team.statuses(token(&auth)).await, [403; 3]);
     let record = records(&team.api.0).into_iter().rfind(|record| record["action"] == "secret.read").unwrap();
     assert_eq!(record["entity"], json!({"id": auth["entity_id"], "name": "Ada L.", "login": "jwt/ada"}));
-    team.try_log_in(json!({"sub": "ADA"}), 403).await;
+    team.try_log_in(json!({"sub": "ADA", "groups": []}), 403).await;
 
     let person = team.create("entity", json!({"name": "person"})).await;
     team.api
@@ -121,7 +121,9 @@ async fn login_sets_external_groups() {
 #[tokio::test]
 async fn concurrent_logins_share_one_entity() {
     let team = Team::start().await;
-    let logins = join_all((0..24).map(|job| team.try_log_in(json!({"sub": "ci", "job": job}), 200))).await;
+    let logins =
+        join_all((0..24).map(|job| team.try_log_in(json!({"sub": "ci", "job": job, "groups": []}), 200)))
+            .await;
     let listed = team.api.send(ADMIN, "LIST", "identity/entity/id", Value::Null, 200).await;
     assert!(logins.iter().all(|auth| listed["data"]["keys"] == json!([auth["entity_id"]])));
 }

@@ -55,3 +55,17 @@ async fn assigns_roles_and_policies_and_revokes_a_token() {
     tab.press("revoke=ci", &[]).await.lacks("token=ci");
     assert!(tab.api.json("GET /v1/tokens/ci").await["revoked_at"].is_string());
 }
+
+#[tokio::test]
+async fn session_inherits_an_admin_role_only_from_a_login() {
+    let vault = Vault::start(&[]);
+    let api = Tab::admin(&vault).await.api;
+    api.json(r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#).await;
+    api.json(r#"POST /v1/auth/userpass/users/ada {"password":"p"}"#).await;
+    let login = api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await["auth"].take();
+    api.expect("POST /ui/group save=&name=admins&roles=admin&members=userpass/ada", 303).await;
+    let ada = Tab::new(&vault, login["client_token"].as_str().unwrap()).await.api;
+    ada.expect("GET /ui/access", 200).await;
+    let child = ada.json("POST /v1/auth/token/create {}").await["auth"].take();
+    Tab::new(&vault, child["client_token"].as_str().unwrap()).await.api.expect("GET /ui/access", 403).await;
+}

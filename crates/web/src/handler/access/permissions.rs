@@ -66,7 +66,9 @@ pub(crate) fn table(
     let roles = ui.roles.list(user.admin()?)?;
     let rows = grants.iter().zip(links::existing(user, grants, all)).map(|(grant, link)| {
         let rules = match grant {
-            Grant::Role(name) => roles.iter().find(|role| role.name == *name).map(role_rules),
+            Grant::Role(name) => {
+                roles.iter().find(|role| role.name == *name).map(|role| role_rules(ui, role))
+            }
             Grant::Policy(name) => policy_rules(ui, user, name),
         };
         Row {
@@ -87,7 +89,7 @@ fn full_access() -> Vec<Link> {
     vec![Link::plain("full access").styled(LinkStyle::Warning)]
 }
 
-fn role_rules(role: &Role) -> Vec<Link> {
+fn role_rules(ui: &WebUi, role: &Role) -> Vec<Link> {
     if role.is_admin {
         return full_access();
     }
@@ -102,10 +104,13 @@ fn role_rules(role: &Role) -> Vec<Link> {
         count => (count > RULES_MAX).then(|| format!("{} more", count - RULES_MAX)),
     };
     let rules = rules.map(|rule| Link::plain(rule).styled(LinkStyle::Code));
+    let has_warnings = ui.roles.warnings(role).is_ok_and(|warnings| !warnings.is_empty());
+    let warning = has_warnings.then(|| Link::plain("a rule has no effect").styled(LinkStyle::Warning));
     description
         .into_iter()
         .chain(rules)
         .chain(rest.map(|text| Link::plain(text).styled(LinkStyle::Badge)))
+        .chain(warning)
         .collect()
 }
 

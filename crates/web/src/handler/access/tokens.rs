@@ -114,8 +114,14 @@ impl Lists<'_> {
     }
 
     pub(super) fn show_token(&self, name: &str, call: &mut Call) -> HandlerResult {
-        let token =
-            self.ui.tokens.look_up(self.user.admin()?, &TokenName::parse(name).map_err(|_| MISSING)?)?;
+        let permit = self.user.admin()?;
+        let token = match TokenName::parse(name)
+            .map_err(|_| MISSING)
+            .and_then(|name| self.ui.tokens.look_up(permit, &name))
+        {
+            Err(AppError::NotFound(_)) => return self.no_match(call),
+            found => found?,
+        };
         call.audit.set_name(name);
         let mut page = AdminPage::new(
             self.user,
@@ -140,6 +146,21 @@ impl Lists<'_> {
         page.blocks.push(self.token_facts(&token));
         page.blocks.push(Block::Table(permissions::table(self.ui, self.user, &grants, self.subjects)?));
         page.blocks.push(links::review(name, Some(actor)));
+        page.respond(call)
+    }
+
+    /// Does not repeat the query, which may be a token that was pasted by mistake.
+    fn no_match(&self, call: &Call) -> HandlerResult {
+        let mut page = AdminPage::new(
+            self.user,
+            call,
+            links::tab("Tokens", "tokens"),
+            "No matching token",
+            "/ui/access".to_owned(),
+        );
+        let text =
+            "No token has this name or accessor. Service tokens disappear once they expire or are revoked.";
+        page.blocks.push(Block::Text(text.to_owned()));
         page.respond(call)
     }
 

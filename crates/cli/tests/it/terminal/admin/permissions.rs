@@ -25,7 +25,7 @@ async fn grants_full_paths_but_not_by_saving_an_old_rule() {
     new.expect("secret get /payroll/key", 0, "salary");
     old.expect("read payroll/data/key", 4, "");
     old.expect("read transit/keys/app", 0, "aes256-gcm96");
-    old.expect("write transit/encrypt/app plaintext=YQ==", 4, "");
+    old.piped("write transit/encrypt/app plaintext=-", "YQ==", 4, "");
 }
 
 #[test]

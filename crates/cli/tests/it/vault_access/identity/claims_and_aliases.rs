@@ -2,6 +2,8 @@
 
 use super::*;
 
+/// The web UI does not reveal that the secret exists.
+const DENIED: [u16; 3] = [403, 403, 404];
 const SLASHES: &str = "allow_slashes_in_identity_templates";
 
 fn reading(placeholder: &str) -> String {
@@ -20,7 +22,7 @@ async fn policy_can_allow_slashes_in_an_issuers_claims() {
         [(json!(null), 403), (json!(true), 200), (json!(false), 403), (json!(true), 200), (json!(null), 200)]
     {
         team.api.set("sys/policies/acl/own", json!({"policy": text, SLASHES: setting})).await;
-        assert_eq!(team.statuses(token(&job)).await, [status; 3]);
+        assert_eq!(team.statuses(token(&job)).await, if status == 200 { [200; 3] } else { DENIED });
     }
     assert_eq!(restore(&team.api.0, "", backup(&team.api.0).await).await.status(), 204);
     assert_eq!(team.get(ADMIN, "sys/policies/acl/own", 200).await[SLASHES], true);
@@ -53,7 +55,7 @@ async fn token_role_lets_a_token_take_an_allowed_entity() {
     assert_eq!(first["entity_id"], same["entity_id"]);
     api.set("identity/entity", json!({"id": first["entity_id"], "policies": "reader", "roles": "admin"}))
         .await;
-    assert_eq!((team.statuses(token(first)).await, team.statuses(token(other)).await), ([200; 3], [403; 3]));
+    assert_eq!((team.statuses(token(first)).await, team.statuses(token(other)).await), ([200; 3], DENIED));
     team.get(token(first), "sys/auth", 403).await;
 
     api.post(&creator, path, json!({"entity_alias": "web"}), 400).await;
