@@ -4,7 +4,7 @@ use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Response};
-use hyperion_vault_sql::accounts::{Accounts, Logins};
+use hyperion_vault_sql::accounts::{Accounts, Dialect, Logins};
 use hyperion_vault_sql::{DatabaseError, Login, Verification};
 use serde::Serialize;
 use serde_json::json;
@@ -122,9 +122,14 @@ async fn try_account(
 /// Whether the login failed because of where it came from, and not because of the password.
 async fn is_restricted(accounts: &dyn Accounts, created: &Created, error: &DatabaseError) -> bool {
     let password = created.password.to_plaintext();
-    error.fault == RotationFault::LoginRefused
-        && accounts.verify_password(&created.logins.current, &created.username, &password).await
-            != Ok(Verification::Refused)
+    match accounts.verify_password(&created.logins.current, &created.username, &password).await {
+        Ok(verification) => {
+            verification == Verification::Accepted
+                && created.logins.dialect() == Dialect::MySql
+                && !error.fault.is_unavailability()
+        }
+        Err(doubt) => doubt.fault == RotationFault::LoginRefused,
+    }
 }
 
 /// Logs in, and with `username` reports what a static role for that account would do. It changes nothing.

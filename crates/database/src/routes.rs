@@ -27,7 +27,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .on(&ROLE)
         .with_outputs(fields::ROLE_OUTPUTS),
     Route::new(Verb::Write, "roles/{}", "database.write_role", Change)
-        .titled("Edit", "Creates a role or changes its settings. Check it afterwards.")
+        .titled("Create or change", "Creates a role or changes its settings. Check it afterwards.")
         .on(&ROLE)
         .with_fields(fields::ROLE)
         .editing()
@@ -57,7 +57,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .on(&STATIC_ROLE)
         .with_outputs(fields::STATIC_ROLE_OUTPUTS),
     Route::new(Verb::Write, "static-roles/{}", "database.write_static_role", Change)
-        .titled("Edit", "Creating a static role changes the account's password at once.")
+        .titled("Create or change", "Creating a static role changes the account's password at once.")
         .on(&STATIC_ROLE)
         .with_fields(fields::STATIC_ROLE)
         .editing()
@@ -87,7 +87,7 @@ pub(crate) const ROUTES: &[Route] = &[
         .on(&CONNECTION)
         .with_outputs(fields::CONNECTION_OUTPUTS),
     Route::new(Verb::Write, "config/{}", "database.write_connection", Change)
-        .titled("Edit", "Creates a connection or changes its settings, after a test login.")
+        .titled("Create or change", "Creates a connection or changes its settings, after a test login.")
         .on(&CONNECTION)
         .with_fields(fields::CONNECTION)
         .editing()

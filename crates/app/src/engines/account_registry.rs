@@ -2,6 +2,7 @@
 //! items of engines. It is computed from those records, so a restore or an older release cannot leave it out of date.
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::state::table::{kv_mounts, rotation_due, secrets};
@@ -76,8 +77,7 @@ impl Engines {
 
     fn describe_secret(&self, name: &SecretName, caller: Option<&Principal>) -> Result<String, AppError> {
         let mount = name.mount().map(|id| kv_mounts::label(&*self.replica.view(), id)).transpose()?;
-        let path =
-            mount.map_or_else(|| name.as_str().to_owned(), |mount| format!("/{mount}/{}", name.as_str()));
+        let path = format!("/{}/{}", mount.as_deref().unwrap_or(BUILT_IN_MOUNT), name.as_str());
         let is_visible = caller.is_none_or(|caller| {
             self.kv_mounts
                 .locate(caller, &path)

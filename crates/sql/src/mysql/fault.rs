@@ -10,6 +10,9 @@ pub(super) const NO_SUCH_THREAD: u16 = 1094;
 /// Raised on purpose by the check that precedes each change.
 pub(super) const SUBQUERY_HAS_SEVERAL_ROWS: u16 = 1242;
 
+const UNUSABLE_PLUGIN: &str = "the account must exist for this client host, and must authenticate with \
+    mysql_native_password or caching_sha2_password";
+
 /// A failure at one host. It never includes the server's error text, which may contain a password.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct MySqlError {
@@ -34,8 +37,12 @@ impl MySqlError {
     }
 
     pub(super) fn unsupported_plugin(host: &DatabaseHost) -> MySqlError {
-        let reason = "the account must authenticate with mysql_native_password or caching_sha2_password";
-        MySqlError::new(host, RotationFault::Refused, reason)
+        MySqlError::new(host, RotationFault::Refused, UNUSABLE_PLUGIN)
+    }
+
+    /// If no account matches a login, MySQL conceals that by asking for a random plugin, even one that it has not loaded.
+    pub(super) fn may_be_unknown_account(&self) -> bool {
+        self.reason == UNUSABLE_PLUGIN
     }
 
     pub(super) fn classify(host: &DatabaseHost, error: &Error) -> MySqlError {
@@ -89,6 +96,7 @@ fn from_code(code: u16) -> (RotationFault, &'static str) {
         1290 => (Refused, "a server option such as read_only prevents the statement"),
         1396 => (Refused, "the account already exists or does not exist, or its password violates a policy"),
         1470 => (Refused, "the username is too long; MySQL allows 32 characters, so use truncate"),
+        1524 => (Refused, UNUSABLE_PLUGIN),
         1819 => (Refused, "the password does not satisfy the server's policy"),
         1820 | 1862 => (Refused, "the password has expired"),
         3118 | 4151 => (Refused, "the account is locked"),

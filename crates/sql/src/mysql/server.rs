@@ -93,8 +93,10 @@ impl<'a> Server<'a> {
             session.close().await;
             return Ok(Verification::Accepted);
         }
-        let (refusals, others): (Vec<_>, Vec<_>) =
-            errors.into_iter().partition(|error| error.fault == RotationFault::LoginRefused);
+        let (refusals, others): (Vec<_>, Vec<_>) = errors.into_iter().partition(|error| {
+            error.fault == RotationFault::LoginRefused
+                || (error.may_be_unknown_account() && *username != self.login.username)
+        });
         if others.is_empty() && !has_replica {
             return Ok(Verification::Refused);
         }

@@ -135,7 +135,10 @@ async fn serves_a_password_that_it_cannot_log_in_with(server: &Server) {
         vault.delete(&format!("static-roles/{name}")).await;
     }
     vault.set_role(&CREATE.replace('%', "10.%"), "").await;
-    vault.expect_role_check(true, "does not admit this node").await;
+    // MySQL refuses each unknown username in one of three ways.
+    for _ in 0..10 {
+        vault.expect_role_check(true, "does not admit this node").await;
+    }
 
     // This administrator cannot compare hashes either.
     server.add("blind");

@@ -79,7 +79,7 @@ async fn an_account_has_one_manager() {
     let role = json!({"db_name": "pg", "username": "app", "rotation_period": "1h"});
     vault.expect(Method::POST, "/v1/secrets", rotated_secret("app", &target), 201).await;
     let limited = token_with(&vault, "roles", &[("db/static-roles/*", "create")]).await;
-    for (token, manager) in [(ADMIN, "secret \"app\""), (&limited, "a secret of a rotation target")] {
+    for (token, manager) in [(ADMIN, "secret \"/secret/app\""), (&limited, "a secret of a rotation target")] {
         let refused = send(&vault, token, "POST db/static-roles/app", role.clone(), 400).await;
         assert_eq!(refused["errors"][0], format!("{manager} already manages this account"));
     }
@@ -105,7 +105,7 @@ async fn an_account_has_one_manager() {
     assert!(restore(&vault, "", with_target).await.status().is_success());
     let read = send(&vault, ADMIN, "GET db/static-roles/app", NONE, 200).await;
     assert!(
-        read["warnings"][0].as_str().unwrap().starts_with("secret \"app\" uses the same account"),
+        read["warnings"][0].as_str().unwrap().starts_with("secret \"/secret/app\" uses the same account"),
         "{read}"
     );
     vault.expect(Method::PUT, "/v1/secrets/app", json!({"target": target}), 200).await;
