@@ -102,7 +102,7 @@ impl Query {
         match (self.name.as_deref(), self.mount.as_deref()) {
             (None, None) => true,
             (Some(name), _) if FullPath::is_full(name) => {
-                full_paths(record).any(|path| path.as_str() == name)
+                full_paths(record).any(|path| path.as_str() == name) || is_engine_item(record, name)
             }
             (Some(name), None) => refers_to(record, name),
             (Some(name), Some(mount)) => full_paths(record).any(|path| path.within(mount) == Some(name)),
@@ -142,6 +142,7 @@ fn matches_name_or_client(record: &Record, part: &str) -> bool {
         || record.secrets.iter().any(|secret| contains_ignore_case(&secret.name, part))
         || (FullPath::is_full(part)
             && full_paths(record).any(|path| contains_ignore_case(path.as_str(), part)))
+        || is_engine_item(record, part)
         || record.client.is_some_and(|client| client.to_string().starts_with(part))
 }
 
@@ -163,6 +164,13 @@ fn full_paths(record: &Record) -> impl Iterator<Item = FullPath> {
         .chain(batch)
         .map(|name| FullPath::of(mount_of(record), name))
         .chain(foreign_paths(record))
+}
+
+/// An engine's record has the mount and the item's name, but not the route between them.
+fn is_engine_item(record: &Record, path: &str) -> bool {
+    matches!(record.action, Action::Engine(_))
+        && path.rsplit('/').next() == record.name.as_deref()
+        && FullPath::parse(path).is_ok_and(|path| path.within(mount_of(record)).is_some())
 }
 
 /// Returns the secrets outside the record's own mount.

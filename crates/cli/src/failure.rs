@@ -206,6 +206,12 @@ fn translate_error(error: ClientError) -> ClientError {
 
 /// Replaces API field and parameter names with the corresponding flags.
 pub(crate) fn use_flag_names(message: &str) -> String {
+    // The index counts only the rules with full paths, so it would point to the wrong option.
+    if let Some((_, problem)) =
+        message.strip_prefix("path_permissions[").and_then(|rest| rest.split_once("]."))
+    {
+        return format!("--allow with a leading slash: the {problem}");
+    }
     let is_duration = DURATION_FIELDS.iter().any(|field| message.starts_with(field));
     let message = if is_duration { with_units(message) } else { message.to_owned() };
     FLAG_NAMES.iter().fold(message, |text, (field, flag)| text.replace(field, flag))

@@ -10,6 +10,7 @@ use self::rewrite::Rewritten;
 use crate::auth::{MethodCopy, Methods};
 use crate::error::{MigrationError, Step};
 use crate::fields::{self, Fields};
+use crate::identity::without_namespace;
 use crate::journal::Item;
 use crate::report::{Category, Kind};
 use crate::resource::Resource;
@@ -19,6 +20,10 @@ use crate::run::Run;
 pub(crate) const ALLOWS_SLASHES: &str = "allow_slashes_in_identity_templates";
 const ALLOWS_WILDCARDS: &str = "allow_wildcards_in_identity_templates";
 pub(crate) const FOLDER: &str = "sys/policies/acl";
+pub(crate) const ENTITY_TEMPLATES: [&str; 2] = ["identity.entity.id", "identity.entity.name"];
+/// The paths at which the default policy lets an entity read itself.
+const OWN_RECORDS: [&str; 2] =
+    [r#""identity/entity/id/{{identity.entity.id}}""#, r#""identity/entity/name/{{identity.entity.name}}""#];
 /// Precedes the accessor of an auth method in a template.
 const ALIAS_TEMPLATE: &str = "identity.entity.aliases.";
 
@@ -73,6 +78,7 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
         run.report(Category::Manual.at(&path, problem, "Check that every holder has the value."));
     }
     rules.placeholders = policy.placeholders().cloned().collect();
+    note_identities(run, name, &text, rules);
     rules.allows_slashes = rules.source_accepts.0 && policy.placeholders().any(Placeholder::is_issuer_claim);
     if rules.allows_slashes {
         let problem = format!(
@@ -85,6 +91,18 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
     let initial = (name == DEFAULT_POLICY)
         .then(|| fields::object(json!({"policy": Policy::built_in_default().text()})));
     Resource { initial, ..Resource::new(Item::at(&path), Kind::Policies, wanted) }.copy(run).await
+}
+
+/// Records how a policy depends on IDs and names that may differ at the destination.
+fn note_identities(run: &Run<'_>, name: &str, text: &str, rules: &mut Rules) {
+    let others = OWN_RECORDS.iter().fold(text.to_owned(), |text, path| text.replace(path, ""));
+    rules.depends_on_entity = ENTITY_TEMPLATES.iter().any(|template| others.contains(template));
+    if !run.source.namespace().is_empty()
+        && text.split(['/', '"']).any(|part| without_namespace(part) != part)
+    {
+        let reason = format!("the policy {name} names an ID that loses its namespace suffix");
+        rules.differences.push(Difference::Gain(reason));
+    }
 }
 
 /// Makes templates refer to the destination's auth methods.

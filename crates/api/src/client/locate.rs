@@ -201,6 +201,12 @@ impl Located {
     }
 
     pub(super) fn secret(&self) -> Result<Path, ClientError> {
+        if self.name.is_empty() && !self.root.is_empty() {
+            return Err(path::invalid(
+                "a full path",
+                "needs a mount and a name in it, as in /secret/shop/db",
+            ));
+        }
         Path::secret(&self.name)
     }
 

@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::policy::{Policy, PolicyError, PolicyFault, RulePathError};
 
-use super::rewrite::replace_paths;
+use super::rewrite::{below, replace_paths};
 use crate::auth::{Method, Methods};
 use crate::report::Category;
 use crate::run::Run;
@@ -47,9 +47,11 @@ fn without_effect(pattern: &str) -> Option<String> {
 
 /// The source authorizes a role's name as it was sent, and the destination as it is stored.
 fn with_stored_name(pattern: &str, method: &Method) -> Option<String> {
-    let mount = format!("auth/{}/", method.path);
-    let rest = pattern.trim_start_matches('/').strip_prefix(&mount)?;
-    let is_named = ["role/", "certs/", "crls/"].iter().any(|folder| rest.starts_with(folder));
+    let rest = below(pattern, &format!("auth/{}", method.path))?;
+    let mount = pattern.strip_suffix(rest)?.trim_start_matches('/');
+    // With a leading wildcard, the rule also matches secrets, whose names keep their case.
+    let is_named = mount.starts_with("auth/")
+        && ["role/", "certs/", "crls/"].iter().any(|folder| rest.starts_with(folder));
     let (literal, template) = rest.split_at(rest.find(['{', '\\']).unwrap_or(rest.len()));
     let lower = literal.to_ascii_lowercase();
     (is_named && lower != literal).then(|| format!("{mount}{lower}{template}"))
@@ -58,6 +60,20 @@ fn with_stored_name(pattern: &str, method: &Method) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn role_names_are_converted_after_a_wildcard() {
+        let copy = crate::auth::MethodCopy::Planned;
+        let method = Method { path: "CI".to_owned(), kind: "approle".to_owned(), copy };
+        for (pattern, expected) in [
+            ("auth/+/role/WebShop/*", Some("auth/+/role/webshop/*")),
+            ("auth/CI/role/Web*", Some("auth/CI/role/web*")),
+            ("auth/+/roles/Jobs", None),
+            ("+/+/role/Name", None),
+        ] {
+            assert_eq!(with_stored_name(pattern, &method).as_deref(), expected);
+        }
+    }
 
     #[test]
     fn policy_with_dead_rules_becomes_valid() {

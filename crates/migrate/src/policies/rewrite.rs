@@ -64,7 +64,7 @@ fn renamed(pattern: &str, rename: &Rename) -> Option<String> {
 }
 
 /// Returns the part of the pattern that applies inside `mount`, or `None` if it matches nothing there.
-fn below<'a>(pattern: &'a str, mount: &str) -> Option<&'a str> {
+pub(super) fn below<'a>(pattern: &'a str, mount: &str) -> Option<&'a str> {
     let mut rest = pattern.trim_start_matches('/');
     for segment in mount.split('/') {
         match rest.split_once('/') {

@@ -21,6 +21,8 @@ pub(crate) struct Rules {
     pub(crate) text: String,
     pub(crate) allows_slashes: bool,
     pub(crate) placeholders: Vec<Placeholder>,
+    /// Whether an entity's ID or name selects anything other than that entity's own record.
+    pub(crate) depends_on_entity: bool,
     /// Whether the source fills in values with slashes, and with wildcards.
     pub(crate) source_accepts: (bool, bool),
     /// How even an exact copy behaves differently.

@@ -10,7 +10,7 @@ use super::{Differences, is_accepted, report};
 use crate::auth::{Method, MethodCopy, Methods};
 use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
-use crate::policies::FOLDER;
+use crate::policies::{ENTITY_TEMPLATES, FOLDER};
 use crate::report::Category;
 use crate::run::Run;
 
@@ -162,13 +162,22 @@ impl<'a> Comparison<'a> {
                 let is_refused = (accepts_slashes && old.contains('/') && !spans_segments)
                     || (accepts_wildcards
                         && (old.contains('*') || old.split('/').any(|segment| segment == "+")));
+                let is_blocked = (!accepts_slashes && old.contains('/'))
+                    || (!accepts_wildcards && old.contains(['*', '+']));
+                let is_own_record =
+                    !rules.depends_on_entity && ENTITY_TEMPLATES.contains(&placeholder.to_string().as_str());
                 let reason = |what: &str| format!("a template in the policy {name} {what}");
                 found.extend(match (method, placeholder.login_metadata_key()) {
+                    // OpenBao fails every request of such a token, while the destination applies its other rules.
+                    _ if is_blocked => {
+                        Some(Gain(reason("has a value for which the source refuses all requests")))
+                    }
                     _ if is_refused && name == DEFAULT_POLICY => Some(Other(reason(REFUSES))),
                     // The rule then no longer overrides a wider one.
                     _ if is_refused => Some(Gain(reason(REFUSES))),
                     // An entity that a login has created on only one side would get its own ID and name on the other.
                     _ if old == new
+                        || is_own_record
                         || (name == DEFAULT_POLICY && after.0.is_empty())
                         || before.0.is_empty() =>
                     {

@@ -183,7 +183,7 @@ fn comparison(text: Text) -> Comparison {
         ("tls/orders.internal.pem", [a, Cell::NoValue, b]),
     ];
     Comparison {
-        columns: ["dev", "staging", "prod"].map(|name| ("secret".to_owned(), text(name))).into(),
+        columns: ["dev", "staging", "prod"].map(|name| (text("secret"), text(name))).into(),
         shown: ComparisonFilter::Unequal,
         counts: ComparisonFilter::all(3).zip([52, 6, 0, 2, 2, 2, 46]).collect(),
         rows: rows.into_iter().map(row).collect(),

@@ -111,3 +111,24 @@ async fn forms_take_full_paths() {
     tab.open("/ui/mounts/live/-/move-folder/app/").await.press("", &[("to", "/secret/moved")]).await;
     assert_eq!((tab.path.as_str(), read_secret(&vault, "moved/b").await), ("/ui/secrets/moved/", json!("3")));
 }
+
+#[tokio::test]
+async fn offboarding_follows_a_key_that_someone_else_copied() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    for request in [
+        r#"POST /v1/secret/data/shop/dev {"data":{"HOST":"d","TOKEN":"t"}}"#,
+        r#"POST /v1/secret/data/shop/prod {"data":{"HOST":"p"}}"#,
+        r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#,
+        r#"POST /v1/auth/userpass/users/ada {"password":"p","token_roles":"admin"}"#,
+    ] {
+        tab.api.json(request).await;
+    }
+    let login = tab.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await;
+    let read = vault.request(reqwest::Method::GET, "/v1/secret/data/shop/dev");
+    crate::vault::expect(read.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 200).await;
+    tab.open("/ui/compare?project=shop").await.press("copy_0_1=", &[]).await;
+    let report = tab.api.json(r#"POST /v1/admin/people/offboard {"name":"ada"}"#).await;
+    let copy = &report["exposure"]["items"][1];
+    assert_eq!((&copy["id"], &copy["keys"]), (&json!("/secret/shop/prod"), &json!(["TOKEN"])), "{report}");
+}

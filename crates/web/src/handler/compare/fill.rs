@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::people::KEY_COPY_DETAIL;
 use hyperion_vault_app::secrets::{ExpectedVersion, NewSecret, NewSecretValue, SecretChange, VersionTag};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::SecretName;
@@ -88,10 +89,12 @@ impl<'a> Fill<'a> {
             }
             Some((from, reader)) => {
                 audit(AuditAction::SecretRead, &reader, &from, call);
-                call.audit.detail("one key copied on the server");
+                call.audit.detail(KEY_COPY_DETAIL);
                 let value = value_of(&read_secret(ui, &reader, &from, None, call).await?.payload, self.key)?;
                 call.audit.record_before_change().await.map_err(AppError::from)?;
-                value
+                add_key(ui, &writer, &to, (self.key, &value), call).await?;
+                audit_key_copy((&reader, &from), (&writer, &to), call).await?;
+                return Ok(Notice::new(NoticeKind::Saved, to.as_str()));
             }
             None if self.value.is_empty() => return Err(AppError::Invalid("enter a value".to_owned()).into()),
             None => StoredValue { bytes: Zeroizing::new(self.value.into()), is_json: false },
@@ -108,6 +111,22 @@ fn audit(action: AuditAction, user: &User, name: &SecretName, call: &mut Call) {
     call.audit.set_action(action, 303);
     call.audit.set_mount(user.principal.mount.additional_path());
     call.audit.set_name(name.as_str());
+}
+
+/// Completes the record of the write, and adds one by which offboarding follows the value.
+async fn audit_key_copy(
+    (reader, from): (&User, &SecretName),
+    (writer, to): (&User, &SecretName),
+    call: &mut Call,
+) -> Result<(), AppError> {
+    call.audit.continue_change();
+    call.audit.record_before_change().await?;
+    call.audit.restart();
+    call.audit.begin_next(AuditAction::SecretCopy);
+    audit(AuditAction::SecretCopy, reader, from, call);
+    call.audit.set_secrets_in([(&reader.principal.mount, from), (&writer.principal.mount, to)]);
+    call.audit.detail(KEY_COPY_DETAIL);
+    Ok(())
 }
 
 async fn create(

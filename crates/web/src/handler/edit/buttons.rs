@@ -196,7 +196,6 @@ fn generate(edit: &mut Edit, entropy: &dyn Entropy) {
 mod tests {
     use super::super::draft;
     use super::*;
-    use crate::view::Format;
     use crate::view::{Format, Frame, Identity, ImportEffect, Sections};
 
     struct FixedEntropy;

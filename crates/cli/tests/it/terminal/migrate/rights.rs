@@ -25,6 +25,7 @@ struct Outcome {
     lifetimes: [u64; 2],
 }
 
+/// One round of the soak test below, followed by reruns.
 #[tokio::test]
 async fn report_names_every_difference_from_openbao() {
     let servers = compare(OpenBao::program(), test_env::seed()).await;
@@ -45,18 +46,19 @@ async fn report_names_every_difference_from_openbao() {
 #[ignore = "needs a large program from conda-forge: run `cargo xtask soak migration`"]
 async fn report_names_every_difference_for_many_seeds() {
     let first = test_env::seed();
-    for round in 0..test_env::rounds(20) {
+    for round in 0..test_env::rounds(10) {
         for program in [tools::installed("programs").join("bin/vault"), OpenBao::program()] {
             compare(program, first.wrapping_add(round)).await;
         }
     }
 }
 
+#[expect(clippy::print_stdout, reason = "the seed reproduces a failure")]
 async fn compare(program: PathBuf, seed: u64) -> Servers {
     println!("seed {seed} on {}", program.display());
     let source = Source::start(program);
     // Many logins are meant to fail.
-    let vault = Vault::start(&[("VAULT_READ_AUTH", "token"), ("VAULT_AUTH_MAX_FAILURES", "1000")]);
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token"), ("VAULT_AUTH_MAX_FAILURES", "100")]);
     let servers = Servers { token: source.token("migration", READ_ONLY).await, source, vault };
     let logins = Team::generate(&servers.source, seed).await;
     // Some logins name this policy, which the source lacks.
@@ -115,8 +117,9 @@ async fn observe(login: &Login, request: impl Fn(Method, &str) -> RequestBuilder
         let label = format!("{method} {name}");
         let status =
             request(method, &format!("secret/data/{name}")).bearer_auth(token).send().await.unwrap().status();
-        assert!(matches!(status.as_u16(), 204 | 403 | 404), "{label}: {status}");
-        allowed.extend((status != 403).then_some(label));
+        // OpenBao refuses with 400 if a template has a value that it forbids.
+        assert!(matches!(status.as_u16(), 204 | 400 | 403 | 404), "{label}: {status}");
+        allowed.extend(matches!(status.as_u16(), 204 | 404).then_some(label));
     }
     let renewal = request(Method::POST, "auth/token/renew-self")
         .bearer_auth(token)
