@@ -1,6 +1,6 @@
 //! Copies auth methods with their configuration, roles, role IDs and users.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::ports::Entropy;
 use serde_json::{Value, json};
@@ -138,7 +138,11 @@ pub(crate) async fn copy_settings(
             let path = format!("{folder}/{name}");
             review.guard(run, &path, copy_role(run, &path, (kind, &config), entropy)).await
         };
-        run.each(run.list(&folder).await?, copy).await?;
+        // Setting the password of `Ada` makes the source list that name beside `ada`, although they are one user.
+        let names = run.list(&folder).await?.into_iter();
+        let names: BTreeSet<_> =
+            names.map(|name| if kind == "userpass" { name.to_lowercase() } else { name }).collect();
+        run.each(names, copy).await?;
     }
     Ok(())
 }
@@ -265,6 +269,10 @@ pub(crate) fn settings(mut response: Fields) -> Fields {
         if let Some(value) = response.remove(deprecated).filter(|_| is_used) {
             response.insert(replacement.to_owned(), value);
         }
+    }
+    // This only keeps secret IDs out of Vault's replication between clusters.
+    if let Some(is_local) = response.get_mut("local_secret_ids") {
+        *is_local = json!(false);
     }
     // OpenBao's default for `callback_mode` is the only mode here.
     response.retain(|name, value| {

@@ -43,7 +43,13 @@ pub(crate) async fn copy(run: &Run<'_>, methods: Option<&Methods>) -> Result<(),
     let read_group = async |id: String| run.source.read::<Fields>(&format!("identity/group/id/{id}")).await;
     let groups = run.each(run.list("identity/group/id").await?, read_group).await?;
     let copy_group = async |group: Fields| {
-        copy_with_aliases(run, GROUP, &group, fields::select(&group, &GROUP_FIELDS), methods).await
+        let mut wanted = fields::select(&group, &GROUP_FIELDS);
+        for field in ["member_entity_ids", "member_group_ids"] {
+            if let Some(Value::Array(members)) = wanted.get_mut(field) {
+                *members = fields::list(&group, field).map(|id| json!(without_namespace(id))).collect();
+            }
+        }
+        copy_with_aliases(run, GROUP, &group, wanted, methods).await
     };
     for level in members_first(groups.into_iter().flatten().collect()) {
         run.each(level, &copy_group).await?;
@@ -77,11 +83,15 @@ async fn copy_with_aliases(
     wanted: Fields,
     methods: Option<&Methods>,
 ) -> Step<()> {
-    let (id, name) = (fields::text(source, "id"), fields::text(source, "name"));
+    let (source_id, name) = (fields::text(source, "id"), fields::text(source, "name"));
+    let id = without_namespace(source_id);
     let path = format!("identity/{kind}/id/{id}");
     run.observed.borrow_mut().identities.insert(path.clone(), source.clone());
     let read = async || run.destination.read::<Fields>(&path).await;
     let found = read().await?;
+    if found.is_none() && kind == ENTITY && has_twin(run, source, methods).await? {
+        return Ok(());
+    }
     // Creating with a name that is in use would update the owner of that name.
     if found.is_none() && run.destination.look_up(kind, &json!({ "name": name })).await?.is_some() {
         let problem = "The destination uses these names with another ID.";
@@ -93,13 +103,38 @@ async fn copy_with_aliases(
     let counted = if kind == ENTITY { Kind::Entities } else { Kind::Groups };
     // Only an import may set the members of an external group.
     let update_extra = fields::object(json!({ "import_id": id }));
-    let resource = Resource { update_extra, ..Resource::new(Item::at(&path), counted, wanted) };
+    let item = Item::new(path.clone(), format!("identity/{kind}/id/{source_id}"), path.clone());
+    let resource = Resource { update_extra, ..Resource::new(item, counted, wanted) };
     let resource = resource.created_with(&format!("identity/{kind}"), json!({ "import_id": id }));
     resource.copy_over(run, found, read).await?;
     for alias in aliases(source) {
         run.recover(copy_alias(run, kind, &alias, methods).await)?;
     }
     Ok(())
+}
+
+/// In a namespace, OpenBao appends a dot and the namespace's ID to each UUID. The destination takes only the UUID.
+pub(crate) fn without_namespace(id: &str) -> &str {
+    let is_uuid = |text: &&str| text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+    id.split('.').next().filter(is_uuid).unwrap_or(id)
+}
+
+/// Whether a first login has created an entity on each side, as it does during a transition, and the source's adds nothing.
+async fn has_twin(run: &Run<'_>, entity: &Fields, methods: Option<&Methods>) -> Step<bool> {
+    let aliases = aliases(entity);
+    let [alias] = aliases.as_slice() else { return Ok(false) };
+    let is_blank = fields::text(entity, "name").starts_with("entity_")
+        && !["disabled", "metadata", "policies", "group_ids"]
+            .iter()
+            .any(|field| fields::is_set(entity, field))
+        && alias.custom_metadata.as_object().is_none_or(Fields::is_empty)
+        && !run.observed.borrow().policies.values().any(|rules| rules.depends_on_entity);
+    match methods.and_then(|methods| methods.get(&alias.mount_accessor)).map(|method| &method.copy) {
+        Some(MethodCopy::Enabled(accessor)) if is_blank => {
+            Ok(find_alias(run, ENTITY, &alias.name, accessor).await?.is_some())
+        }
+        _ => Ok(false),
+    }
 }
 
 /// An entity has a list of aliases. A group has one, or an empty object.
@@ -124,13 +159,15 @@ async fn copy_alias(run: &Run<'_>, kind: &str, alias: &Alias, methods: Option<&M
     let read = async || match accessor {
         Some(accessor) => match find_alias(run, kind, &alias.name, accessor).await? {
             // It may have been renamed at the source.
-            None => run.destination.read::<Alias>(&by_id(&alias.id)).await,
+            None => run.destination.read::<Alias>(&by_id(without_namespace(&alias.id))).await,
             found => Ok(found),
         },
         None => Ok(None),
     };
     let wanted = |alias: &Alias| {
-        let mut wanted = fields::object(json!({"name": alias.name, "canonical_id": alias.canonical_id}));
+        let mut wanted = fields::object(
+            json!({"name": alias.name, "canonical_id": without_namespace(&alias.canonical_id)}),
+        );
         wanted.insert("mount_accessor".to_owned(), json!(accessor));
         wanted
             .extend((kind == ENTITY).then(|| ("custom_metadata".to_owned(), alias.custom_metadata.clone())));
@@ -153,7 +190,7 @@ async fn copy_alias(run: &Run<'_>, kind: &str, alias: &Alias, methods: Option<&M
     };
     let read_back = async || Ok(read().await?.as_ref().map(wanted));
     resource
-        .created_with(&creation_path, json!({"import_id": alias.id}))
+        .created_with(&creation_path, json!({"import_id": without_namespace(&alias.id)}))
         .copy_over(run, found.as_ref().map(wanted), read_back)
         .await?;
     if found.is_none() && !run.options.is_dry_run {

@@ -1,5 +1,7 @@
 //! Copies rate limit quotas. They come last, so that they don't slow down the run.
 
+use serde_json::json;
+
 use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
 use crate::journal::Item;
@@ -11,6 +13,8 @@ const QUOTAS: &str = "sys/quotas/rate-limit";
 const CONFIG: &str = "sys/quotas/config";
 const CONFIG_FIELDS: [&str; 3] =
     ["enable_rate_limit_audit_logging", "enable_rate_limit_response_headers", "rate_limit_exempt_paths"];
+/// The exempt paths of a new destination.
+const EXEMPT_BY_DEFAULT: [&str; 3] = ["sys/health", "sys/seal-status", "sys/unseal"];
 const QUOTA_FIELDS: [&str; 6] = ["block_interval", "inheritable", "interval", "path", "rate", "role"];
 
 pub(crate) async fn copy(run: &Run<'_>) -> Result<(), MigrationError> {
@@ -26,7 +30,8 @@ pub(crate) async fn copy(run: &Run<'_>) -> Result<(), MigrationError> {
 async fn copy_config(run: &Run<'_>) -> Step<()> {
     let wanted = fields::select(&run.source.read(CONFIG).await?.unwrap_or_default(), &CONFIG_FIELDS);
     let resource = Resource::new(Item::dependent(CONFIG), Kind::Policies, wanted);
-    Resource { initial: Some(Fields::new()), ..resource }.copy(run).await
+    let initial = json!({"rate_limit_exempt_paths": EXEMPT_BY_DEFAULT});
+    Resource { initial: Some(fields::object(initial)), ..resource }.copy(run).await
 }
 
 async fn copy_quota(run: &Run<'_>, path: &str) -> Step<()> {

@@ -268,7 +268,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "migration",
-        description: "a team moves over from HashiCorp Vault despite a kill, and 10,000 secrets take less than a minute",
+        description: "a team moves over from HashiCorp Vault despite a kill, generated logins keep their rights, and 10,000 secrets take less than a minute",
         needs: &[needs::PROGRAMS],
         step: TESTS,
         args: &[
@@ -283,10 +283,10 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "agreement",
-        description: "all frontends agree on 500 random policies",
+        description: "all frontends and the access check agree on 500 random policies",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "500")]),
-        args: &["--package", "hyperion-vault", "agreement::all_frontends_agree"],
+        args: &["--package", "hyperion-vault", "agreement::all_frontends_agree", "any_path::check_agrees"],
     },
     Soak {
         name: "denied-value",

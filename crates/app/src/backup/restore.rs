@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
 use super::engines::disable_displaced_mounts;
 use super::format::{BackupReader, FormatError, Verified};
-use super::grants::adopt;
+use super::grants::{adopt, relist};
 use super::mount_keys::MountKeys;
 use super::plan::{Plan, plan};
 use super::rotations::{RotationSummary, rescheduled};
@@ -226,7 +226,8 @@ impl Backups {
     ) -> Result<u64, AppError> {
         let CheckedBackup { file, verified, keys, readability, retention, .. } = checked;
         let own_keys = self.dependencies.grants.keys_for(&*self.dependencies.replica.view())?;
-        let mut mount_keys = MountKeys::new(&self.dependencies);
+        let mut mount_keys = MountKeys::new(&self.dependencies, request);
+        let revives = request.revive_tokens;
         let (sender, mut chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         let request = request.clone();
         let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
@@ -238,6 +239,10 @@ impl Backups {
             let records = records.map(|record| self.restart_retention(record?, retention));
             let records = records.collect::<Result<_, _>>()?;
             let records = mount_keys.convert(records).await?;
+            let relisting = relist(&records, revives, &*self.dependencies.replica.view())?;
+            if let Some(command) = relisting {
+                self.step(command).await?;
+            }
             self.step(Command::StageRecords(StageRecords { id, chunk: count, records })).await?;
             if count == 0 {
                 reached("restore", "staging").await;

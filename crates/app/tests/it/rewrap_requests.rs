@@ -142,7 +142,7 @@ async fn reports_progress_at_each_stage() {
     let (cluster, leader, follower) = cluster();
     let before = follower.overview().await;
     assert_eq!((before.enabled, before.rewrap_state.clone()), (false, None));
-    assert_eq!((before.pending.total_versions, before.pending.versions), (5, 0));
+    assert_eq!((before.pending.total_versions, before.pending.versions), (5, 5), "the key was rotated");
     assert_eq!(before.latest_rotation_at, rotated());
 
     let target = cluster.current();

@@ -60,75 +60,29 @@ pub fn preview(command: &Command, now: Timestamp, rows: &dyn Rows) -> Result<Out
 type ApplyResult = Result<Outcome, StateFault>;
 
 pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut) -> ApplyResult {
-    match command {
-        Command::InitializeCluster(command) => command.apply(now, rows),
-        Command::Bootstrap(command) => command.apply(now, rows),
-        Command::CreateSecret(command) => command.apply(now, rows),
-        Command::UpdateSecret(command) => command.apply(now, rows),
-        Command::RotateSecret(command) => command.apply(now, rows),
-        Command::DeleteSecret(command) => command.apply(rows),
-        Command::RemoveExpired(command) => command.apply(now, rows),
-        Command::CreateRole(command) => command.apply(now, rows),
-        Command::SetRules(command) => command.apply(rows),
-        Command::DeleteRole(command) => command.apply(rows),
-        Command::IssueToken(command) => command.apply(now, rows),
-        Command::RevokeToken(command) => command.apply(now, rows),
-        Command::TouchTokens(command) => command.apply(now, rows),
-        Command::RaiseFeatureLevel(command) => command.apply(rows),
-        Command::InstallIntegrityKey(command) => command.apply(rows),
-        Command::AdoptRotation(command) => command.apply(rows),
-        Command::BeginRewrap(command) => command.apply(rows),
-        Command::RewrapKeys(command) => command.apply(rows),
-        Command::StoreRecoveryCopies(command) => command.apply(rows),
-        Command::EndRewrap(command) => command.apply(now, rows),
-        Command::PrepareRotation(command) => command.apply(now, rows),
-        Command::BeginAttempt(command) => command.apply(now, rows),
-        Command::PromoteVersion(command) => command.apply(now, rows),
-        Command::FailRotation(command) => command.apply(now, rows),
-        Command::ExpediteRotation(command) => command.apply(now, rows),
-        Command::Conditional(command) => command.apply(now, rows),
-        Command::AnchorAuditHead(command) => anchor(command, now, rows),
-        Command::BeginRestore(command) => command.apply(now, rows),
-        Command::StageRecords(command) => command.apply(now, rows),
-        Command::SwitchRestore(command) => command.apply(now, rows),
-        Command::AbandonRestore(command) => command.apply(rows),
-        Command::SweepRestore(command) => command.apply(rows),
-        Command::AdoptPassword(command) => command.apply(now, rows),
-        Command::ConfirmVersion(command) => command.apply(now, rows),
-        Command::RecoverAdmin(command) => command.apply(now, rows),
-        Command::IssueMarkedToken(command) => command.apply(now, rows),
-        Command::RemoveStaleTokens(command) => command.apply(now, rows),
-        Command::HideSecret(command) => command.apply(now, rows),
-        Command::UndeleteSecret(command) => command.apply(now, rows),
-        Command::PurgeSecrets(command) => command.apply(now, rows),
-        Command::PurgeMount(command) => command.apply(now, rows),
-        Command::ChangeVersions(command) => command.apply(now, rows),
-        Command::SetHistory(command) => command.apply(now, rows),
-        Command::StageCopy(command) => command.apply(now, rows),
-        Command::FinishCopy(command) => command.apply(now, rows),
-        Command::PutPolicy(command) => command.apply(now, rows),
-        Command::DeletePolicy(command) => command.apply(rows),
-        Command::IssueServiceToken(command) => command.apply(now, rows),
-        Command::RenewServiceToken(command) => command.apply(now, rows),
-        Command::RevokeServiceToken(command) => command.apply(now, rows),
-        Command::OrphanTokens(command) => command.apply(now, rows),
-        Command::UseServiceToken(command) => command.apply(now, rows),
-        Command::SweepAccess(command) => command.apply(now, rows),
-        Command::PutOneTime(command) => command.apply(now, rows),
-        Command::TakeOneTime(command) => command.apply(now, rows),
-        Command::PutAuthSetting(command) => command.apply(now, rows),
-        Command::DeleteAuthSetting(command) => command.apply(now, rows),
-        Command::DeleteAuthMount(command) => command.apply(now, rows),
-        Command::ChangeIdentities(command) => command.apply(rows),
-        Command::Engine(command) => command.apply(now, rows),
-        Command::Keys(command) => command.apply(now, rows),
-        Command::Usage(command) => command.apply(now, rows),
-        Command::KeepChanges(command) => command.apply(rows),
-        Command::RequestCompaction(command) => command.apply(rows),
-        Command::AddSecretId(command) => command.apply(rows),
-        Command::EndFallback(command) => command.apply(rows),
-        Command::RemoveSecretId(command) => command.apply(now, rows),
-        Command::LoginWithSecretId(command) => command.apply(now, rows),
+    macro_rules! apply {
+        (with_time: $($timed:ident),*; without_time: $($untimed:ident),*;) => {
+            match command {
+                $(Command::$timed(command) => command.apply(now, rows),)*
+                $(Command::$untimed(command) => command.apply(rows),)*
+                Command::AnchorAuditHead(command) => anchor(command, now, rows),
+            }
+        };
+    }
+    apply! {
+        with_time:
+            InitializeCluster, Bootstrap, CreateSecret, UpdateSecret, RotateSecret, RemoveExpired, CreateRole,
+            IssueToken, RevokeToken, TouchTokens, EndRewrap, PrepareRotation, BeginAttempt, PromoteVersion,
+            FailRotation, ExpediteRotation, Conditional, BeginRestore, StageRecords, SwitchRestore,
+            AdoptPassword, ConfirmVersion, RecoverAdmin, IssueMarkedToken, RemoveStaleTokens, HideSecret,
+            UndeleteSecret, PurgeSecrets, PurgeMount, ChangeVersions, SetHistory, StageCopy, FinishCopy,
+            PutPolicy, IssueServiceToken, RenewServiceToken, RevokeServiceToken, OrphanTokens,
+            UseServiceToken, SweepAccess, PutOneTime, TakeOneTime, PutAuthSetting, DeleteAuthSetting,
+            DeleteAuthMount, Engine, Keys, Usage, RemoveSecretId, LoginWithSecretId;
+        without_time:
+            DeleteSecret, SetRules, DeleteRole, RaiseFeatureLevel, InstallIntegrityKey, AdoptRotation,
+            BeginRewrap, RewrapKeys, StoreRecoveryCopies, AbandonRestore, SweepRestore, DeletePolicy,
+            ChangeIdentities, KeepChanges, RequestCompaction, AddSecretId, EndFallback;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyperion_vault_core::state::command::RequestCompaction;
+use hyperion_vault_core::state::command::{InitializeCluster, RequestCompaction};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_fixtures::wait::until;
@@ -92,15 +92,19 @@ async fn request_erases_removed_rows_from_every_file() {
     let directory = write_files(&SmallNode::new().await.stopped);
     let config = NodeConfig { scrub_interval: Duration::from_millis(20), ..config() };
     let node = start(config.clone(), directory.path()).await;
+    let (old_view, old_rows) = (node.view(), rows(&node.view()));
+    assert_eq!(files_with(directory.path(), 8), 3);
+    // At a higher feature level, the change log would keep the deleted names in live rows.
+    for command in
+        [delete(8), delete(17), Command::InitializeCluster(InitializeCluster { cluster_id: [9; 16] })]
+    {
+        node.propose(command).await.unwrap();
+    }
     until("the level is raised", async || {
         (meta::feature_level(&*node.view()) == Ok(FEATURE_LEVEL)).then_some(())
     })
     .await;
-    let (old_view, old_rows) = (node.view(), rows(&node.view()));
-    assert_eq!(files_with(directory.path(), 8), 3);
-    for command in [delete(8), delete(17), Command::RequestCompaction(RequestCompaction::default())] {
-        node.propose(command).await.unwrap();
-    }
+    node.propose(Command::RequestCompaction(RequestCompaction::default())).await.unwrap();
     let mut next = 200;
     until("the compaction is complete", async || {
         next += 1;

@@ -138,7 +138,7 @@ impl Layers<'_> {
         let backend: Arc<dyn Backend> = match provider {
             Provider::Aws(config) => Arc::new(AwsProvider::new(config)),
             Provider::Pkcs11(config) => Arc::new(Pkcs11Provider::new(config, entropy)),
-            Provider::Transit(config) => Arc::new(TransitProvider::new(config, entropy)),
+            Provider::Transit(config) => Arc::new(TransitProvider::new(*config, entropy)),
             Provider::Local(key) => Arc::new(LocalProvider::new(key, entropy)),
             Provider::Ephemeral => Arc::new(LocalProvider::ephemeral(entropy)),
         };

@@ -8,7 +8,8 @@ pub(crate) mod machine;
 #[expect(unreachable_pub)]
 #[path = "../../../server/src/adapters/membership.rs"]
 mod membership;
-#[expect(unreachable_pub, dead_code)]
+#[expect(unreachable_pub)]
+#[allow(dead_code, reason = "simulated nodes register no handler")]
 #[path = "../../../server/src/adapters/peers.rs"]
 mod peers;
 pub(crate) mod server;

@@ -107,7 +107,7 @@ async fn data_directory_of_a_killed_node_is_recovered() {
     let words = ["--data-dir", "data", "-i", "recovery.key", "-o", "new.jsonl"];
     expect_code(&recover_locally(&vault, &words), 1, "in use");
     let policy = json!({"policy": "path \"secret/*\" { capabilities = [\"read\"] }"});
-    vault.expect(Method::PUT, "/v1/sys/policies/acl/readers", policy.clone(), 204).await;
+    vault.expect(Method::PUT, "/v1/sys/policies/acl/readers", policy.clone(), 200).await;
     create(&vault, "last", "write").await;
     vault.kill();
 
@@ -221,6 +221,7 @@ fn forge(backup: &[u8], recipient: Option<&str>) -> Vec<u8> {
     let mut reader = BackupReader::begin(backup).unwrap();
     let (mut header, data_key) = (reader.header().clone(), DataKey::from_bytes(&[6; 32]));
     let own_key = IntegrityKey::from_data_key(&data_key);
+    header.integrity_key.ring = None;
     let Header { cluster_id, integrity_key: WrappedIntegrityKey { recovery, .. }, .. } = &mut header;
     if let (Some(recipient), Some(RecoveryCopy { encrypted, .. })) = (recipient, recovery) {
         let plaintext =

@@ -7,6 +7,70 @@ use serde_json::{Value, json};
 use super::verify::transit_vault;
 use super::{create, expect_value, rewrap};
 use crate::backup::{backup, refusal, restore};
+use crate::terminal::{expect_code, run};
+use crate::vault::{MASTER_KEY, Vault, expect};
+
+const SECOND_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
+
+fn restart(vault: &mut Vault, key: &str, previous: Option<&str>) {
+    vault.terminate();
+    vault.set("VAULT_LOCAL_MASTER_KEY", key);
+    match previous {
+        Some(previous) => vault.set("VAULT_LOCAL_PREVIOUS_KEYS", previous),
+        None => vault.unset("VAULT_LOCAL_PREVIOUS_KEYS"),
+    }
+    vault.resume();
+}
+
+/// Returns a backup from before the mount got a new key under [`SECOND_KEY`], and a request to decrypt.
+async fn replace_mount_key(vault: &mut Vault) -> (String, Value) {
+    vault.expect(Method::POST, "/v1/sys/mounts/keys", json!({"type": "transit"}), 204).await;
+    let plaintext = json!({"plaintext": "dg=="});
+    vault.expect(Method::POST, "/v1/keys/encrypt/deleted", plaintext.clone(), 200).await;
+    let encrypted = vault.expect(Method::POST, "/v1/keys/encrypt/kept", plaintext, 200).await;
+    let file = backup(vault).await;
+    vault.expect(Method::POST, "/v1/keys/keys/deleted/config", json!({"deletion_allowed": true}), 200).await;
+    vault.expect(Method::DELETE, "/v1/keys/keys/deleted", Value::Null, 204).await;
+    restart(vault, SECOND_KEY, Some(MASTER_KEY));
+    expect_code(&run(vault, &["kms", "replace-key", "keys"]), 0, "mount key");
+    (file, json!({"ciphertext": encrypted["data"]["ciphertext"]}))
+}
+
+/// Regression: the backup's key took its place, so the rows that a restore keeps could never be read again.
+#[tokio::test]
+async fn unreadable_live_mount_key_is_never_discarded() {
+    let mut vault = Vault::start(&[]);
+    let (file, ciphertext) = replace_mount_key(&mut vault).await;
+    restart(&mut vault, MASTER_KEY, None);
+    for query in ["?dry_run=true", ""] {
+        let refused = refusal(restore(&vault, query, file.clone()).await, 400).await;
+        assert!(refused.contains("cannot restore mount keys"), "{refused}");
+    }
+    assert_eq!(restore(&vault, "?unreadable=true", file).await.status(), 204);
+    restart(&mut vault, MASTER_KEY, Some(SECOND_KEY));
+    vault.expect(Method::POST, "/v1/keys/decrypt/kept", ciphertext, 200).await;
+}
+
+/// Regression: the preview promised rows that the restore could not read.
+#[tokio::test]
+async fn unreadable_replaced_mount_key_brings_no_row_back() {
+    let mut vault = Vault::start(&[]);
+    let (file, ciphertext) = replace_mount_key(&mut vault).await;
+    let is_promised = async |vault: &Vault| {
+        let request = vault
+            .admin(Method::POST, "/v1/restore?dry_run=true")
+            .header("content-type", "application/x-ndjson");
+        expect(request.body(file.clone()), 200).await.to_string().contains("keys:deleted")
+    };
+    assert!(is_promised(&vault).await);
+    rewrap(&vault).await;
+    restart(&mut vault, SECOND_KEY, None);
+    assert!(!is_promised(&vault).await);
+    assert_eq!(restore(&vault, "", file.clone()).await.status(), 400);
+    assert_eq!(restore(&vault, "?unreadable=true", file).await.status(), 204);
+    vault.expect(Method::GET, "/v1/keys/keys/deleted", Value::Null, 404).await;
+    vault.expect(Method::POST, "/v1/keys/decrypt/kept", ciphertext, 200).await;
+}
 
 /// Regression: the check used the key cache and one version per key, and `unreadable` also replaced a mount's key.
 #[tokio::test]

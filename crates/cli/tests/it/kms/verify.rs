@@ -20,6 +20,23 @@ pub(super) fn transit_vault(bao: &OpenBao) -> Vault {
     vault
 }
 
+/// Regression: the announced key came into use under a version that had been called safe, and the vault never opened again.
+#[tokio::test]
+async fn announced_integrity_key_follows_a_rewrap() {
+    let bao = OpenBao::start();
+    let mut vault = transit_vault(&bao);
+    create(&vault, "a", "v").await;
+    vault.expect(Method::POST, "/v1/admin/kms/keys/replace", json!({"integrity_key": true}), 202).await;
+    bao.post("transit/keys/master-1/rotate", &json!({}));
+    rewrap(&vault).await;
+    assert_eq!(crate::at_rest::settled(&vault).await["integrity_key"]["generation"], 1);
+    expect_report(&vault, 0, &["version 1: safe to retire"]);
+    bao.post("transit/keys/master-1/config", &json!({"min_decryption_version": 2}));
+    vault.terminate();
+    vault.resume();
+    create(&vault, "b", "v").await;
+}
+
 #[track_caller]
 fn expect_report(vault: &Vault, code: i32, parts: &[&str]) {
     let output = run(vault, &["kms", "verify"]);
@@ -96,6 +113,8 @@ async fn recreated_key_is_detected_and_wraps_nothing() {
 async fn move_into_its_own_transit_engine_is_refused() {
     let listen = format!("127.0.0.1:{}", hyperion_vault_fixtures::port::reserve_ports().start);
     let (mut vault, other) = (Vault::start(&[("VAULT_API_LISTEN", &listen)]), Vault::start(&[]));
+    // The address stays the same across restarts, so a pooled connection would be stale.
+    vault.http = reqwest::Client::builder().tls_certs_only([]).pool_max_idle_per_host(0).build().unwrap();
     for server in [&vault, &other] {
         server.expect(Method::POST, "/v1/sys/mounts/transit", json!({"type": "transit"}), 204).await;
         server.expect(Method::POST, "/v1/transit/keys/master", json!({}), 200).await;
