@@ -2,7 +2,7 @@
 //!
 //! Whoever can add a member or an alias to one, merge it, or control a login that leads to it can become an admin.
 
-use hyperion_vault_core::identity::{Identity, IdentityKind, ResolvedEntity, StoredIdentity};
+use hyperion_vault_core::identity::{Alias, Identity, IdentityKind, ResolvedEntity, StoredIdentity};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::{Bearer, ancestors};
@@ -57,8 +57,38 @@ impl<'a> IdentityReader<'a> {
                 let groups = &old.groups ^ &new.groups;
                 self.reject_admin(&Identity { groups, roles: None, ..new.clone() })
             }
-            _ => old.into_iter().chain([new]).try_for_each(|identity| self.reject_admin(identity)),
+            _ => {
+                old.into_iter().chain([new]).try_for_each(|identity| self.reject_admin(identity))?;
+                self.reject_link_to_future_admin(old, new)
+            }
         }
+    }
+
+    /// An entity joins an external group at its next login, and all its aliases and tokens then get that group's roles.
+    /// Only the identity provider knows who will, so any alias at the mount of an admin group may be an admin's.
+    fn reject_link_to_future_admin(&self, old: Option<&Identity>, new: &Identity) -> Result<(), AppError> {
+        let is_new = |alias: &Alias| {
+            old.and_then(|old| old.alias_at(alias.mount_accessor.as_str()))
+                .is_none_or(|old| old.name != alias.name)
+        };
+        let is_link = new.aliases.iter().any(is_new) || old.is_some_and(|old| old.merged != new.merged);
+        if new.kind != IdentityKind::Entity || !is_link {
+            return Ok(());
+        }
+        let page = |last: Option<&StoredIdentity>, limit| {
+            identities::page(self.rows, IdentityKind::Group, last.map(|last| last.identity.id), limit)
+        };
+        scan(usize::MAX, page, |StoredIdentity { identity: group, .. }| {
+            let can_join = group.aliases.iter().any(|alias| new.alias_at(alias.mount_accessor.as_str()).is_some());
+            if can_join && self.has_admin_role(&group)? {
+                return Err(AppError::Denied {
+                    message: "permission denied: only an admin can link a login at an auth method whose external groups \
+                              can grant an admin role",
+                });
+            }
+            Ok(())
+        })
+        .map(drop)
     }
 
     pub(super) fn reject_admin(&self, identity: &Identity) -> Result<(), AppError> {

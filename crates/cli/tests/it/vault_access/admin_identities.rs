@@ -158,3 +158,29 @@ async fn admin_through_a_group_is_told_which_token_a_restore_needs() {
         request.header("content-type", "application/x-ndjson").body(crate::backup::backup(&api.0).await);
     assert!(crate::vault::expect(request, 403).await.to_string().contains("--role admin"));
 }
+
+/// Regression test: a manager linked their own entity to an admin's login, and became an admin at that admin's next sign-in.
+#[tokio::test]
+async fn only_an_admin_links_logins_that_can_join_an_admin_group() {
+    let team = Team::start().await;
+    let Team { api, manager, bob, .. } = &team;
+    let external = api.create("group", json!({"type": "external"})).await;
+    api.create("group-alias", api.alias("jwt", "ops", &external).await).await;
+    let other = api.create("entity", json!({})).await;
+    let alias = api.alias("jwt", "other", &other).await;
+    let alias = api.post(manager, "identity/entity-alias", alias, 200).await["data"]["id"].take();
+    api.set("identity/group/name/leads", json!({"member_group_ids": [external]})).await;
+    let without_alias = api.create("entity", json!({})).await;
+    for (path, body) in [
+        ("entity-alias", api.alias("jwt", "boss", bob).await),
+        ("entity-alias", api.alias("userpass", "bob", &other).await),
+        ("entity-alias", json!({"id": alias, "name": "boss"})),
+        ("entity/merge", json!({"from_entity_ids": [other], "to_entity_id": bob})),
+        ("entity/merge", json!({"from_entity_ids": [without_alias], "to_entity_id": other})),
+    ] {
+        team.refuses(&format!("identity/{path}"), body).await;
+    }
+    api.post(manager, "identity/entity", json!({"id": other, "roles": "shop"}), 204).await;
+    api.post(manager, "identity/entity-alias", api.alias("approle", "job", bob).await, 200).await;
+    api.create("entity-alias", api.alias("jwt", "bob", bob).await).await;
+}
