@@ -20,6 +20,7 @@ use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
 use hyperion_vault_core::usage::Owner;
 
 pub use clean_up::{CleanUp, CleanedUp};
+pub use evidence::KEY_COPY_DETAIL;
 pub use exposure::{Exposure, Item, Place, State};
 
 use crate::access_review::{AccessReview, Scope, Subject, SubjectKind};

@@ -27,6 +27,9 @@ const DISCLOSURES: [Action; 7] = [
 /// Marks the records of a clean-up, whose rotations show the new values to nobody.
 pub(super) const CLEAN_UP_DETAIL: &str = "offboarding";
 
+/// Marks the record of a copy that added one key to an existing map.
+pub const KEY_COPY_DETAIL: &str = "one key copied on the server";
+
 /// Orders records: their time, and their sequence number on one node.
 pub(super) type Moment = (Timestamp, u64);
 
@@ -57,6 +60,8 @@ pub(super) struct Evidence {
     pub engine_items: BTreeMap<(String, String, String), [Moment; 2]>,
     /// Anyone's moves and copies of secrets.
     pub transfers: Vec<Transfer>,
+    /// Anyone's copies of one key to another map.
+    pub key_copies: Vec<Transfer>,
     /// Oldest first.
     mount_moves: Vec<Transfer>,
     /// The names and accessors of the tokens that they issued.
@@ -183,7 +188,9 @@ impl Evidence {
             }
             (Action::SecretMove | Action::SecretCopy, _, [from, to]) => {
                 let copied = (record.action == Action::SecretCopy).then(|| record.version.unwrap_or(0));
-                self.transfers.push(Transfer {
+                let is_key = record.detail.as_deref() == Some(KEY_COPY_DETAIL);
+                let list = if is_key { &mut self.key_copies } else { &mut self.transfers };
+                list.push(Transfer {
                     at,
                     from: full_path(record, &from.name),
                     to: full_path(record, &to.name),

@@ -127,7 +127,8 @@ pub struct Exposure {
 
 impl Exposure {
     /// What no search can find.
-    pub const CAVEAT: &str = "the list covers the person's logins as far back as the audit logs reach, and no reads without a \
+    pub const CAVEAT: &str = "the list covers the person's logins as far back as the current nodes' audit logs reach, and no \
+        reads at removed nodes, without a \
         token or with service credentials";
 
     /// Identifies the planned steps, if there are any.

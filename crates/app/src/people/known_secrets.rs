@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::history::{VersionMetadata, VersionState};
 use hyperion_vault_core::policy::{Operation, Principal};
-use hyperion_vault_core::secret::{Secret, SecretFormat, SecretKind, VersionNumber};
+use hyperion_vault_core::secret::{Secret, SecretKind, VersionNumber};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
@@ -134,8 +134,8 @@ impl Comparison<'_> {
                 let earlier =
                     if is_patch { self.digests(stored, number.saturating_sub(1)).await? } else { None };
                 known.certain.extend(values.difference(&earlier.unwrap_or_default()).map(|(_, hash)| *hash));
-            // A new version replaces all of a single value. A restore can bring back an older one.
-            } else if stored.secret.format == SecretFormat::Map || number > stored.secret.current.get() {
+            // A rotation generates a new value, but a write may repeat the old one, and a restore can bring it back.
+            } else if stored.secret.kind != SecretKind::Automatic || number > stored.secret.current.get() {
                 let next =
                     stored.versions.iter().map(|version| version.number.get()).find(|next| *next > number);
                 let values = self.digests(stored, next.unwrap_or(stored.secret.current.get())).await?;

@@ -23,6 +23,7 @@ pub(super) struct Trace {
 enum Event<'a> {
     Sighting(&'a str, Seen),
     Transfer(&'a Transfer),
+    KeyCopy(&'a Transfer),
 }
 
 #[derive(Default)]
@@ -38,13 +39,15 @@ pub(super) fn families(evidence: &Evidence) -> Vec<Vec<Trace>> {
         .iter()
         .flat_map(|((path, seen), span)| span.map(|at| (at, Event::Sighting(path, *seen))));
     let transfers = evidence.transfers.iter().map(|transfer| (transfer.at, Event::Transfer(transfer)));
-    let mut events: Vec<(Moment, Event<'_>)> = sightings.chain(transfers).collect();
+    let key_copies = evidence.key_copies.iter().map(|copy| (copy.at, Event::KeyCopy(copy)));
+    let mut events: Vec<(Moment, Event<'_>)> = sightings.chain(transfers).chain(key_copies).collect();
     events.sort_by_key(|(at, _)| *at);
     let mut replay = Replay::default();
     for (at, event) in events {
         let current = |path| evidence.current_path(path, at);
         match event {
             Event::Sighting(path, seen) => replay.see(current(path), seen, at.0),
+            Event::KeyCopy(Transfer { from, to, .. }) => replay.join([current(from), current(to)], at.0),
             Event::Transfer(Transfer { from, to, copied, .. }) => {
                 replay.transfer(current(from), current(to), *copied, at.0)
             }
@@ -77,6 +80,20 @@ impl Replay {
             {
                 relative.seen.insert(seen, at);
             }
+        }
+    }
+
+    /// Unites the families of two secrets that share a value, but no versions.
+    fn join(&mut self, paths: [String; 2], at: Timestamp) {
+        let families = paths.map(|path| {
+            let position = self.position(path);
+            let trace = self.traces.get_mut(position)?;
+            trace.known_at = at;
+            Some(trace.family)
+        });
+        let [Some(kept), Some(replaced)] = families else { return };
+        for trace in self.traces.iter_mut().filter(|trace| trace.family == replaced) {
+            trace.family = kept;
         }
     }
 

@@ -242,3 +242,29 @@ async fn clean_up_rotates_what_engines_disclosed() {
     assert_ne!(get(&vault, "secrets/auto").await["value"], auto["value"]);
     assert_eq!(get(&vault, "transit/keys/exported").await["data"]["latest_version"], 2);
 }
+
+/// Regression test: storing the same value again removed a secret without history from the report.
+#[tokio::test]
+async fn a_value_that_cannot_be_compared_is_unverified() {
+    let (vault, ada) = with_ada().await;
+    post(&vault, "sys/mounts/old", json!({"type": "kv"})).await;
+    post_as(&vault, &ada, "secrets?mount=old", json!({"name": "a", "kind": "manual", "value": "v"}), 201)
+        .await;
+    vault.expect(Method::PUT, "/v1/secrets/a?mount=old", json!({"value": "v"}), 200).await;
+    assert_eq!(items(&offboard(&vault).await), ["/old/a unverified manual"]);
+}
+
+#[tokio::test]
+async fn the_audit_log_finds_an_engines_item_by_its_reported_path() {
+    let (vault, ada) = with_ada().await;
+    post(&vault, "sys/mounts/transit", json!({"type": "transit"})).await;
+    post(&vault, "transit/keys/orders", json!({"exportable": true})).await;
+    get_as(&vault, &ada, "transit/export/encryption-key/orders").await;
+    let id = offboard(&vault).await["exposure"]["items"][0]["id"].take();
+    for (path, expected) in
+        [(id.as_str().unwrap(), true), ("/transit/keys/ders", false), ("/other/keys/orders", false)]
+    {
+        let records = get(&vault, &format!("admin/audit?name={path}")).await.to_string();
+        assert_eq!(records.contains("transit.key_export"), expected, "{path}: {records}");
+    }
+}
