@@ -11,9 +11,11 @@
 
 pub mod backups;
 pub mod corpus;
+pub mod database_url;
 pub mod dotenv;
 pub mod full_path;
 mod key_value;
+pub mod label_selector;
 pub mod password_policy;
 pub mod peer_frames;
 pub mod policy;
@@ -86,12 +88,14 @@ mod seeds_are_accepted {
         backups,
         dotenv,
         full_path,
+        label_selector,
         log_segments,
         password_policy,
         peer_frames,
         policy,
         properties,
         snapshots,
+        database_url,
         totp_url,
         x509_v1
     );

@@ -20,13 +20,14 @@ use hyperion_vault_app::quotas::meter::Target;
 use hyperion_vault_app::readiness::Readiness;
 use hyperion_vault_app::replica::Replica;
 use hyperion_vault_app::secrets::Secrets;
-use hyperion_vault_app::service_tokens::ServiceTokens;
+use hyperion_vault_app::service_tokens::{ServiceTokens, TokenRef};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount, MountId, NATIVE_ROOTS};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_pipeline::query::single;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route, bearer};
+use hyperion_vault_telemetry::metrics::Metrics;
 use percent_encoding::percent_decode_str;
 
 use crate::engines::EngineApi;
@@ -60,6 +61,7 @@ pub struct VaultApi {
     pub wrapping: Wrapping,
     pub cluster: Cluster,
     pub audit_log: Arc<AuditLog>,
+    pub metrics: Arc<Metrics>,
     pub readiness: Readiness,
     pub replica: Arc<Replica>,
 }
@@ -84,6 +86,19 @@ impl VaultApi {
     #[must_use]
     pub fn owns(target: &Uri) -> bool {
         PATH_PREFIXES.iter().any(|prefix| target.path().starts_with(prefix))
+    }
+
+    /// Corrects `/v1//PATH`, which clients send if a configured path starts with a slash. Returns `None` for any other
+    /// target, and for the paths of the native API.
+    #[must_use]
+    pub fn without_doubled_slash(target: &Uri) -> Option<Uri> {
+        let rest = target.path_and_query()?.as_str().strip_prefix("/v1//")?.trim_start_matches('/');
+        if NATIVE_ROOTS.contains(&rest.split(['/', '?']).next()?) {
+            return None;
+        }
+        let mut parts = target.clone().into_parts();
+        parts.path_and_query = Some(format!("/v1/{rest}").parse().ok()?);
+        Uri::from_parts(parts).ok()
     }
 
     /// Looks up a decoded path in the mount table.
@@ -116,6 +131,18 @@ impl VaultApi {
         }
         if let Some(MountId::Cubbyhole(_)) = call.mount().id() {
             call.set_mount(cubbyhole(call.token()));
+            let token = TokenRef::Token(call.token().unwrap_or_default());
+            if let Err(refusal) = self.service_tokens.refuse_batch(&token, "use a cubbyhole") {
+                call.principal()?;
+                return Err(refusal.into());
+            }
+        }
+        if endpoint.pattern == auth::PATTERN && endpoint.access != Access::Open {
+            let stored = self.logins.stored_path(endpoint.verb, &call.parameter)?;
+            if stored != call.parameter {
+                call.audit.set_name(&stored);
+                call.parameter = stored;
+            }
         }
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
         if wrap_ttl.is_some() {

@@ -15,6 +15,7 @@ mod identity;
 mod kv;
 mod kv_mounts;
 mod leases;
+mod metrics;
 mod mounts;
 pub mod operation;
 mod operator;

@@ -7,8 +7,8 @@ use hyperion_vault_pipeline::Call;
 use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
-    VaultApi, auth, capabilities, engines, fallback, identity, kv, kv_mounts, leases, mounts, operator,
-    password_policies, policies, quotas, status, token, token_roles, wrapping,
+    VaultApi, auth, capabilities, engines, fallback, identity, kv, kv_mounts, leases, metrics, mounts,
+    operator, password_policies, policies, quotas, status, token, token_roles, wrapping,
 };
 
 macro_rules! operations {
@@ -102,6 +102,7 @@ operations! {
     ReadLeaseStatus       200 LeaseStatus                leases::status,
     ResumeLeases          204 LeaseResume                leases::resume,
     ReadPeers             200 ClusterRead                operator::read_peers,
+    ReadMetrics           200 MetricsRead                metrics::read,
     ListAuditDevices      200 MountList                  operator::list_audit_devices,
     RefuseAuditDevice     204 MountUpdate                operator::refuse_audit_device,
     ListPasswordPolicies  200 PasswordPolicyList         password_policies::list,

@@ -235,6 +235,7 @@ pub static ROWS: &[Row] = &[
     sudo(Write, "/v1/sys/auth/{*}", O::EnableAuthMethod),
     sudo(Delete, "/v1/sys/auth/{*}", O::DisableAuthMethod),
     row(Read, "/v1/sys/storage/raft/configuration", O::ReadPeers),
+    row(Read, "/v1/sys/metrics", O::ReadMetrics),
     sudo(Read, "/v1/sys/audit", O::ListAuditDevices),
     sudo(Write, "/v1/sys/audit/{*}", O::RefuseAuditDevice),
     sudo(Delete, "/v1/sys/audit/{*}", O::RefuseAuditDevice),

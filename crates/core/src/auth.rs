@@ -2,6 +2,7 @@
 
 mod approle;
 mod certificate;
+mod fallback;
 mod inert;
 mod jwt;
 mod kubernetes;
@@ -15,6 +16,7 @@ mod secrets_mount;
 mod setting_name;
 mod token_role;
 mod token_settings;
+mod token_type;
 mod userpass;
 
 use std::fmt;
@@ -23,6 +25,7 @@ use minicbor::{Decode, Encode};
 
 pub use approle::{AppRole, AppRoleId, AppRoleSecretId, SecretIdGrant};
 pub use certificate::{CertificateConfig, CertificateRole, Crl};
+pub use fallback::{Fallback, FallbackId, FallbackProgress};
 pub use inert::{InertChange, InertFields};
 pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
@@ -36,6 +39,7 @@ pub use secrets_mount::SecretsMount;
 pub use setting_name::{MethodSetting, SettingName};
 pub use token_role::TokenRole;
 pub use token_settings::TokenSettings;
+pub use token_type::{BATCH_TOKENS_SINCE, TokenType};
 pub use userpass::User;
 
 use crate::limits::AUTH_NAME_BYTES_MAX;
@@ -248,8 +252,8 @@ impl AuthSetting {
     }
 }
 
-/// A password hash, or a credential encrypted with a key derived from the cluster's integrity key.
-#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+/// A password hash, a ciphertext, or the payload of an auth method's row, which may hold credentials.
+#[derive(Clone, PartialEq, Eq, Encode, Decode, zeroize::ZeroizeOnDrop)]
 #[cbor(transparent)]
 pub struct GuardedBytes(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>);
 

@@ -15,13 +15,17 @@ mod mounts;
 mod password_policies;
 mod policies;
 mod preflight;
+mod quotas;
 mod removed;
 mod report;
 mod resource;
+mod rights;
 mod run;
 mod secrets;
 mod source;
 mod transit;
+mod transition;
+mod ttls;
 mod unsupported;
 
 use std::path::PathBuf;
@@ -33,6 +37,7 @@ pub use error::MigrationError;
 pub use mounts::{InvalidRename, Rename};
 pub use report::{Category, Counts, Finding, Kind, Report};
 pub use source::Source;
+pub use transition::Transition;
 
 use crate::destination::Destination;
 use crate::journal::Journal;
@@ -48,7 +53,10 @@ pub struct Options {
     pub renames: Vec<Rename>,
     /// The paths whose conflicts are resolved in favour of the source. A trailing `*` matches any suffix.
     pub overwrite: Vec<String>,
+    /// The logins, entities and groups whose rights may differ from the source, in the same form.
+    pub accepted_rights: Vec<String>,
     pub allows_tokenless_reads: bool,
+    pub transition: Option<Transition>,
 }
 
 /// Receives the number of items that were found and processed.
@@ -98,9 +106,11 @@ impl Migration<'_> {
                 Engine::Database => database::copy(&run, mount).await?,
             }
         }
+        transition::start(&run, methods.as_ref()).await?;
         removed::report(&run, &mounts).await?;
         unsupported::report(&run).await?;
 
+        quotas::copy(&run).await?;
         if was_token_accepted && !run.source.accepts_token().await? {
             return Err(MigrationError::SourceTokenExpired);
         }

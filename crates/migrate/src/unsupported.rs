@@ -10,7 +10,7 @@ const AUDIT_DEVICES: &str = "sys/audit";
 /// A path to list, what it holds, and the next step.
 type Feature = (&'static str, &'static str, &'static str);
 
-const FEATURES: [Feature; 8] = [
+const FEATURES: [Feature; 7] = [
     (AUDIT_DEVICES, "Audit devices", "Collect the built-in audit log instead."),
     ("identity/mfa/login-enforcement", "Login MFA rules", "Require MFA at an OIDC provider instead."),
     ("identity/oidc/client", "OIDC provider clients", "Move them to another OIDC provider."),
@@ -18,7 +18,6 @@ const FEATURES: [Feature; 8] = [
     ("sys/namespaces", "Namespaces", "Copy each one to its own cluster with --from-namespace."),
     ("sys/policies/egp", "Sentinel policies", "Express them as ACL policies."),
     ("sys/policies/rgp", "Sentinel policies", "Express them as ACL policies."),
-    ("sys/quotas/rate-limit", "Rate limit quotas", "Write them to the same path at the destination."),
 ];
 
 pub(crate) async fn report(run: &Run<'_>) -> Result<(), MigrationError> {

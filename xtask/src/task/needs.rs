@@ -104,6 +104,11 @@ pub(crate) const PROGRAMS: Need = CONDA.tool(
     "vault-client-tests/programs/conda.txt",
     "the tests in vault-client-tests/programs",
 );
+/// The servers that Debian lacks.
+pub(crate) const DATABASES: &[Need] = &[
+    CONDA.tool("postgresql-18", "crates/database/tests/postgresql-18.txt", "the tests of database accounts"),
+    CONDA.tool("mysql", "crates/database/tests/mysql.txt", "the tests of database accounts"),
+];
 pub(crate) const DEBOOTSTRAP: Need =
     debian("debootstrap", "debootstrap", "the test of packages on an old system");
 pub(crate) const CXX: Need = debian("g++", "c++", "the build of libFuzzer");

@@ -17,7 +17,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("compat", &["pipeline"]),
     ("web", &["pipeline", "formats"]),
     ("pipeline", &["app", "http"]),
-    ("auth-methods", &["auth", "api"]),
+    ("auth-methods", &["auth", "api", "formats"]),
     ("auth", &["engine", "crypto"]),
     ("app", &["auth", "cluster", "kms", "audit", "sql", "engine"]),
     ("engine", &["core"]),

@@ -113,7 +113,9 @@ const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
     match setting {
         AuthSetting::JwtConfig(_) => &[AuthKind::JwtRole, AuthKind::Group],
         AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => &[AuthKind::Group],
-        AuthSetting::MethodData(_) => &[AuthKind::MethodRole, AuthKind::Group],
+        AuthSetting::MethodData(_) => {
+            &[AuthKind::MethodRole, AuthKind::Group, AuthKind::User, AuthKind::AppRole]
+        }
         AuthSetting::MethodRole(_) => &[AuthKind::Group],
         AuthSetting::KubernetesConfig(_) => &[AuthKind::KubernetesRole],
         AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_) => &[AuthKind::CertificateRole],

@@ -8,6 +8,7 @@ extern crate hyperion_vault_harness as tokio;
 
 mod access;
 mod agreement;
+mod at_rest;
 mod audit_anchor;
 mod audit_log;
 mod audit_outage;
@@ -18,6 +19,7 @@ mod callers;
 mod canary;
 mod client_address;
 mod cluster;
+mod conformance;
 mod connection;
 mod contract;
 mod delayed_body;

@@ -1,7 +1,10 @@
 //! Regression tests for ways in which a limited token gained or kept rights through the Vault API.
 
+mod admin_identities;
 mod admin_logins;
+mod batch_tokens;
 mod capabilities;
+mod client_habits;
 mod constraints;
 mod groups;
 mod identity;
@@ -11,6 +14,7 @@ mod orphans;
 mod password_policies;
 mod quotas;
 mod renewal;
+mod roles_and_policies;
 mod token_limits;
 mod wrapping;
 

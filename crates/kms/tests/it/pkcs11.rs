@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use cryptoki::context::Pkcs11;
 use futures::future::join_all;
+use hyperion_vault_fixtures::prerequisite::command;
 use hyperion_vault_fixtures::softhsm::{
     CONFIG_VARIABLE, KEY_LABELS, MODULE, PIN, SoftHsm, TOKEN_LABEL, tokens_directory,
 };
@@ -120,7 +121,7 @@ async fn rejected_pin_is_not_tried_again() {
 /// Returns a provider whose module is `hsm_shim.c` with `behavior`.
 fn behind_shim(hsm: &Hsm, behavior: &str) -> Pkcs11Provider {
     let module = hsm.tokens.with_file_name(format!("{behavior}.so"));
-    let mut compiler = Command::new("cc");
+    let mut compiler = command("cc");
     compiler.args(["-shared", "-fPIC", &format!("-D{behavior}"), &format!("-DMODULE={MODULE:?}")]);
     compiler.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/hsm_shim.c"), "-ldl", "-o"]).arg(&module);
     assert!(compiler.status().unwrap().success());

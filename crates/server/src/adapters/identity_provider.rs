@@ -108,6 +108,22 @@ impl IdentityProvider for HttpsIdentityProvider {
         api: KubernetesApi<'_>,
         review: Zeroizing<Vec<u8>>,
     ) -> Result<Vec<u8>, ProviderError> {
+        let request = self.kubernetes(api, reqwest::Method::POST, REVIEWS_PATH).await?;
+        fetch(request.header(CONTENT_TYPE, "application/json").body(review.to_vec())).await
+    }
+
+    async fn namespace(&self, api: KubernetesApi<'_>, name: &str) -> Result<Vec<u8>, ProviderError> {
+        fetch(self.kubernetes(api, reqwest::Method::GET, &format!("/api/v1/namespaces/{name}")).await?).await
+    }
+}
+
+impl HttpsIdentityProvider {
+    async fn kubernetes(
+        &self,
+        api: KubernetesApi<'_>,
+        method: reqwest::Method,
+        path: &str,
+    ) -> Result<RequestBuilder, ProviderError> {
         let pod_ca = match api.ca_pem {
             None if api.uses_pod => read(POD_CA).await,
             _ => None,
@@ -119,13 +135,10 @@ impl IdentityProvider for HttpsIdentityProvider {
         let client = self.client(api.ca_pem.or(pod_ca.as_ref().map(|pem| pem.as_str())))?;
         let reviewer = api.reviewer.or(pod_token.as_ref().map(|token| token.trim())).unwrap_or(api.own);
         let bearer = sensitive(&Zeroizing::new(format!("Bearer {reviewer}")))?;
-        let request = client
-            .post(format!("{}{REVIEWS_PATH}", api.host))
+        Ok(client
+            .request(method, format!("{}{path}", api.host))
             .header(AUTHORIZATION, bearer)
-            .header(CONTENT_TYPE, "application/json")
-            .header(ACCEPT, "application/json")
-            .body(review.to_vec());
-        fetch(request).await
+            .header(ACCEPT, "application/json"))
     }
 }
 
@@ -168,7 +181,7 @@ fn check_status(response: Response) -> Result<Response, ProviderError> {
 }
 
 /// Appends the response body to `body`, failing if it exceeds `bytes_max`.
-async fn read_body(
+pub(super) async fn read_body(
     mut response: Response,
     body: &mut Vec<u8>,
     bytes_max: usize,
@@ -183,7 +196,7 @@ async fn read_body(
 }
 
 /// Reports the root cause, because the top-level `reqwest` message is generic.
-fn unavailable(error: &reqwest::Error) -> ProviderError {
+pub(super) fn unavailable(error: &reqwest::Error) -> ProviderError {
     ProviderError::Unavailable(match error.is_timeout() {
         true => "the request timed out".to_owned(),
         false => root_cause(error).to_string(),

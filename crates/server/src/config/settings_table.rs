@@ -282,7 +282,7 @@ pub const ROTATION_ENABLED: Setting = Setting {
     name: "VAULT_ROTATION_ENABLED",
     values: FLAG,
     default: Default::Is("true"),
-    doc: "Whether automatic secrets, including database passwords, are rotated on schedule. Must be the same on every node. Set to `false` on a copy of a vault, so that it does not change passwords in the original's databases.",
+    doc: "Whether automatic secrets, including database passwords, are rotated on schedule. Must be the same on every node. Set to `false` on a copy of a vault, which then contacts no database: it changes no password, and creates or revokes no account.",
 };
 pub const ROTATION_POLL_SECS: Setting = Setting {
     name: "VAULT_ROTATION_POLL_SECS",

@@ -44,6 +44,7 @@ use tokio_util::sync::CancellationToken;
 use super::Components;
 use crate::adapters::clock::SteadyClock;
 use crate::adapters::membership::RaftMembership;
+use crate::adapters::migration_source::HttpsMigrationSource;
 use crate::adapters::peers::RaftPeers;
 use crate::config::Settings;
 
@@ -93,7 +94,11 @@ impl Handler for Frontends {
         if WebUi::handles(request.uri().path()) {
             return self.pipeline.handle(&*self.web_ui, request).await;
         }
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        if let Some(corrected) = self.vault.as_ref().and_then(|_| VaultApi::without_doubled_slash(&head.uri))
+        {
+            head.uri = corrected;
+        }
         let vault = self.vault_for(&head).await;
         let request = http::Request::from_parts(head, body);
         match vault {
@@ -177,6 +182,7 @@ impl Components {
             Arc::clone(&self.entropy),
             crate::auth_methods::registered(),
         )
+        .with_migration_source(Arc::new(HttpsMigrationSource::default()))
     }
 
     fn service_tokens(&self) -> ServiceTokens {
@@ -194,6 +200,7 @@ impl Components {
         VaultApi {
             secrets: Arc::clone(&self.secrets),
             kv_mounts: self.kv_mounts(),
+            metrics: Arc::clone(&self.metrics),
             engines: EngineApi::new(Arc::clone(&self.engines)),
             password_policies: PasswordPolicies::new(self.auth_settings(), Arc::clone(&self.entropy)),
             mounts: self.auth_methods(),
@@ -282,7 +289,6 @@ impl Components {
             shares: Shares::new(Arc::clone(replica), Arc::clone(&self.entropy)),
             roles: Roles::new(Arc::clone(replica), Arc::clone(grants)),
             tokens: Tokens::new(Arc::clone(replica), Arc::clone(sealing), Arc::clone(grants)),
-            service_tokens: self.service_tokens(),
             usage: Usage { replica: Arc::clone(replica) },
             people: People {
                 replica: Arc::clone(replica),
@@ -330,12 +336,12 @@ impl Components {
     fn web_ui(&self, settings: &Settings, use_cases: NativeApi, has_tls: bool) -> WebUi {
         let (replica, grants) = (&self.replica, &self.grants);
         let NativeApi {
+            key_replacement: _,
             secrets,
             kv_mounts,
             shares,
             roles,
             tokens,
-            service_tokens,
             logins,
             access_review,
             usage,
@@ -362,7 +368,7 @@ impl Components {
             roles,
             policies: Policies::new(Arc::clone(replica), Arc::clone(grants)),
             tokens,
-            service_tokens,
+            service_tokens: self.service_tokens(),
             logins,
             auth_methods: self.auth_methods(),
             auth_settings: self.auth_settings(),

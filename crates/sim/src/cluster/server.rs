@@ -156,7 +156,8 @@ impl Parts {
         }
     }
 
-    fn backups(&self) -> Arc<Backups> {
+    fn backups(&self, engines: &Engines) -> Arc<Backups> {
+        let engines = engines.all().to_vec();
         Arc::new(Backups::new(BackupDependencies {
             replica: self.replica.clone(),
             grants: self.grants.clone(),
@@ -167,14 +168,14 @@ impl Parts {
         }))
     }
 
-    fn key_verifier(&self, node: &Arc<Node>) -> Arc<KeyVerifier> {
+    fn key_verifier(&self, node: &Arc<Node>, backups: Arc<Backups>) -> Arc<KeyVerifier> {
         Arc::new(KeyVerifier::new(VerifierDependencies {
             node_id: node.node_id(),
             replica: self.replica.clone(),
             keys: self.keys.clone(),
-            peers: Arc::new(hyperion_vault_server::adapters::peers::RaftPeers(node.clone())),
+            peers: Arc::new(super::peers::RaftPeers(node.clone())),
             sample: Arc::new(KeySample::new(self.replica.clone(), self.keys.clone())),
-            backups: self.backups(),
+            backups,
             stores: Vec::new(),
             stop: CancellationToken::new(),
         }))
@@ -299,7 +300,8 @@ impl Parts {
             (Arc::new(logins), || Mounts::new(replica.clone(), settings.clone(), entropy.clone()));
         let people = self.people(node, &secrets, &logins, database);
         let (review, kv_mounts, engines) =
-            (people.review.clone(), people.kv_mounts.clone(), people.engines.all().to_vec());
+            (people.review.clone(), people.kv_mounts.clone(), people.engines.clone());
+        let backups = self.backups(&engines);
         NativeApi {
             usage: Usage { replica: replica.clone() },
             people,
@@ -316,19 +318,18 @@ impl Parts {
             shares: Shares::new(replica.clone(), entropy.clone()),
             roles: Roles::new(replica.clone(), grants.clone()),
             tokens: Tokens::new(replica.clone(), sealing.clone(), grants.clone()),
-            service_tokens: self.service_tokens(),
             cluster: Cluster::new(replica.clone(), Arc::new(RaftMembership(node.clone()))),
             rewrap_passes: RewrapPasses::new(replica.clone(), keys.clone(), false, CancellationToken::new()),
             key_replacement: self.key_replacement(),
             key_status: KeyStatus {
-                verifier: self.key_verifier(node),
+                verifier: self.key_verifier(node, backups.clone()),
                 replica: replica.clone(),
                 provider: ProviderKind::Local,
                 keys: keys.clone(),
                 key_move: None,
                 recovery: None,
             },
-            backups: self.backups(),
+            backups,
             audit_log: audit_log.clone(),
             audit_heads: AuditHeads::new(replica.clone()),
             lockouts: Arc::new(LockoutGuard::new(NO_LOCKOUTS, node.cluster_clock(), metrics.clone())),
@@ -363,6 +364,7 @@ impl Parts {
         VaultApi {
             secrets: native.secrets.clone(),
             kv_mounts: native.kv_mounts.clone(),
+            metrics: Arc::clone(&native.metrics),
             engines: EngineApi::new(engines),
             password_policies: PasswordPolicies::new(settings.clone(), entropy.clone()),
             rate_limits: RateLimits::new(replica.clone(), grants.clone(), entropy.clone()),

@@ -26,11 +26,14 @@ impl Command {
         if let Command::Conditional(conditional) = self {
             return conditional.command.level().max(self.first_level());
         }
-        if self.has_named_auth_method()
+        if self.has_extended_login_setting()
             || self.refers_to(AuthKind::Quotas)
             || self.refers_to(AuthKind::PasswordPolicy)
         {
             return QUOTAS_SINCE;
+        }
+        if self.has_requested_ttl() {
+            return crate::auth::SecretIdGrant::REQUESTED_TTL_SINCE;
         }
         if permissions::are_extended(self) {
             return PERMISSIONS_SINCE;
@@ -60,6 +63,17 @@ impl Command {
         if self.needs_history() { HISTORY_SINCE } else { self.first_level() }
     }
 
+    fn has_requested_ttl(&self) -> bool {
+        match self {
+            Command::AddSecretId(command) => command.grant.requested_ttl.is_some(),
+            Command::StageRecords(command) => command.records.iter().any(|record| {
+                let ContentRecord::Access(record) = record else { return false };
+                matches!(&**record, AccessRecord::SecretId(stored) if stored.grant.requested_ttl.is_some())
+            }),
+            _ => false,
+        }
+    }
+
     fn needs_engines(&self) -> bool {
         match self {
             Command::PutAuthSetting(command) => {
@@ -76,17 +90,22 @@ impl Command {
         }
     }
 
-    fn has_named_auth_method(&self) -> bool {
-        let is_named = |setting: &AuthSetting| matches!(setting, AuthSetting::Mount(mount) if matches!(mount.method, AuthMethod::Named(_)));
-        let has_mount = match self {
-            Command::PutAuthSetting(command) => is_named(&command.setting),
+    fn has_extended_login_setting(&self) -> bool {
+        let is_affected = |setting: &AuthSetting| {
+            setting.fallback().is_some()
+                || matches!(setting, AuthSetting::KubernetesRole(role) if role.namespace_selector.is_some())
+                || matches!(setting, AuthSetting::CertificateConfig(config) if config.has_alias_metadata.is_some())
+                || matches!(setting, AuthSetting::Mount(mount) if matches!(mount.method, AuthMethod::Named(_)))
+        };
+        let has_setting = match self {
+            Command::PutAuthSetting(command) => is_affected(&command.setting),
             Command::StageRecords(command) => command.records.iter().any(|record| {
                 let ContentRecord::Access(record) = record else { return false };
-                matches!(&**record, AccessRecord::AuthSetting(stored) if is_named(&stored.setting))
+                matches!(&**record, AccessRecord::AuthSetting(stored) if is_affected(&stored.setting))
             }),
             _ => false,
         };
-        has_mount || self.refers_to(AuthKind::MethodRole) || self.refers_to(AuthKind::MethodData)
+        has_setting || self.refers_to(AuthKind::MethodRole) || self.refers_to(AuthKind::MethodData)
     }
 
     fn refers_to(&self, kind: AuthKind) -> bool {
@@ -199,6 +218,14 @@ impl Command {
             Command::UpdateSecret(command) if command.needs_rules() => RULES_SINCE,
             Command::CreateSecret(command) if command.needs_targets() => TARGETS_SINCE,
             Command::UpdateSecret(command) if command.needs_targets() => TARGETS_SINCE,
+            Command::Engine(super::EngineCommand::ChangeRowsFor(..)) => super::RowPurpose::SINCE,
+            _ => self.variant_level(),
+        }
+    }
+
+    /// The level that introduced the command, whatever its fields.
+    const fn variant_level(&self) -> u32 {
+        match self {
             Command::InitializeCluster(_)
             | Command::Bootstrap(_)
             | Command::CreateSecret(_)
@@ -223,7 +250,6 @@ impl Command {
             | Command::FailRotation(_)
             | Command::ExpediteRotation(_) => TARGETS_SINCE,
             Command::ChangeIdentities(_) => IDENTITY_SINCE,
-            Command::Engine(super::EngineCommand::ChangeRowsFor(..)) => super::RowPurpose::SINCE,
             Command::Engine(_) => ENGINES_SINCE,
             Command::Keys(_) => SEALED_ROWS_SINCE,
             Command::Usage(_) => OWNERS_SINCE,
@@ -263,6 +289,7 @@ impl Command {
             | Command::AddSecretId(_)
             | Command::RemoveSecretId(_)
             | Command::LoginWithSecretId(_) => SERVICE_TOKENS_SINCE,
+            Command::EndFallback(_) => QUOTAS_SINCE,
             Command::RaiseFeatureLevel(_) => FIRST_FEATURE_LEVEL,
         }
     }

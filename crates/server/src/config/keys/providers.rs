@@ -27,7 +27,7 @@ pub enum Provider {
     /// The SDK reads credentials, region and endpoint from its environment.
     Aws(AwsConfig),
     Pkcs11(Pkcs11Config),
-    Transit(TransitConfig),
+    Transit(Box<TransitConfig>),
     Local(MasterKey),
     /// A random local key for the lifetime of the process.
     #[default]
@@ -39,7 +39,7 @@ pub(super) fn read(env: &mut Environment, mode: Option<ProviderKind>) -> (Provid
     let remote = [
         (ProviderKind::Aws, &KMS_KEY_ID, read_aws(env, mode)),
         (ProviderKind::Pkcs11, &PKCS11_MODULE, read_pkcs11(env, mode).map(Provider::Pkcs11)),
-        (ProviderKind::Transit, &TRANSIT_ADDR, transit::read(env, mode).map(Provider::Transit)),
+        (ProviderKind::Transit, &TRANSIT_ADDR, transit::read(env, mode).map(Box::new).map(Provider::Transit)),
     ];
     let (master_key, previous_keys) = (read_master_key(env), read_previous_keys(env));
     let (mut current, mut others) = (Provider::Ephemeral, Vec::new());
