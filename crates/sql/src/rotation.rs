@@ -72,6 +72,13 @@ pub async fn is_unchanged(
     // In MySQL, a rejected statement may have followed one that changed the password.
     let is_atomic = connection.dialect() == Dialect::Postgres
         || (statements.is_empty() && error.fault == RotationFault::NotPermitted);
-    (is_atomic && !connection.logs_in_as(username))
-        || passwords.verify_password(connection, username, password).await == Ok(Verification::Refused)
+    let is_own = connection.logs_in_as(username);
+    if is_atomic && !is_own {
+        return true;
+    }
+    match passwords.verify_password(connection, username, password).await {
+        Ok(verification) => verification == Verification::Refused,
+        // An administrator that can't compare hashes can't list hosts either, and so changes only one account.
+        Err(doubt) => doubt.fault == RotationFault::LoginRefused && !is_own && statements.is_single_change(),
+    }
 }

@@ -38,6 +38,13 @@ impl Statements {
         parts.any(|part| matches!(part, Part::Placeholder(Placeholder { field: Field::Password, .. })))
     }
 
+    /// Whether these MySQL statements are at most one change to one account, which a failure leaves as it was.
+    pub(crate) fn is_single_change(&self) -> bool {
+        let [template] = self.0.as_slice() else { return self.is_empty() };
+        let outline = template.outline();
+        (outline.starts_with("alter user ") || outline.starts_with("set password ")) && !outline.contains(',')
+    }
+
     pub(crate) fn render(
         &self,
         dialect: Dialect,
@@ -59,8 +66,12 @@ impl Template {
         }
     }
 
+    fn outline(&self) -> String {
+        normalized(&(0..self.0.len()).map(|at| self.text(at)).collect::<String>())
+    }
+
     fn render(&self, dialect: Dialect, values: Values<'_>) -> Result<Rendered, String> {
-        let outline = normalized(&(0..self.0.len()).map(|at| self.text(at)).collect::<String>());
+        let outline = self.outline();
         let mut pieces: Vec<Zeroizing<String>> = Vec::new();
         let mut skipped = 0;
         for (at, part) in self.0.iter().enumerate() {
@@ -72,13 +83,14 @@ impl Template {
             let site =
                 Site { dialect, outline: &outline, before: self.text(at - 1), after: self.text(at + 1) };
             let hash = values.password_hash.filter(|_| placeholder.field == Field::Password);
-            if let Some(hashed) = hash.and_then(|hash| site.with_hash(*placeholder, hash)) {
+            let hashed = hash.and_then(|hash| site.with_hash(*placeholder, hash));
+            if let Some(replacement) = hashed.or_else(|| without_dollars(*placeholder, values.password?)) {
                 if let Some(before) = pieces.last_mut() {
-                    let kept = before.len().saturating_sub(hashed.bytes_before);
+                    let kept = before.len().saturating_sub(replacement.bytes_before);
                     before.truncate(kept);
                 }
-                pieces.push(hashed.text.into());
-                skipped = hashed.bytes_after;
+                pieces.push(replacement.text.into());
+                skipped = replacement.bytes_after;
             } else {
                 pieces.push(site.substitute(*placeholder, values)?);
             }
@@ -97,14 +109,28 @@ struct Site<'a> {
 }
 
 /// Text that replaces a password placeholder and some bytes on either side.
-struct Hashed {
+struct Replacement {
     text: String,
     bytes_before: usize,
     bytes_after: usize,
 }
 
+/// A dollar sign could end the body of a `DO` block, so a password with one becomes an escape string there.
+fn without_dollars(placeholder: Placeholder, password: &str) -> Option<Replacement> {
+    if placeholder.field != Field::Password || !placeholder.is_in_body || !password.contains('$') {
+        return None;
+    }
+    let (bytes_before, bytes_after) = match placeholder.context {
+        Context::Bare => (0, 0),
+        Context::String { has_backslash_escapes, .. } => (1 + usize::from(has_backslash_escapes), 1),
+        _ => return None,
+    };
+    let escaped = Zeroizing::new(doubled(password, '\'', true, "'").replace('$', r"\044"));
+    Some(Replacement { text: [" E", escaped.as_str()].concat(), bytes_before, bytes_after })
+}
+
 impl Site<'_> {
-    fn with_hash(&self, placeholder: Placeholder, hash: &str) -> Option<Hashed> {
+    fn with_hash(&self, placeholder: Placeholder, hash: &str) -> Option<Replacement> {
         match self.dialect {
             Dialect::Postgres => self.with_postgres_hash(placeholder.context, hash),
             Dialect::MySql => self.with_mariadb_hash(placeholder.context, hash),
@@ -112,7 +138,7 @@ impl Site<'_> {
     }
 
     /// Matches a role's `PASSWORD '…'`, also within a string of dynamic SQL.
-    fn with_postgres_hash(&self, context: Context, hash: &str) -> Option<Hashed> {
+    fn with_postgres_hash(&self, context: Context, hash: &str) -> Option<Replacement> {
         let is_quoted = self.before.ends_with('\'') && self.after.starts_with('\'');
         let lead = normalized(self.before.trim_end_matches('\''));
         let lead = lead.strip_suffix(" e").unwrap_or(&lead).strip_suffix(" password")?;
@@ -127,11 +153,11 @@ impl Site<'_> {
             Context::String { .. } | Context::Embedded if is_quoted => hash.to_owned(),
             _ => return None,
         };
-        Some(Hashed { text, bytes_before: 0, bytes_after: 0 })
+        Some(Replacement { text, bytes_before: 0, bytes_after: 0 })
     }
 
     /// Matches `IDENTIFIED BY '…'`, and `PASSWORD('…')` where it means a `mysql_native_password` hash.
-    fn with_mariadb_hash(&self, context: Context, hash: &str) -> Option<Hashed> {
+    fn with_mariadb_hash(&self, context: Context, hash: &str) -> Option<Replacement> {
         let quote_bytes = match context {
             Context::String { .. } => 1,
             Context::Bare => 0,
@@ -140,7 +166,7 @@ impl Site<'_> {
         let lead = self.before.get(..self.before.len().checked_sub(quote_bytes)?)?.to_ascii_lowercase();
         if normalized(&lead).ends_with("identified by") {
             let text = format!(" PASSWORD '{hash}'");
-            return Some(Hashed { text, bytes_before: quote_bytes, bytes_after: quote_bytes });
+            return Some(Replacement { text, bytes_before: quote_bytes, bytes_after: quote_bytes });
         }
         let lead = lead.trim_end().strip_suffix('(')?.trim_end().strip_suffix("password")?;
         let rest = self.after.get(quote_bytes..)?.trim_start().strip_prefix(')')?;
@@ -148,7 +174,7 @@ impl Site<'_> {
         let is_native = (self.outline.starts_with("set password") && words.ends_with('='))
             || words.ends_with("mysql_native_password using")
             || words.ends_with("mysql_native_password as");
-        is_native.then(|| Hashed {
+        is_native.then(|| Replacement {
             text: format!("'{hash}'"),
             bytes_before: self.before.len() - lead.len(),
             bytes_after: self.after.len() - rest.len(),
@@ -191,8 +217,12 @@ impl Site<'_> {
             Context::Bare => Some(literal(self.dialect, value)),
             Context::Word => only("_"),
             Context::Embedded => only("_-.@"),
-            // With `ANSI_QUOTES` this is an identifier, in which a doubled backslash would change the value.
-            Context::String { quote: '"', .. } if value.contains('\\') => None,
+            // With `ANSI_QUOTES` a name is an identifier, in which a doubled backslash would change the value.
+            Context::String { quote: '"', .. }
+                if placeholder.field == Field::Name && value.contains('\\') =>
+            {
+                None
+            }
             Context::String { quote, has_backslash_escapes } => {
                 Some(doubled(value, quote, has_backslash_escapes, ""))
             }

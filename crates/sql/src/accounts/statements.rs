@@ -14,17 +14,9 @@ const PLACEHOLDERS: [(&str, Field); 4] = [
     ("{{password}}", Field::Password),
     ("{{expiration}}", Field::Expiration),
 ];
-/// All PostgreSQL statements run in one transaction, which these would end early.
-const TRANSACTION_CONTROL: [&str; 8] = [
-    "begin",
-    "begin transaction",
-    "begin work",
-    "start transaction",
-    "commit",
-    "commit transaction",
-    "commit work",
-    "end",
-];
+/// The words that can follow `BEGIN`, `START`, `COMMIT` or `END` in PostgreSQL.
+const TRANSACTION_WORDS: &str = "transaction work and no chain isolation level serializable repeatable read \
+    committed uncommitted write not deferrable";
 
 /// Invalid templates. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -119,12 +111,19 @@ pub(super) fn normalized(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_lowercase()
 }
 
+/// All PostgreSQL statements run in one transaction. Ending it early would leave a revoked role unlocked.
+fn is_transaction_control(normalized: &str) -> bool {
+    let mut words = normalized.split([' ', ',']).filter(|word| !word.is_empty());
+    matches!(words.next(), Some("begin" | "start" | "commit" | "end"))
+        && words.all(|word| TRANSACTION_WORDS.split(' ').any(|known| known == word))
+}
+
 impl Template {
     /// Returns `None` if there is nothing to run.
     fn new(dialect: Dialect, tokens: &[Token<'_>]) -> Option<Template> {
         let texts = tokens.iter().map(|token| if token.kind == Kind::Comment { " " } else { token.text });
         let text = normalized(&texts.collect::<String>());
-        if text.is_empty() || (dialect == Dialect::Postgres && TRANSACTION_CONTROL.contains(&text.as_str())) {
+        if text.is_empty() || (dialect == Dialect::Postgres && is_transaction_control(&text)) {
             return None;
         }
         let has_body = ["do ", "do$", "create function ", "create procedure ", "create or replace "]

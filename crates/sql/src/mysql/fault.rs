@@ -47,8 +47,8 @@ impl MySqlError {
 
     pub(super) fn classify(host: &DatabaseHost, error: &Error) -> MySqlError {
         let tls = |reason| MySqlError::new(host, RotationFault::Tls, reason);
-        let handshake =
-            "the TLS handshake failed; check the CA certificates and the name in the server's certificate";
+        let handshake = "the TLS handshake failed; check the CA certificates and the name in the server's certificate, which \
+             must not be marked as a CA";
         match error {
             Error::Server(error) => {
                 let (fault, reason) = from_code(error.code);

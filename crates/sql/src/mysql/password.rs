@@ -8,7 +8,10 @@ use zeroize::Zeroizing;
 use super::fault::MySqlError;
 use super::session::{Session, account};
 use crate::accounts::{Dialect, literal};
-use crate::{DatabaseError, Login};
+use crate::{DatabaseError, Login, password_text};
+
+/// MySQL's error under `PASSWORD REQUIRE CURRENT`.
+const MISSING_CURRENT_PASSWORD: u16 = 3892;
 
 /// The error number does not tell: `ALTER USER` reports a refused hash like a missing account.
 const REFUSES_HASHES: &str = "SELECT COUNT(*) FROM information_schema.PLUGINS \
@@ -52,7 +55,14 @@ pub(super) async fn set(
         } else {
             format!("SET PASSWORD = {}", *quoted)
         });
-        return Ok(change_with(session, &format!("SET PASSWORD = '{hash}'"), &plain).await?);
+        return match change_with(session, &format!("SET PASSWORD = '{hash}'"), &plain).await {
+            Err(error) if error.code == Some(MISSING_CURRENT_PASSWORD) => {
+                let current = literal(Dialect::MySql, password_text(&login.password)?);
+                let replace = Zeroizing::new([plain.as_str(), " REPLACE ", current.as_str()].concat());
+                Ok(session.change(&replace).await?)
+            }
+            changed => Ok(changed?),
+        };
     }
     let hosts = selected_hosts(session, selected).await?.unwrap_or_else(|| assumed_hosts(selected));
     if hosts.is_empty() {

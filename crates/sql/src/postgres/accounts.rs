@@ -22,6 +22,8 @@ pub(crate) async fn verify_connection(endpoint: Endpoint<'_>) -> Result<(), Data
 pub(crate) async fn open_session(endpoint: Endpoint<'_>) -> Result<Box<dyn OpenSession>, DatabaseError> {
     let mut session = connect(endpoint).await?;
     session.roll_back().await?;
+    // Behind a pooler, only a transaction holds a session on the server. This one has none of the vault's timeouts.
+    session.execute("BEGIN").await?;
     Ok(Box::new(session))
 }
 

@@ -63,6 +63,7 @@ async fn remove(
     warnings: &mut Vec<String>,
 ) -> Result<(), DatabaseError> {
     let (role, primary) = (call.username, &mut sessions.primary);
+    let id = primary.role_id(role).await?;
     act_as_manager(primary, role).await?;
     let locked = lock(primary, call).await;
     let mut has_joined = false;
@@ -82,9 +83,11 @@ async fn remove(
     warnings
         .extend(failure.iter().map(|error| format!("the revocation statements failed at {}", error.detail)));
     if !sessions.primary.role_is(role, "true").await? {
-        // They can no longer be found by name, and have lost all privileges but those of PUBLIC.
+        let replayed = terminate::end_everywhere(sessions, role).await;
+        // A retry could not find the remaining sessions, so it would not help.
+        let ended = ended.and(terminate::end_after_drop(sessions, id).await);
         warnings.extend(ended.err().map(|error| error.detail));
-        return terminate::end_everywhere(sessions, role).await;
+        return replayed;
     }
     let stays = is_disabled && failure.is_none();
     match (locked, failure) {

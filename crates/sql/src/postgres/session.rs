@@ -160,6 +160,12 @@ impl Session {
         texts.map_err(|_| PostgresError::Protocol { host: self.host.clone() })
     }
 
+    /// Returns the OID, which identifies a role even after it is renamed or dropped.
+    pub(super) async fn role_id(&mut self, role: &DatabaseIdentifier) -> Result<u32, PostgresError> {
+        let id = self.texts("SELECT oid::text FROM pg_roles WHERE rolname = $1", role).await?.pop();
+        id.and_then(|id| id.parse().ok()).ok_or_else(|| PostgresError::NoSuchRole { host: self.host.clone() })
+    }
+
     /// Whether `role` exists and its row in `pg_roles` meets `condition`.
     pub(super) async fn role_is(
         &mut self,

@@ -31,6 +31,23 @@ pub(super) async fn end_everywhere(
     on_standbys.into_iter().fold(on_primary, Result::and)
 }
 
+/// Ends the sessions that began just before the role was dropped. They keep the privileges of a role that they have set.
+pub(super) async fn end_after_drop(sessions: &mut Sessions, role_id: u32) -> Result<(), DatabaseError> {
+    let statement =
+        format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usesysid = {role_id}");
+    let mut outcome = Ok(());
+    for session in std::iter::once(&mut sessions.primary).chain(&mut sessions.standbys) {
+        session.ensure_transaction().await?;
+        outcome = outcome.and(session.execute(&statement).await);
+        session.roll_back().await?;
+    }
+    outcome.map_err(still_open)
+}
+
+fn still_open(error: PostgresError) -> DatabaseError {
+    DatabaseError::from(error).needing("pg_signal_backend").with_context("the role's sessions are still open")
+}
+
 pub(super) async fn end(
     session: &mut Session,
     role: &DatabaseIdentifier,
@@ -49,9 +66,7 @@ pub(super) async fn end(
             _ if is_behind => pending("has not replayed the revocation, so the role can still log in there"),
             Ok(0) => return Ok(()),
             Ok(_) => pending("has not ended the role's sessions yet"),
-            Err(error) => DatabaseError::from(error)
-                .needing("pg_signal_backend")
-                .with_context("the role's sessions are still open"),
+            Err(error) => still_open(error),
         };
         // A standby may yet receive the membership that permits the signal.
         let may_improve = error.fault == RotationFault::TimedOut || awaits_replay;

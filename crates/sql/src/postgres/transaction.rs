@@ -124,6 +124,7 @@ async fn run_revocation(
 ) -> Result<Committed, StepError> {
     let role = quoted(call.username);
     session.execute(WAIT_BRIEFLY).await?;
+    let locked_id = if is_locked { Some(session.role_id(call.username).await?) } else { None };
     if is_locked {
         session.run(&format!("ALTER ROLE {role} LOGIN")).await?;
     }
@@ -138,8 +139,15 @@ async fn run_revocation(
         sets("valid until")
     );
     committed.is_disabled = session.role_is(call.username, &condition).await?;
-    if is_locked && session.role_is(call.username, "rolcanlogin").await? {
-        session.run(&format!("ALTER ROLE {role} NOLOGIN")).await?;
+    if let Some(id) = locked_id {
+        // The statements may have renamed it.
+        let locks = format!(
+            "SELECT format('ALTER ROLE %I NOLOGIN', rolname) FROM pg_roles \
+             WHERE rolcanlogin AND (rolname = $1 OR oid = {id})"
+        );
+        for lock in session.texts(&locks, call.username).await? {
+            session.run(&lock).await?;
+        }
     }
     Ok(committed)
 }

@@ -150,3 +150,13 @@ async fn target_changes_only_the_writable_host() {
         .sql("INSTALL SONAME 'auth_ed25519'; ALTER USER app IDENTIFIED VIA ed25519 USING PASSWORD('new')");
     assert!(verify("new").await.unwrap_err().detail.contains("must authenticate with"));
 }
+
+#[tokio::test]
+async fn a_password_with_a_backslash_works_in_double_quotes() {
+    let (server, admin) = start();
+    let create = r#"CREATE USER {{name}} IDENTIFIED BY "{{password}}"; USE app;
+        CREATE TABLE sent SELECT "{{password}}" AS password"#;
+    admin.create(create, "quoted").await.unwrap();
+    assert!(server.can_log_in("quoted", PASSWORD));
+    assert_eq!(server.sql("SELECT password FROM app.sent"), PASSWORD);
+}

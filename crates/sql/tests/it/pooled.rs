@@ -5,12 +5,14 @@ use std::net::Ipv4Addr;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_fixtures::postgres_server::Identity;
 use hyperion_vault_sql::Verification;
+use hyperion_vault_sql::accounts::Accounts;
 use rcgen::{CertificateParams, KeyPair};
 use tokio::net::TcpStream;
 use tokio_postgres::{Config, NoTls};
 
 use crate::fixture::{APP, FIRST_PASSWORD, TestTarget, server};
 use crate::pgbouncer::Pool;
+use crate::postgres_accounts::{admin_at, start};
 
 /// Returns the session settings that earlier clients left on the pooled connection.
 async fn session_settings(pool: &Pool, password: &str) -> Vec<(String, String)> {
@@ -67,4 +69,15 @@ async fn rotates_through_pool_with_tls() {
     assert_eq!(database.verify_password(APP, FIRST_PASSWORD).await, Ok(Verification::Refused));
     let error = database.apply_as((APP, FIRST_PASSWORD), APP, "third").await.unwrap_err();
     assert_eq!(error.fault, RotationFault::LoginRefused);
+}
+
+#[tokio::test]
+async fn a_trial_session_ends_with_its_server_process() {
+    let (server, _) = start();
+    let pool = Pool::start(&server, None);
+    let admin = admin_at(&pool.host());
+    let mut session = admin.servers.open_session(&admin.connection).await.unwrap();
+    assert!(session.is_open().await);
+    server.sql("SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'vault'");
+    assert!(!session.is_open().await);
 }

@@ -161,3 +161,14 @@ async fn rotates_static_and_own_passwords() {
     assert_eq!(admin.verify().await.unwrap_err().fault, RotationFault::LoginRefused);
     assert!(server.can_log_in("vault", "rotated 4") && !server.log().contains("rotated"));
 }
+
+#[tokio::test]
+async fn a_password_with_dollar_signs_works_in_a_do_block() {
+    let (server, admin) = start();
+    for (name, password) in [("a", "'{{password}}'"), ("b", "E'{{password}}'"), ("c", "{{password}}")] {
+        let block =
+            format!("DO $$ BEGIN EXECUTE format('CREATE USER {name} PASSWORD %L', {password}); END $$");
+        admin.create(&block, name).await.unwrap();
+        assert!(server.can_log_in(name, PASSWORD), "{password}");
+    }
+}

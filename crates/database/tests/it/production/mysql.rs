@@ -76,6 +76,9 @@ pub(super) async fn run(start: fn(&[&str]) -> Server, admin: Admin) {
         objects_outlive_their_definer,
         only_the_server_limits_usernames,
     );
+    if !server.is_mariadb() {
+        scenarios!(&server; supplies_the_current_password);
+    }
     // These bring their own administrators.
     if admin == Admin::Superuser {
         scenarios!(&server; works_without_connection_admin, works_through_procedures, works_through_set_role);
@@ -144,6 +147,11 @@ async fn serves_a_password_that_it_cannot_log_in_with(server: &Server) {
     server.add("blind");
     server.sql("GRANT CREATE USER ON *.* TO blind");
     let blind = connect(&[server], "blind").await;
+    for statements in ["", "ALTER USER {{name}} IDENTIFIED BY '{{password}}'"] {
+        let role = with(static_role("misspelled"), &json!({"rotation_statements": statements}));
+        blind.expect_error(Write, "static-roles/wrong", role, "the password is unchanged").await;
+        blind.expect_error(Read, "static-creds/wrong", Value::Null, "unknown role").await;
+    }
     blind.write("static-roles/secure", static_role("secure")).await;
     blind.interrupt(Fault::LostResponse, Write, "rotate-role/secure", Value::Null).await;
     blind.advance(1).await;
@@ -250,4 +258,13 @@ async fn works_through_set_role(server: &Server) {
         assert!(!session.is_open());
         vault.expect_role_check(true, "").await;
     }
+}
+
+async fn supplies_the_current_password(server: &Server) {
+    server.add("careful");
+    server.sql("ALTER USER careful PASSWORD REQUIRE CURRENT");
+    let vault = connect(&[server], "careful").await;
+    vault.write("rotate-root/db", Value::Null).await;
+    assert!(!server.admits("careful", ADMIN_PASSWORD));
+    vault.expect_check("config/db", Value::Null, true, "").await;
 }

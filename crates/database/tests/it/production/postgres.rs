@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hyperion_vault_engine::Verb::{Read, Write};
 use hyperion_vault_fixtures::postgres_server::{OpenSession, SUPERUSER, SUPERUSER_PASSWORD, Server, quoted};
+use hyperion_vault_fixtures::wait::until;
 use serde_json::{Value, json};
 
 use super::site::{Account, Judge, connect, scenarios};
@@ -63,6 +64,7 @@ pub(super) async fn run(start: fn() -> Server, admin: Admin) {
     any_server::run(&server).await;
     scenarios!(&server;
         only_the_statements_own_lock_keeps_a_role,
+        no_statement_leaves_the_lock_lifted,
         cleanup_stalls_no_query,
         objects_in_other_databases_pass_to_the_heir,
         granted_memberships_stay,
@@ -86,6 +88,16 @@ async fn only_the_statements_own_lock_keeps_a_role(server: &Server) {
         vault.revoke(&account).await.unwrap();
         assert_eq!((account.works(server), server.has(&account.name)), (false, stays), "{setting}");
     }
+}
+
+async fn no_statement_leaves_the_lock_lifted(server: &Server) {
+    let vault = connect(&[server], "vault").await;
+    let account =
+        vault.issue(CREATE, "BEGIN READ WRITE; SELECT 1; END TRANSACTION; DROP ROLE {{name}}").await;
+    vault.expect_dropped(server, &account).await;
+    let account = vault.issue(CREATE, "ALTER ROLE {{name}} RENAME TO retired").await;
+    vault.revoke(&account).await.unwrap();
+    assert!(server.has("retired") && !server.admits("retired", &account.password));
 }
 
 async fn cleanup_stalls_no_query(server: &Server) {
@@ -187,6 +199,21 @@ async fn works_through_functions(server: &Server) {
     vault.expect_role_check(false, "needs pg_signal_backend").await;
     server.sql("GRANT pg_signal_backend TO caller");
     vault.expect_role_check(true, "").await;
+
+    // This administrator can't lock the role, so a client can reconnect until the statements drop it.
+    let slow_drop =
+        "DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'reconnected') LOOP
+        PERFORM pg_sleep(0.05); END LOOP; END $$; SELECT manage('DROP ROLE %I', '{{name}}', '')";
+    let account = vault.issue(create, slow_drop).await;
+    let reconnect = async {
+        let sleepers = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+        until("the statements run", async || (server.sql(sleepers) == "1").then_some(())).await;
+        let session = server.session(&account);
+        server.sql("CREATE SCHEMA reconnected");
+        session
+    };
+    let ((), mut session) = tokio::join!(vault.expect_dropped(server, &account), reconnect);
+    assert!(!session.is_open());
 
     let account = vault.issue(create, "SELECT 1").await;
     vault.expect_unfinished(&account, "can still log in").await;
