@@ -35,7 +35,10 @@ pub trait SecretIds: Send {
 
     fn list_secret_ids(&self) -> Result<Vec<Accessor>, AuthError>;
 
-    fn find_secret_id(&self, selector: SecretIdSelector<'_>) -> Result<Option<AppRoleSecretId>, AuthError>;
+    async fn find_secret_id(
+        &mut self,
+        selector: SecretIdSelector<'_>,
+    ) -> Result<Option<AppRoleSecretId>, AuthError>;
 
     /// Stores `custom`, or else a random value. Returns `None` if the role does not exist.
     async fn issue_secret_id(

@@ -135,9 +135,15 @@ impl SecretIds for RouteTarget<'_> {
         Ok(self.logins.secret_ids(&self.permit(call::ListSecretIds)?)?.unwrap_or_default())
     }
 
-    fn find_secret_id(&self, selector: SecretIdSelector<'_>) -> Result<Option<AppRoleSecretId>, AuthError> {
+    async fn find_secret_id(
+        &mut self,
+        selector: SecretIdSelector<'_>,
+    ) -> Result<Option<AppRoleSecretId>, AuthError> {
         let permit = self.permit(|role| call::LookUpSecretId(SecretIdPath { role, selector }))?;
-        Ok(self.logins.find_secret_id(&permit)?)
+        match self.logins.find_secret_id(&permit)? {
+            None => self.logins.pending_secret_id(permit.target()).await,
+            found => Ok(found),
+        }
     }
 
     async fn issue_secret_id(

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_auth::form::Submission;
 use hyperion_vault_auth::{AuthError, Request, Response, invalid, required};
-use hyperion_vault_core::auth::{AuthName, FallbackId, GuardedBytes, MethodData};
+use hyperion_vault_core::auth::{AuthKind, AuthName, FallbackId, GuardedBytes, MethodData};
+use hyperion_vault_core::policy::call::SecretIdSelector;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::fields::Fields;
 use zeroize::Zeroizing;
@@ -27,6 +28,7 @@ pub use source::{
 /// The name of the mount's row, which holds the ID, the end in Unix milliseconds, and the JSON of the source.
 const ROW: &str = "transition";
 const PERIOD_DAYS_MAX: u64 = 366;
+const PROBED_ROLES_MAX: usize = 32;
 
 struct Transition {
     id: FallbackId,
@@ -72,6 +74,21 @@ impl Logins {
         Ok((self.replica.now(&self.replica.view())? < transition.until).then_some(transition))
     }
 
+    /// Detects a wrong policy before the clients switch over. One role suffices, because a policy may leave out others.
+    async fn check_lookups(&self, mount: &AuthName, server: &SourceServer) -> Result<(), AuthError> {
+        let roles = self
+            .settings
+            .filter_map(mount, AuthKind::AppRole, |row| row.setting.fallback().map(|_| row.name))?;
+        let mut refusal = None;
+        for role in roles.iter().take(PROBED_ROLES_MAX) {
+            match self.source()?.secret_id(server, role.as_str(), SecretIdSelector::SecretId("probe")).await {
+                Ok(_) => return Ok(()),
+                Err(error) => refusal = Some(error),
+            }
+        }
+        refusal.map_or(Ok(()), |error| Err(AuthError::invalid(error)))
+    }
+
     /// Starts a transition or replaces its settings, if the source accepts the token for the whole period.
     pub(super) async fn write_transition(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
         let (mount, now) = (request.host.mount(), request.host.now()?);
@@ -91,6 +108,7 @@ impl Logins {
             );
             return Err(invalid("the source's token", rule));
         }
+        self.check_lookups(mount, &server).await?;
         // Keeping the ID lets one revocation cover the settings in every backup.
         let id = self.settings.transition(mount)?.map_or_else(|| self.random(), |old| old.id.0);
         let data = GuardedBytes::new([&id[..], &until.as_unix_ms().to_be_bytes(), &json].concat());

@@ -33,7 +33,7 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
         }
         (Write, pattern @ ("role/{}/secret-id/lookup" | "role/{}/secret-id-accessor/lookup")) => {
             let reference = SecretIdRef::read(pattern, request.fields)?;
-            let found = request.target.find_secret_id(reference.selector())?;
+            let found = request.target.find_secret_id(reference.selector()).await?;
             found.map_or(Ok(reference.not_found()), |found| Response::json(&LookupResponse::new(&found)))
         }
         (Write, pattern @ ("role/{}/secret-id/destroy" | "role/{}/secret-id-accessor/destroy")) => {

@@ -58,6 +58,8 @@ pub(super) enum ClaimRefusal {
         "claim {0:?} is missing; have the issuer send it, or set groups_claim_required=false on the role"
     )]
     GroupsMissing(String),
+    #[error("claim {0:?} must be a group name or a list of them")]
+    GroupsMalformed(String),
 }
 
 impl ClaimRefusal {
@@ -74,6 +76,7 @@ impl ClaimRefusal {
             ClaimRefusal::Nonce => "JWT nonce mismatch",
             ClaimRefusal::Bound(_) => "JWT bound claim mismatch",
             ClaimRefusal::User(_) => "JWT user claim missing or invalid",
+            ClaimRefusal::GroupsMalformed(_) => "JWT groups claim invalid",
             ClaimRefusal::GroupsMissing(_) => "JWT groups claim missing",
             ClaimRefusal::GroupsOmitted(_) => "JWT groups claim omitted by the issuer",
         }
@@ -118,9 +121,13 @@ pub(super) fn validate(
     let groups = role.groups_claim.as_deref().map(|claim| groups(claims, claim)).transpose()?;
     if let Some(claim) = &role.groups_claim
         && requires_groups(role)
-        && find(claims, claim).is_none_or(Value::is_null)
     {
-        return Err(ClaimRefusal::GroupsMissing(claim.clone()));
+        let found = find(claims, claim).filter(|found| !found.is_null());
+        let found = found.ok_or_else(|| ClaimRefusal::GroupsMissing(claim.clone()))?;
+        if found.is_object() || found.as_array().is_some_and(|all| all.iter().any(|one| text(one).is_none()))
+        {
+            return Err(ClaimRefusal::GroupsMalformed(claim.clone()));
+        }
     }
     Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
 }
@@ -312,6 +319,11 @@ mod tests {
         for claims in [with("other", &json!(1)), with("groups", &Value::Null)] {
             assert_eq!(check_claims(&new, &claims), Err(ClaimRefusal::GroupsMissing("groups".to_owned())));
             assert!(check_claims(&older, &claims).is_ok() && check_claims(&exempt, &claims).is_ok());
+        }
+        for claims in [json!({"ops": 1}), json!(["a", {"name": "ops"}])].map(|groups| with("groups", &groups))
+        {
+            assert_eq!(check_claims(&new, &claims), Err(ClaimRefusal::GroupsMalformed("groups".to_owned())));
+            assert!(check_claims(&older, &claims).is_ok());
         }
         assert!(check_claims(&new, &with("groups", &json!([]))).is_ok());
     }

@@ -6,11 +6,11 @@ use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::token_input::{addresses, allows};
 use hyperion_vault_auth::{AuthError, Host, INVALID_SECRET_ID, invalid};
 use hyperion_vault_core::auth::{
-    AppRole, AuthKind, AuthName, AuthSetting, Fallback, FallbackId, FallbackProgress, MethodSetting,
-    SecretIdGrant, User,
+    AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, Fallback, FallbackId, FallbackProgress,
+    MethodSetting, SecretIdGrant, User,
 };
 use hyperion_vault_core::lockout::Guess;
-use hyperion_vault_core::policy::call::SecretIdSelector;
+use hyperion_vault_core::policy::call::{SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::command::{AddSecretId, RemoveSecretId};
 use hyperion_vault_core::state::{Command, Refusal};
@@ -18,7 +18,7 @@ use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::fields::Fields;
 use zeroize::Zeroizing;
 
-use super::{SourceAnswer, SourceLogin, SourceSecretId, SourceServer, Transition};
+use super::{SourceAnswer, SourceLogin, SourceSecretId, SourceServer, Transition, parse_accessor};
 use crate::error::AppError;
 use crate::logins::host::MountHost;
 use crate::logins::secret_ids::{CUSTOM_BYTES_MAX, CUSTOM_BYTES_MIN};
@@ -129,6 +129,31 @@ impl Logins {
         adopted.inspect_err(|error| self.refused(mounted, Some(&unknown.name), error, audit))
     }
 
+    /// Describes a secret ID that a login could still adopt, so that Terraform does not replace it. Nothing is stored.
+    pub(in crate::logins) async fn pending_secret_id(
+        &self,
+        path: &SecretIdPath<'_>,
+    ) -> Result<Option<AppRoleSecretId>, AuthError> {
+        // Forwarding a value would test a guess without the lockout. Only the source's accessors have hyphens.
+        let SecretIdSelector::Accessor(text) = path.selector else { return Ok(None) };
+        let Some(accessor) = parse_accessor(text).filter(|_| text.contains('-')) else { return Ok(None) };
+        let Some(transition) = self.active_transition(path.role.mount())? else { return Ok(None) };
+        let Some(role) = self.settings.named(&path.role)? else { return Ok(None) };
+        let Some(fallback) = self.settings.open(role.fallback)? else { return Ok(None) };
+        if self.settings.has_ended(fallback.id, accessor.as_bytes())? {
+            return Ok(None);
+        }
+        let found =
+            self.source()?.secret_id(&transition.server, path.role.name().as_str(), path.selector).await;
+        let Some(found) = found.map_err(AppError::from)?.filter(|found| !found.is_use_limited) else {
+            return Ok(None);
+        };
+        let grant = grant_of(&found, &role, "")?;
+        let now = self.replica.now(&self.replica.view()).map_err(AppError::from)?;
+        let mac = self.grants.mac(&grant.mac_input().map_err(AppError::from)?)?;
+        Ok(Some(AppRoleSecretId { grant, mac, uses: 0 }).filter(|pending| pending.is_live(now)))
+    }
+
     async fn check_secret_id(
         &self,
         mount: &AuthName,
@@ -139,7 +164,7 @@ impl Logins {
         let UnknownSecretId { name, role, fallback, value, server, .. } = unknown;
         let found = self.source()?.secret_id(server, name.as_str(), SecretIdSelector::SecretId(value)).await;
         let found = found.map_err(AppError::from)?.ok_or(WRONG_SECRET_ID)?;
-        let (grant, now) = (grant_of(&found, unknown)?, self.replica.now(&self.replica.view())?);
+        let (grant, now) = (grant_of(&found, role, value)?, self.replica.now(&self.replica.view())?);
         if grant.expires_at.is_some_and(|end| end <= now)
             || !allows(grant.allowed_ips.as_deref(), client)
             || self.is_revoked(fallback.id, &grant)?
@@ -253,12 +278,12 @@ fn removed() -> AppError {
 }
 
 /// Keeps the source's accessor, by which operators and Terraform know the secret ID.
-fn grant_of(found: &SourceSecretId, unknown: &UnknownSecretId) -> Result<SecretIdGrant, AuthError> {
+fn grant_of(found: &SourceSecretId, role: &AppRole, value: &str) -> Result<SecretIdGrant, AuthError> {
     let metadata = found.metadata.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     Ok(SecretIdGrant {
-        role: unknown.role.id,
+        role: role.id,
         accessor: found.accessor,
-        fingerprint: TokenFingerprint::of(unknown.value.as_bytes()),
+        fingerprint: TokenFingerprint::of(value.as_bytes()),
         created_at: found.created_at,
         metadata: TokenMetadata::parse(metadata)
             .map_err(|error| invalid("the secret ID's metadata", error))?,

@@ -18,6 +18,12 @@ async fn grants_full_paths_but_not_by_saving_an_old_rule() {
     cli.expect(&format!("role set old {rules} --allow read:*"), 0, "read:/payroll/* grants nothing");
     cli.ok(&format!("role create new {rules}"));
     cli.expect("role create wide --allow read:/sys/*", 1, "use a policy for sys/");
+    cli.expect(
+        "role create wide --allow read:/payroll",
+        1,
+        "--allow with a leading slash: the path must name",
+    );
+    cli.expect("secret get /key", 1, "needs a mount and a name");
     let [old, new] = ["old", "new"].map(|role| {
         let token = cli.ok(&format!("token create {role} --role {role}")).trim().to_owned();
         Cli { token, ..cli.clone() }

@@ -309,3 +309,78 @@ async fn settings_are_checked_and_the_period_ends() {
     wait_until("the transition ends", async || servers.read(path).await["active"] == false).await;
     servers.as_user("ada", PASSWORD, 400).await;
 }
+
+/// Regression: a token without the policy was accepted, and Terraform replaced the secret IDs that had not moved yet.
+#[tokio::test]
+async fn secret_ids_can_be_looked_up_before_they_move() {
+    let servers = Servers::with_logins(OpenBao::program(), &[], "0").await;
+    let (id, limited) =
+        (servers.issue(json!({"ttl": "2h"})).await, servers.issue(json!({"num_uses": 2})).await);
+    let mut settings = servers.begin().await;
+    settings["token"] = json!(servers.token);
+    let error = servers.post("auth/approle/transition", settings, 400).await.to_string();
+    assert!(error.contains("refused to look up a secret ID"), "{error}");
+
+    let lookup = format!("{ROLE}/secret-id-accessor/lookup");
+    assert_eq!(servers.post(&lookup, id.clone(), 200).await["data"]["secret_id_ttl"], 7_200);
+    assert_eq!(servers.state_of(&id).await, "pending");
+    servers.post(&lookup, limited, 404).await;
+    servers.post(&format!("{ROLE}/secret-id-accessor/destroy"), id.clone(), 204).await;
+    servers.post(&lookup, id, 404).await;
+}
+
+/// Regression: a first login creates an entity on each side, which made every later run fail.
+#[tokio::test]
+async fn migration_can_be_repeated_after_logins() {
+    let servers = Servers::with_logins(OpenBao::program(), &["ada"], "0").await;
+    servers.source.post("auth/userpass/users/Ada/password", json!({"password": PASSWORD})).await;
+    servers.source.post("auth/approle/role/local", json!({"local_secret_ids": true})).await;
+    servers.begin().await;
+    servers.as_user("ada", PASSWORD, 200).await;
+    servers.as_machine(&servers.issue(json!({})).await, 200).await;
+    assert_eq!(super::total(&servers.migrate(&[], 0), "created"), 0);
+
+    let home = r#"path "secret/data/{{identity.entity.id}}" { capabilities = ["read"] }"#;
+    servers.source.post("sys/policies/acl/home", json!({"policy": home})).await;
+    assert!(
+        super::paths(&servers.migrate(&[], 1), "conflict").contains(&"identity/entity-alias/userpass/ada")
+    );
+}
+
+/// Regression: no entity or group was copied, because their IDs end with that of the namespace.
+#[tokio::test]
+async fn a_namespace_moves_with_its_identities() {
+    let mut servers = Servers::start(Source::start(OpenBao::program())).await;
+    servers.source.post("sys/namespaces/team", json!({})).await;
+    let post = async |path: &str, body: Value| servers.source.post(&format!("team/{path}"), body).await;
+    post("sys/auth/userpass", json!({"type": "userpass"})).await;
+    post("auth/userpass/users/ada", json!({"password": PASSWORD})).await;
+    post("sys/policies/acl/reader", json!({"policy": READ_ONLY})).await;
+    let before = post("auth/userpass/login/ada", json!({"password": PASSWORD})).await["auth"].take();
+    let inner =
+        post("identity/group", json!({"member_entity_ids": [before["entity_id"]]})).await["data"].take();
+    post("identity/group", json!({"member_group_ids": [inner["id"]], "policies": ["reader"]})).await;
+    servers.token = before["client_token"].as_str().unwrap().to_owned();
+    let (file, until) = (servers.vault.home().join("transition-token"), in_seconds(3_600));
+    std::fs::write(&file, &servers.token).unwrap();
+
+    let namespace = "--from-namespace=team";
+    servers.migrate(&[namespace, "--dry-run"], 0);
+    servers.migrate(
+        &[namespace, "--transition-until", &until, "--transition-token-file", file.to_str().unwrap()],
+        0,
+    );
+    assert_eq!(servers.as_user("ada", PASSWORD, 200).await["auth"]["identity_policies"], json!(["reader"]));
+    let again = servers.migrate(&[namespace], 0);
+    assert_eq!(super::total(&again, "created") + super::total(&again, "updated"), 0);
+    for path in [
+        "secret/{{identity.entity.id}}".to_owned(),
+        format!("identity/group/id/{}", inner["id"].as_str().unwrap()),
+    ] {
+        let policy = format!("{READ_ONLY}\n{}", READ_ONLY.replace('*', &path));
+        servers.source.post("team/sys/policies/acl/reader", json!({"policy": policy})).await;
+        assert!(
+            super::paths(&servers.migrate(&[namespace], 1), "rights").contains(&"auth/userpass/users/ada")
+        );
+    }
+}
