@@ -89,6 +89,10 @@ def main(chart, plain, others):
     account = {"kind": "ServiceAccount", "name": pod["serviceAccountName"], "namespace": "a"}
     if pod["automountServiceAccountToken"] is not True or binding["subjects"] != [account]:
         wrong.append(f"the pods cannot review tokens: {binding}")
+    binding = objects([other])["ClusterRoleBinding", "a:team-hyperion-vault:namespace-reader"]
+    rules = objects([other])["ClusterRole", binding["roleRef"]["name"]]["rules"]
+    if binding["subjects"] != [account] or rules != [{"apiGroups": [""], "resources": ["namespaces"], "verbs": ["get"]}]:
+        wrong.append(f"the pods cannot read namespaces: {binding} {rules}")
     print("\n".join(wrong))
     return 1 if wrong else 0
 

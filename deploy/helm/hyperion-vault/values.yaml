@@ -31,7 +31,7 @@ serviceAccount:
   annotations: {}
 
 # Lets the kubernetes auth method review tokens in this cluster: mounts the service account's token and binds it to
-# system:auth-delegator.
+# system:auth-delegator. It may also read namespaces, for namespace selectors.
 kubernetesAuth: false
 
 service:

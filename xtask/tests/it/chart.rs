@@ -16,5 +16,5 @@ fn rendered_chart_matches_plain_manifests() {
     run(chart.arg(root().join("deploy/kubernetes/hyperion-vault.yaml")).arg(&others));
     let mut validate = Command::new(tools::installed("validators").join("bin/kubernetes-validate"));
     let text = run(validate.args(["-k", "1.33", "--strict"]).arg(&others));
-    assert_eq!(text.matches("passed").count(), 7, "{text}");
+    assert_eq!(text.matches("passed").count(), 9, "{text}");
 }
