@@ -44,3 +44,8 @@ def test_a_method_or_role_sets_the_type(python: hvac.Client, name: str, setting:
         created = python.auth.token.create(role_name=name, type=asked, policies=["default"])
         assert (login["auth"]["token_type"], created["auth"]["token_type"]) == (kind, kind)
     python.sys.disable_auth_method(name)
+
+
+def test_wrapping_shows_no_accessor(python: hvac.Client) -> None:
+    wrapped = python.auth.token.create(type="batch", policies=["default"], wrap_ttl="1m")
+    assert "wrapped_accessor" not in wrapped["wrap_info"]

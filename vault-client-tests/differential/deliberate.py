@@ -302,10 +302,30 @@ def hexadecimal_serial_number(case: Case) -> bool:
 def status_of_refused_identity(case: Case) -> bool:
     # OpenBao checks the client's address before the JWT.
     is_login = case.at("auth/jwt/login") and case.openbao_says("permission denied")
-    is_renewal = case.at(RENEWAL) and case.openbao_says("(service account name|namespace) not authorized")
+    is_renewal = case.at(RENEWAL) and case.openbao_says("(account name|namespace) not authorized|invalid audience")
     return case.statuses(403, 400) and (is_login or is_renewal)
 
 
 @_rule("Lenient requests", end_sequence)
 def period_above_maximum(case: Case) -> bool:
     return case.at("auth/(jwt|kubernetes)/role/.+") and case.openbao_says("period.* is greater than the backend's")
+
+
+@_rule("Token roles", discard)
+def role_limits_of_batch_token(case: Case) -> bool:
+    if case.name != "auth.lease_duration" or case.exchange.vault.section("auth").get("token_type") != "batch":
+        return False
+    return case.vault in (case.token_role.get("token_period"), case.token_role.get("token_explicit_max_ttl"))
+
+
+@_rule("Lenient requests", end_sequence)
+def batch_role_with_other_settings(case: Case) -> bool:
+    is_refused = case.openbao_says("'token_type' cannot be 'batch'")
+    return case.at("auth/token/roles/.+") and is_refused and case.exchange.vault.ok
+
+
+@_rule("Validation", end_sequence)
+def batch_limit_after_zero_maximum(case: Case) -> bool:
+    # OpenBao checks no other limit of a batch token if `explicit_max_ttl` is present and zero.
+    is_refused = case.vault_says('batch tokens cannot have "(period|num_uses)"')
+    return is_refused and case.openbao == 200 and case.step.field("explicit_max_ttl") is not None

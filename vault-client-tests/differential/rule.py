@@ -84,9 +84,12 @@ def end_sequence(_: Case) -> None:
     return None
 
 
-def discard(case: Case) -> list[Step]:
-    """Revokes the token and the secret ID that the step issued or acted on."""
-    step = case.step
+def discard(case: Case) -> list[Step] | None:
+    """Revokes the token and the secret ID that the step issued or acted on. A batch token can't be revoked."""
+    step, exchange = case.step, case.exchange
+    auths = (exchange.openbao.section("auth"), exchange.vault.section("auth"), case.world.issued.get(subject(step), {}))
+    if any(each.get("token_type") == "batch" for each in auths):
+        return None
     issues = case.at(r"auth/token/create.*|auth/(approle|userpass|jwt|kubernetes|cert)/.*")
     token = f"${'wrapping' if step.wrap_ttl else 'token'}:{step.number}" if issues else subject(step)
     body = {"secret_id": step.field("secret_id") or f"$secret_id:{step.number}"}

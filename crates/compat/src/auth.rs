@@ -217,7 +217,8 @@ fn login_reply(api: &VaultApi, result: LoginResult) -> HandlerResult {
     match result {
         Ok(IssuedServiceToken { token, row, warnings }) => {
             let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);
-            Ok(Reply::auth(json, Some(row.grant.accessor)).with_warnings(warnings))
+            Ok(Reply::auth(json, (!row.grant.is_batch()).then_some(row.grant.accessor))
+                .with_warnings(warnings))
         }
         Err(LoginError::App(error)) => Err(error.into()),
         Err(error) => Err(invalid(error)),

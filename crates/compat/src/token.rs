@@ -95,7 +95,7 @@ pub(crate) async fn create(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let issued = api.service_tokens.create(&permit, &parent, &request, &mut call.audit).await?;
     let IssuedServiceToken { token, row, warnings } = issued;
     let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);
-    let reply = Reply::auth(json, Some(row.grant.accessor));
+    let reply = Reply::auth(json, (!row.grant.is_batch()).then_some(row.grant.accessor));
     Ok(reply.with_warnings(warnings).with_warnings(ignored))
 }
 

@@ -92,6 +92,7 @@ class Draw:
             token_num_uses=self.uses(),
             token_bound_cidrs=self.cidrs(),
             token_no_default_policy=self.flag(),
+            token_type=self.one("batch", "service", "default"),
         )
 
 

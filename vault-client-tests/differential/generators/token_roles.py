@@ -11,6 +11,8 @@ GLOBS = ("dev*", "*i*", "*-ops", "d*", "*")
 
 
 def _role(draw: Draw) -> Object:
+    if draw.chance(0.08):
+        return {"token_type": "batch", "orphan": True, "renewable": False, "token_period": 0, "token_num_uses": 0}
     return draw.fields(
         0.1, disallowed_policies=draw.policies(), disallowed_policies_glob=draw.some(GLOBS, 0, 1)
     ) | draw.fields(
@@ -26,6 +28,7 @@ def _role(draw: Draw) -> Object:
         token_num_uses=draw.uses(),
         token_bound_cidrs=draw.cidrs(),
         token_no_default_policy=draw.flag(),
+        token_type=draw.one("service", "default-batch", "default-service"),
     )
 
 

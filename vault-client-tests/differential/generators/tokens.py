@@ -20,6 +20,7 @@ def token_request(draw: Draw) -> Object:
             no_default_policy=draw.flag(),
             display_name=draw.one("job", "Build 7"),
             meta={"team": "a"},
+            type=draw.one("batch", "batch", "service"),
         )
     )
 

@@ -15,6 +15,8 @@ enum Kind {
     ServiceToken,
     /// The only child of a named token. It is revoked by freeing that owner's tokens.
     OwnedToken,
+    /// Like an owned token, but with only the default policy.
+    BatchToken,
     SingleUseToken,
     Share,
 }
@@ -73,14 +75,15 @@ impl Credential {
             Kind::NamedToken,
             Kind::ServiceToken,
             Kind::OwnedToken,
+            Kind::BatchToken,
             Kind::SingleUseToken,
             Kind::Share,
         ]);
         let (name, is_single_use) =
             (format!("credential-{}", client.tick()), matches!(kind, Kind::SingleUseToken | Kind::Share));
         let request = match kind {
-            Kind::NamedToken | Kind::OwnedToken => Request::new("token issue", "POST /v1/tokens", &[201])
-                .json(json!({"name": name, "role": "admin", "policies": Vec::from_iter((kind == Kind::OwnedToken).then_some("default"))})),
+            Kind::NamedToken | Kind::OwnedToken | Kind::BatchToken => Request::new("token issue", "POST /v1/tokens", &[201])
+                .json(json!({"name": name, "role": "admin", "policies": Vec::from_iter((kind != Kind::NamedToken).then_some("default"))})),
             Kind::Share => Request::new("share create", "POST /v1/shares", &[201])
                 .json(json!({"value": name, "expires_in_secs": 86_400})),
             _ => Request::new("token issue", "POST /v1/auth/token/create", &[200])
@@ -89,11 +92,15 @@ impl Credential {
         let (mut issued, Some(response)) = client.send(&request).await else { return None };
         let (name, secret) = match kind {
             Kind::NamedToken => (name, response.text("/token")),
-            Kind::OwnedToken => {
+            Kind::OwnedToken | Kind::BatchToken => {
+                let body = if kind == Kind::BatchToken {
+                    json!({"ttl": "24h", "type": "batch", "policies": ["default"]})
+                } else {
+                    json!({"ttl": "24h"})
+                };
                 let create = Request::new("token issue", "POST /v1/auth/token/create", &[200, 400, 403]);
-                let (span, child) = client
-                    .send(&Request { token: response.text("/token"), ..create.json(json!({"ttl": "24h"})) })
-                    .await;
+                let (span, child) =
+                    client.send(&Request { token: response.text("/token"), ..create.json(body) }).await;
                 issued.end = span.end;
                 (name, child.filter(|child| child.is_success())?.text("/auth/client_token"))
             }
@@ -109,6 +116,9 @@ impl Credential {
         let token = self.secret.clone();
         let request = if self.kind == Kind::Share {
             Request::new("share open", "POST /v1/shares/open", &[200, 404]).json(json!({"code": token}))
+        } else if self.kind == Kind::BatchToken {
+            let line = "GET /v1/auth/token/lookup-self?consistency=linearizable";
+            Request { token, ..Request::new("token use", line, &[200, 403]) }
         } else if client.cluster.world.random.percent(50) {
             let line = "GET /v1/secret/data/progress?consistency=linearizable";
             Request { token, ..Request::new("token use", line, &[200, 403]) }
@@ -125,7 +135,7 @@ impl Credential {
     async fn revoke(&self, client: &Client) {
         let request = if self.kind == Kind::NamedToken {
             Request::new("token revoke", format!("DELETE /v1/tokens/{}", self.name), &[204, 404])
-        } else if self.kind == Kind::OwnedToken {
+        } else if matches!(self.kind, Kind::OwnedToken | Kind::BatchToken) {
             Request::new("token revoke", "POST /v1/admin/usage/free", &[200])
                 .json(json!({"resource": "tokens", "owner": format!("token:{}", self.name)}))
         } else if client.cluster.world.random.percent(50) {
