@@ -13,6 +13,9 @@ use futures::future::join_all;
 use hyperion_vault_audit::{Action, AuditLog, PAGE_RECORDS_MAX, Query, Record};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::state::Rows;
+use hyperion_vault_core::state::table::audit_heads;
+use hyperion_vault_core::time::{Seconds, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use cursor::Cursor;
@@ -24,6 +27,8 @@ use crate::ports::Peers;
 
 /// A node that does not respond within this time is reported as unreachable.
 const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+/// A log can continue for this long after its last anchored head.
+const ANCHOR_INTERVAL_MAX: Seconds = Seconds::new(86_400);
 
 /// One page of search results.
 #[derive(Debug, Default)]
@@ -103,6 +108,23 @@ impl AuditTrails {
         let (actor, mount) = (Some(actor.to_owned()), Some(mount.path().to_owned()));
         let query = Query { actor, mount, actions: vec![Action::SecretRead], limit, ..Query::default() };
         Ok(self.search_all_nodes(&query, &Cursor::default(), Depth::Lately).await?.records)
+    }
+
+    /// Returns the nodes that were removed or lost their log, and may have had records from after `since`.
+    pub(crate) fn lost_since(&self, rows: &dyn Rows, since: Timestamp) -> Result<Vec<u64>, AppError> {
+        let (others, mut lost) = (self.peers.others(), Vec::new());
+        for node in audit_heads::nodes(rows)? {
+            let heads = audit_heads::for_node(rows, node)?;
+            let is_member = node == self.node_id || others.contains(&node);
+            let searched = heads.last().filter(|_| is_member).map(|head| head.trail);
+            if heads
+                .iter()
+                .any(|head| Some(head.trail) != searched && head.at.plus(ANCHOR_INTERVAL_MAX) >= since)
+            {
+                lost.push(node);
+            }
+        }
+        Ok(lost)
     }
 
     async fn search_all_nodes(

@@ -17,6 +17,7 @@ use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::TakeOneTime;
 use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::usage::Owner;
 
 pub use clean_up::{CleanUp, CleanedUp};
@@ -124,7 +125,7 @@ impl People {
         let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;
         tokens.revoke(&self.replica, audit).await?;
         let (ended_shares, ended_wrapped_responses) = self.end_one_time_values(names.clone(), audit).await?;
-        let evidence = self.evidence(caller, names.actors()).await?;
+        let evidence = self.evidence(caller, &names).await?;
         Ok(Offboarded {
             name: person.name.clone(),
             revoked_tokens: tokens.accessors.len() as u64,
@@ -136,7 +137,11 @@ impl People {
     }
 
     fn names_of(&self, person: &Subject, entity: Option<&Identity>) -> Result<Names, AppError> {
-        let mut names = Names { entities: Vec::new(), logins: vec![person.name.clone()] };
+        let mut names = Names {
+            since: entity.filter(|entity| entity.merged.is_empty()).map(|entity| entity.created_at),
+            entities: Vec::new(),
+            logins: vec![person.name.clone()],
+        };
         let Some(entity) = entity else { return Ok(names) };
         names.entities.extend([&entity.id].into_iter().chain(&entity.merged));
         for method in self.auth_methods.logins()? {
@@ -175,6 +180,8 @@ impl People {
 /// All that tokens, one-time values and audit records call a person.
 #[derive(Clone)]
 struct Names {
+    /// When their entity was created, unless an older one may have been merged into it.
+    since: Option<Timestamp>,
     /// Their entity, and those that were merged into it.
     entities: Vec<IdentityId>,
     /// `METHOD/NAME` for each alias.

@@ -50,7 +50,7 @@ impl People {
         caller.authorize_admin()?;
         audit.set_name(&person.name);
         let entity = person.entity().filter(|_| person.id.is_some()).map(|resolved| &resolved.entity);
-        let evidence = self.evidence(caller, self.names_of(person, entity)?.actors()).await?;
+        let evidence = self.evidence(caller, &self.names_of(person, entity)?).await?;
         let exposure = self.exposure(caller, &evidence, keep, audit).await?;
         if let Some(unknown) = keep.iter().find(|id| exposure.items.iter().all(|item| item.id() != **id)) {
             return Err(AppError::Invalid(format!("cannot keep {unknown}: the preview has no such item")));

@@ -8,7 +8,7 @@ use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::time::Timestamp;
 
-use super::People;
+use super::{Names, People};
 use crate::audit_trails::Cursor;
 use crate::error::AppError;
 
@@ -71,21 +71,19 @@ pub(super) struct Evidence {
     /// When they issued secret IDs for each `METHOD/ROLE`, under a release that did not record the accessor.
     pub unnamed_secret_ids: BTreeMap<String, Vec<Timestamp>>,
     pub unreachable: BTreeSet<u64>,
+    pub lost: Vec<u64>,
     pub is_partial: bool,
 }
 
 impl People {
-    pub(super) async fn evidence(
-        &self,
-        caller: &Principal,
-        actors: Vec<String>,
-    ) -> Result<Evidence, AppError> {
+    pub(super) async fn evidence(&self, caller: &Principal, names: &Names) -> Result<Evidence, AppError> {
         let mut actions = [&DISCLOSURES[..], &[Action::TokenIssue, Action::SecretIdWrite]].concat();
         for route in self.engines.all().iter().flat_map(|engine| engine.routes()) {
             actions.extend(route.disclosure.map(|_| Action::engine(route.action)));
         }
-        let mut evidence = Evidence::default();
-        for actor in actors {
+        let lost = self.audit_trails.lost_since(&*self.replica.view(), names.since.unwrap_or_default())?;
+        let mut evidence = Evidence { lost, ..Evidence::default() };
+        for actor in names.actors() {
             self.search(caller, (Some(actor), actions.clone()), &mut evidence, Evidence::note_own).await?;
         }
         let mut actions = vec![Action::SecretMove, Action::SecretCopy, Action::MountMove];

@@ -121,6 +121,8 @@ pub struct Exposure {
     pub items: Vec<Item>,
     /// The nodes whose audit logs could not be searched.
     pub unreachable: BTreeSet<u64>,
+    /// The nodes that were removed or lost their audit log while the person had access.
+    pub lost: Vec<u64>,
     /// Whether the search ended before the start of the logs.
     pub is_partial: bool,
 }
@@ -128,8 +130,7 @@ pub struct Exposure {
 impl Exposure {
     /// What no search can find.
     pub const CAVEAT: &str = "the list covers the person's logins as far back as the current nodes' audit logs reach, and no \
-        reads at removed nodes, without a \
-        token or with service credentials";
+        reads at removed nodes, without a token or with service credentials";
 
     /// Identifies the planned steps, if there are any.
     #[must_use]
@@ -143,7 +144,13 @@ impl Exposure {
     pub fn gaps(&self) -> Vec<String> {
         let nodes =
             self.unreachable.iter().map(|node| format!("node {node} did not respond; try again later"));
-        nodes.chain(self.is_partial.then(|| "the audit logs are too long to search".to_owned())).collect()
+        let lost = self.lost.iter().map(|node| {
+            format!("node {node} was removed or lost its audit log; search your copy of that log")
+        });
+        nodes
+            .chain(lost)
+            .chain(self.is_partial.then(|| "the audit logs are too long to search".to_owned()))
+            .collect()
     }
 }
 
@@ -168,6 +175,11 @@ impl People {
         for item in items.iter_mut().filter(|item| keep.contains(&item.id())) {
             item.step = Step::Keep;
         }
-        Ok(Exposure { items, unreachable: evidence.unreachable.clone(), is_partial: evidence.is_partial })
+        Ok(Exposure {
+            items,
+            unreachable: evidence.unreachable.clone(),
+            lost: evidence.lost.clone(),
+            is_partial: evidence.is_partial,
+        })
     }
 }

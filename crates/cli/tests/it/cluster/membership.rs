@@ -123,3 +123,32 @@ async fn nodes_report_same_status() {
     let anonymous = cluster.request(leader, Method::GET, "/v1/admin/cluster");
     assert_ne!(expect(anonymous, 401).await, Value::Null);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn offboarding_names_a_removed_node_as_a_gap() {
+    let mut cluster = Cluster::prepare(3);
+    (1..=3).for_each(|id| cluster.set(id, "VAULT_AUDIT_ANCHOR_SECS", "1"));
+    cluster.start_all().await;
+    let leader = cluster.leader().await;
+    let leaving = cluster.others(&[leader])[0];
+    let post =
+        |id, path: &str, body: Value| cluster.admin(id, Method::POST, &format!("/v1/{path}")).json(&body);
+    expect(post(leaving, "sys/auth/userpass", json!({"type": "userpass"})), 204).await;
+    expect(post(leaving, "auth/userpass/users/ada", json!({"password": "a long password"})), 204).await;
+    expect(post(leader, "admin/people/offboard", json!({"name": "ada"})), 200).await;
+    until("the log is anchored", async || {
+        let heads = expect(cluster.admin(leader, Method::GET, "/v1/admin/audit/heads"), 200).await;
+        heads["nodes"].as_array()?.iter().any(|node| node["node_id"] == leaving).then_some(())
+    })
+    .await;
+    let gaps = async || {
+        expect(post(leader, "admin/people/clean-up", json!({"name": "ada"})), 200).await["exposure"]["gaps"]
+            .to_string()
+    };
+    assert_eq!(gaps().await, "[]");
+    assert_eq!(cluster.remove(leaving, "").await, 204);
+    until("the gap is reported", async || {
+        gaps().await.contains(&format!("node {leaving} was removed")).then_some(())
+    })
+    .await;
+}
