@@ -16,7 +16,9 @@ use hyperion_vault_core::state::command::{
     live_admin_exists,
 };
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
-use hyperion_vault_core::state::table::{bootstraps, meta, revocations, rewrap, roles, secrets, tokens};
+use hyperion_vault_core::state::table::{
+    bootstraps, meta, revocation_list, revocations, rewrap, roles, secrets, tokens,
+};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Refusal, StateFault};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::wrap::WrapEpoch;
@@ -71,7 +73,7 @@ pub enum BootstrapError {
         "failed to unwrap the cluster's integrity key: {error}. Check whether master key {key_id} was recreated, differs \
          between nodes or lacks a retired version. {advice}"
     )]
-    OtherMasterKey { key_id: String, error: KmsError, advice: String },
+    OtherMasterKey { key_id: String, error: KmsError, advice: &'static str },
     #[error(
         "cannot verify roles and tokens: the cluster's integrity key is missing although the vault contains data; \
          the data directory was altered or predates integrity keys"
@@ -201,9 +203,7 @@ impl ClusterBootstrap {
 
     fn unwrap_error(&self, error: KmsError) -> BootstrapError {
         let view = self.replica.view();
-        let (Ok(Some(stored)), Ok(advice)) =
-            (meta::integrity_key(&*view), crate::stored_keys::rescue_advice(&*view))
-        else {
+        let Ok(Some(stored)) = meta::integrity_key(&*view) else {
             return BootstrapError::KeyUnwrap(error);
         };
         let (kind, key_id) = (hyperion_vault_kms::ProviderKind::of(&stored.kms_key_id), stored.kms_key_id);
@@ -212,7 +212,7 @@ impl ClusterBootstrap {
                 BootstrapError::EphemeralMasterKey { key_id, advice: kind.setup_advice() }
             }
             KmsError::Misconfigured { .. } | KmsError::Tampered { .. } if kind.has_reusable_ids() => {
-                BootstrapError::OtherMasterKey { key_id, error, advice }
+                BootstrapError::OtherMasterKey { key_id, error, advice: crate::stored_keys::RESCUE_ADVICE }
             }
             other => BootstrapError::KeyUnwrap(other),
         }
@@ -306,7 +306,9 @@ impl ClusterBootstrap {
     fn was_revoked(&self, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
         let view = self.replica.view();
         let was_used = bootstraps::used_at(&*view, fingerprint)?.is_some();
-        Ok(!was_used && revocations::get(&*view, fingerprint)?.is_some())
+        Ok(!was_used
+            && (revocations::get(&*view, fingerprint)?.is_some()
+                || revocation_list::is_inherited(&*view, fingerprint)?))
     }
 
     /// Returns whether the bootstrap token was revoked and no valid admin token remains.

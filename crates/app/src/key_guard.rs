@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::error::AppError;
 use crate::replica::Replica;
-use crate::stored_keys::{KeyOwner, StoredKey, rescue_advice};
+use crate::stored_keys::{KeyOwner, RESCUE_ADVICE, StoredKey};
 
 const REFUSAL: &str = "refusing to wrap with master key";
 /// One damaged version must not stop all writes.
@@ -79,10 +79,9 @@ impl GuardedBackend {
             }
         }
         let Some(cause) = failure else { return Ok(()) };
-        let advice = self.read(rescue_advice)?;
         Err(refusal(&format!(
             "it does not unwrap the keys stored under its name ({cause}). It may have been recreated, differ between \
-             nodes or lack a retired version. {advice}"
+             nodes or lack a retired version. {RESCUE_ADVICE}"
         )))
     }
 

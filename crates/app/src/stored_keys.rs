@@ -121,17 +121,7 @@ impl KeyPages {
 }
 
 /// Tells an operator whose master key no longer opens the stored keys what can still be saved.
-pub(crate) fn rescue_advice(rows: &dyn Rows) -> Result<String, StateFault> {
-    let otherwise = match meta::integrity_key(rows)?.and_then(|key| key.recovery) {
-        Some(_) => {
-            "the recovery key opens what it covers: stop a node and run `hyperion-vault backup recover --data-dir`"
-        }
-        None => {
-            "only values in the key cache of a running node can be saved, because there is no recovery key: read them \
-             now, before any restart"
-        }
-    };
-    Ok(format!(
-        "Nothing is lost if you bring back the original key or version, or if another node still has it. Otherwise {otherwise}"
-    ))
-}
+/// `/readyz` shows it to anyone, so it must not reveal whether there is a recovery key.
+pub(crate) const RESCUE_ADVICE: &str = "Nothing is lost if you bring back the original key or version, or if another node \
+    still has it. Otherwise, if you have a recovery key, stop a node and run `hyperion-vault backup recover --data-dir`. \
+    Without one, only values in the key cache of a running node can be saved: read them now, before any restart";

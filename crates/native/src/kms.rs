@@ -35,7 +35,7 @@ pub(crate) async fn key_status(key_status: &KeyStatus, call: &mut Call) -> Handl
 }
 
 pub(crate) async fn verify(key_status: &KeyStatus, call: &mut Call) -> HandlerResult {
-    let permit = call.admin()?;
+    let permit = call.admin_with_query()?;
     let [compact] = call.query(["compact"])?;
     let compact = parse_flag("compact", compact.as_deref())?;
     let started = key_status.verifier.start(permit, compact, &mut call.audit).await?;

@@ -1,10 +1,23 @@
 //! Opens restored records and signs them with this cluster's integrity key.
 
+use hyperion_vault_core::state::command::KeyCommand;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::sealed::Sealable;
+use hyperion_vault_core::state::table::revocation_list;
+use hyperion_vault_core::state::{Command, Rows};
 
 use crate::error::AppError;
 use crate::grants::KeySet;
+
+/// Returns the command that keeps `records` from reviving credentials that an earlier version revoked, if they need one.
+pub(super) fn relist(
+    records: &[ContentRecord],
+    revives: bool,
+    live: &dyn Rows,
+) -> Result<Option<Command>, AppError> {
+    let entries = if revives { Vec::new() } else { revocation_list::to_relist(live, records)? };
+    Ok((!entries.is_empty()).then_some(Command::Keys(KeyCommand::Relist(entries))))
+}
 
 /// A record that is not authentic under `source` grants nothing here either.
 pub(super) fn adopt(record: ContentRecord, source: &KeySet, own: &KeySet) -> Result<ContentRecord, AppError> {

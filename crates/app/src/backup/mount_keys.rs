@@ -9,9 +9,9 @@ use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::content::{self, ContentRecord};
-use hyperion_vault_core::state::table::{engine_rows, secrets};
+use hyperion_vault_core::state::table::{engine_rows, kv_mounts, secrets};
 
-use super::BackupDependencies;
+use super::{BackupDependencies, RestoreRequest};
 use crate::engines::store::MountKey;
 use crate::error::AppError;
 use crate::sealing::Sealing;
@@ -20,11 +20,13 @@ use crate::sealing::Sealing;
 pub(super) struct MountKeys<'a> {
     dependencies: &'a BackupDependencies,
     sealing: Sealing,
+    allows_unreadable: bool,
     replaced: BTreeMap<[u8; 16], Replaced>,
 }
 
 struct Replaced {
-    live: MountKey,
+    /// `None` if the KMS can't unwrap it, which may be temporary.
+    live: Option<MountKey>,
     /// The secret that holds the backup's key.
     secret: Secret,
     /// `None` if the KMS can no longer unwrap it.
@@ -32,9 +34,14 @@ struct Replaced {
 }
 
 impl<'a> MountKeys<'a> {
-    pub(super) fn new(dependencies: &'a BackupDependencies) -> MountKeys<'a> {
+    pub(super) fn new(dependencies: &'a BackupDependencies, request: &RestoreRequest) -> MountKeys<'a> {
         let sealing = Sealing::new(Arc::clone(&dependencies.keys), Arc::clone(&dependencies.entropy));
-        MountKeys { dependencies, sealing, replaced: BTreeMap::new() }
+        MountKeys {
+            dependencies,
+            sealing,
+            allows_unreadable: request.overrides.unreadable,
+            replaced: BTreeMap::new(),
+        }
     }
 
     /// Returns the records to stage. Chunks must be given in the order of the backup.
@@ -72,24 +79,33 @@ impl<'a> MountKeys<'a> {
 
     async fn choose_key(&mut self, secret: Box<Secret>) -> Result<Vec<ContentRecord>, AppError> {
         let view = self.dependencies.replica.view();
-        let differs = secrets::get(&*view, &secret.name)?
-            .is_some_and(|live| live.id != secret.id || MountKey::is_being_replaced(&live));
-        if let Some(mount) = mount_of(&secret.name).filter(|_| differs)
-            && let Some(live) = unless_lost(MountKey::load(Arc::clone(&view), &self.sealing, &mount).await)?
-        {
-            let records = content::records_of_secret(&*view, &live.secret)?;
-            self.replaced.insert(mount, Replaced { live, secret: *secret, source: None });
-            return Ok(records);
+        let current = secrets::get(&*view, &secret.name)?
+            .filter(|live| live.id != secret.id || MountKey::is_being_replaced(live));
+        let Some((mount, current)) = mount_of(&secret.name).zip(current) else {
+            return Ok(vec![ContentRecord::Secret(secret)]);
+        };
+        let live = unless_lost(MountKey::load(Arc::clone(&view), &self.sealing, &mount).await)?;
+        if live.is_none() && current.id == secret.id {
+            return Ok(vec![ContentRecord::Secret(secret)]);
         }
-        Ok(vec![ContentRecord::Secret(secret)])
+        if live.is_none() && !self.allows_unreadable {
+            return Err(AppError::Invalid(format!(
+                "cannot restore mount {}: its key was replaced since the backup, and this vault cannot unwrap the new one; \
+                 bring back the master key that `kms verify` names, restore into a new cluster, or restore everything else \
+                 with unreadable=true",
+                kv_mounts::label(&*view, MountId::Kv(mount))?
+            )));
+        }
+        self.replaced.insert(mount, Replaced { live, secret: *secret, source: None });
+        Ok(content::records_of_secret(&*view, &current)?)
     }
 
-    /// If the backup's key is lost, the live row stays.
+    /// If either key is unreadable, the live row stays.
     fn move_row(&self, mut row: EngineRow) -> Result<Option<EngineRow>, AppError> {
         let Some(Replaced { live, source, .. }) = self.replaced.get(&row.id.mount) else {
             return Ok(Some(row));
         };
-        if source.is_none() {
+        if source.is_none() || live.is_none() {
             let found = engine_rows::get(
                 &*self.dependencies.replica.view(),
                 &row.id.mount,
@@ -99,7 +115,9 @@ impl<'a> MountKeys<'a> {
             let Some(found) = found else { return Ok(None) };
             row = found;
         }
-        live.adopt(&mut row, source.as_ref().unwrap_or(live), &*self.dependencies.entropy)?;
+        if let Some(live) = live {
+            live.adopt(&mut row, source.as_ref().unwrap_or(live), &*self.dependencies.entropy)?;
+        }
         Ok(Some(row))
     }
 }

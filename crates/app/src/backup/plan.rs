@@ -22,6 +22,8 @@ use self::tables::TableComparison;
 use super::check::{CheckedBackup, RequiredKmsKey, refused};
 use super::engines::disable_displaced_mounts;
 use super::format::{BackupReader, FormatError, Header};
+use super::grants::relist;
+use super::mount_keys::MountKeys;
 use super::restore::is_restored;
 use super::{BackupDependencies, RestoreRequest};
 use crate::error::AppError;
@@ -124,14 +126,20 @@ fn compute(
         revive_tokens: request.revive_tokens,
     }))?;
     let mut secrets = SecretComparison::new(&*view);
+    let (mut mount_keys, runtime) =
+        (MountKeys::new(dependencies, request), tokio::runtime::Handle::current());
     let input = checked.file.reader().map_err(FormatError::Io);
     let mut reader = input.and_then(BackupReader::begin).map_err(refused)?;
     while let Some(record) = reader.next_record().map_err(refused)? {
         if is_restored(&record, request) {
-            let mut record = checked.keys.open_record(record);
+            let mut record = checked.keys.open_record(checked.readability.with_live_key(record));
             dependencies.grants.keys()?.adopt(&mut record, &checked.keys)?;
             checked.retention.restart(&mut record, &*view)?;
-            route(record, prefix.is_some(), &mut secrets, &mut run)?;
+            let records = runtime.block_on(mount_keys.convert(vec![record]))?;
+            relist(&records, request.revive_tokens, &*view)?.map_or(Ok(()), |command| run.apply(&command))?;
+            records
+                .into_iter()
+                .try_for_each(|record| route(record, prefix.is_some(), &mut secrets, &mut run))?;
         }
     }
     reader.verified().map_err(refused)?;

@@ -106,6 +106,7 @@ fn has_sealed_row(rows: &dyn Rows) -> bool {
         ProtectedRecord::Role(_)
         | ProtectedRecord::Token(_)
         | ProtectedRecord::Receipt(_)
+        | ProtectedRecord::Revocation(..)
         | ProtectedRecord::EngineRow(_) => false,
     })
 }

@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::meta::{self, WrappedIntegrityKey};
 use hyperion_vault_core::state::table::receipts::Receipt;
 use hyperion_vault_core::state::table::rewrap;
 use hyperion_vault_core::state::{Command, Refusal, SEALED_ROWS_SINCE};
-use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_kms::{EncryptionContext, WrappedDataKey};
 
 use super::{KeyReplacement, still_running};
@@ -87,6 +87,14 @@ impl KeyReplacement {
         let Some(ring) = &keys.ring else { return begin_sealing(&self.replica, &self.grants).await };
         let (command, detail) = match (&keys.phase, &keys.next) {
             (Phase::Announced(key), Some(next)) if self.has_waited(keys.since)? => {
+                // Neither a rewrap nor a verification sees an announced key, so it could bring back a retired version.
+                let fresh = self.generate().await?;
+                if master_key_of(&fresh) != master_key_of(key) {
+                    let command = self.enter(keys, &Phase::Announced(Box::new(fresh)))?;
+                    return self
+                        .step(command, self.worker_audit("integrity key announced under a newer master key"))
+                        .await;
+                }
                 // During an outage the other nodes could not load the key, and its master key may have been retired since.
                 let cluster = meta::cluster(&*self.replica.view())?.ok_or(Refusal::ClusterNotInitialized)?;
                 unwrap_integrity_key(&*self.keys, (**key).clone(), &cluster.id).await?;
@@ -131,6 +139,12 @@ impl KeyReplacement {
     }
 }
 
+/// The rotation time stands in for a version that the provider hides.
+fn master_key_of(key: &WrappedIntegrityKey) -> (&str, Option<u64>, Option<Timestamp>) {
+    let wrapped = WrappedDataKey { key_id: key.kms_key_id.clone(), bytes: key.wrapped.clone() };
+    (&key.kms_key_id, wrapped.key_version(), key.wrapped_rotation_at)
+}
+
 /// Returns the record under the current key, or `None` if it is there already or is not authentic.
 fn converted(stored: &ProtectedRecord, keys: &KeySet) -> Result<Option<ProtectedRecord>, AppError> {
     let mut record = keys.open_record(match stored.clone() {
@@ -139,6 +153,9 @@ fn converted(stored: &ProtectedRecord, keys: &KeySet) -> Result<Option<Protected
         ProtectedRecord::Access(record) => ContentRecord::Access(record),
         ProtectedRecord::Secret(secret) => ContentRecord::Secret(secret),
         ProtectedRecord::Receipt(receipt) => ContentRecord::Secret(Box::new(receipt.secret)),
+        ProtectedRecord::Revocation(listed, entry) => {
+            return Ok(entry.resealed(keys)?.map(|entry| ProtectedRecord::Revocation(listed, entry)));
+        }
         ProtectedRecord::EngineRow(_) => return Ok(None),
     });
     if !keys.adopt(&mut record, keys)? {

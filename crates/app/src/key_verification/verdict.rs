@@ -13,7 +13,7 @@ use hyperion_vault_core::wrap::KeyVersion;
 use hyperion_vault_kms::ProviderKind;
 
 use super::run::{Findings, KeyUse};
-use crate::stored_keys::rescue_advice;
+use crate::stored_keys::RESCUE_ADVICE;
 
 /// How many versions before the current one are listed even if nothing uses them.
 const EARLIER_VERSIONS_MAX: u64 = 20;
@@ -76,7 +76,6 @@ pub(super) struct ClusterFacts {
     lacks_compaction: bool,
     is_staging: bool,
     is_rewrapping: bool,
-    rescue_advice: String,
 }
 
 impl ClusterFacts {
@@ -86,7 +85,6 @@ impl ClusterFacts {
             lacks_compaction: meta::feature_level(rows)? < COMPACTION_SINCE,
             is_staging: restore::get(rows)?.staging.is_some(),
             is_rewrapping: rewrap::get(rows)?.is_some_and(|state| state.pass.is_some()),
-            rescue_advice: rescue_advice(rows)?,
         })
     }
 }
@@ -138,7 +136,7 @@ pub(super) fn judge(
         keys = verdicts(None);
     }
     let started_at = latest.map(|id| Timestamp::from_unix_ms(id.started_ms));
-    Verification { started_at, nodes, notes: notes(&keys, facts), keys, blockers }
+    Verification { started_at, nodes, notes: notes(&keys), keys, blockers }
 }
 
 fn cluster_blockers(facts: &ClusterFacts) -> Vec<String> {
@@ -208,9 +206,9 @@ fn key_verdict(key: &KeyVersion, uses: &[&KeyUse], erased: Option<&BTreeSet<KeyV
     }
 }
 
-fn notes(keys: &[KeyVerdict], facts: &ClusterFacts) -> Vec<String> {
+fn notes(keys: &[KeyVerdict]) -> Vec<String> {
     let notes = [
-        (keys.iter().any(|key| key.unreadable > 0), facts.rescue_advice.as_str()),
+        (keys.iter().any(|key| key.unreadable > 0), RESCUE_ADVICE),
         (keys.iter().any(|key| ProviderKind::of(&key.key.key_id).hides_versions()), HIDDEN_VERSIONS),
         (true, MANUAL_BACKUPS),
     ];

@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::ports::{Consensus, ProposeError, View};
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Command, Outcome, Proposal, apply};
+use hyperion_vault_core::state::{Command, Outcome, Proposal, Slot, apply};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::START_MS;
 
@@ -156,12 +156,15 @@ impl Member {
 #[async_trait]
 impl Consensus for Member {
     fn view(&self) -> View {
-        self.applied().rows
+        self.view_at().0
     }
 
     fn view_at(&self) -> (View, u64) {
         let State { rows, index } = self.applied();
-        (rows, index)
+        // A full restore switches to the other slot.
+        let Ok(slot @ Slot::Second) = Slot::in_use(&*rows) else { return (rows, index) };
+        let visible: Table = rows.iter().map(|(key, row)| (slot.stored_key(key).into_owned(), row.clone())).collect();
+        (Arc::new(visible), index)
     }
 
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {

@@ -1,5 +1,7 @@
 //! Conversion and key replacement step by step, with a disk that the test can write.
 
+mod revocations;
+
 use std::sync::Arc;
 
 use hyperion_vault_app::key_replacement::{KeyReplacement, KeyUpkeep};

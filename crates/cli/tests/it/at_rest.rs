@@ -1,5 +1,6 @@
 //! What a stolen disk or backup shows of each text field. `docs/encryption-at-rest.md` lists the visible ones.
 
+mod external;
 mod replacement;
 
 use std::collections::BTreeSet;
@@ -35,6 +36,13 @@ sys/policies/acl/<+policy> {"policy": "path \"secret/data/<-policy path>\" { cap
 sys/policies/password/<+password policy> {"policy": "length = 20\nrule \"charset\" { charset = \"<-charset>\" }"}
 sys/quotas/rate-limit/<+quota> {"rate": 1000, "path": "secret/data/<+quota path>"}
 auth/token/roles/<+token role> {"allowed_policies": ["<-allowed>"], "disallowed_policies": ["<-disallowed>"], "allowed_policies_glob": ["<-glob>*"], "disallowed_policies_glob": ["<-other glob>*"], "path_suffix": "<-suffix>"}
+auth/token/roles/jobs {"allowed_entity_aliases": ["<-job alias>", "<-alias glob>*"]}
+auth/token/create/jobs {"policies": ["default"], "entity_alias": "<-job alias>"}
+auth/token/create {"type": "batch", "policies": ["default"], "meta": {"<-batch key>": "<-batch value>"}}
+auth/token/roles/paths {"path_suffix": "<+used suffix>"}
+auth/token/create/paths {"policies": ["default"]}
+roles {"name": "full", "path_permissions": [{"action": "read", "path": "/<+full path>/*"}]}
+sys/quotas/config {"rate_limit_exempt_paths": ["<+exempt path>"]}
 auth/token/create {"policies": ["<+token policy>"], "display_name": "<+display name>", "meta": {"<-meta key>": "<-meta value>", "username": "<-meta user>"}}
 sys/auth/userpass {"type": "userpass", "description": "<+method description>"}
 auth/userpass/users/<+user> {"password": "<-user password>", "token_policies": ["<+policy>"]}
@@ -58,7 +66,10 @@ auth/oidc/role/web {"user_claim": "sub", "bound_audiences": ["<-client id>"], "a
 sys/auth/kubernetes {"type": "kubernetes"}
 auth/kubernetes/config {"kubernetes_host": "https://127.0.0.1:1/<-api server>", "kubernetes_ca_cert": $CA, "token_reviewer_jwt": "<-reviewer>", "disable_local_ca_jwt": true}
 auth/kubernetes/role/<+pod role> {"bound_service_account_names": ["<-account>"], "bound_service_account_namespaces": ["<-namespace>"], "audience": "<-pod audience>"}
+auth/kubernetes/role/labels {"bound_service_account_names": ["<-account>"], "bound_service_account_namespace_selector": "{\"matchLabels\": {\"<-label>\": \"<-label value>\"}}"}
 sys/auth/cert {"type": "cert"}
+auth/cert/crls/<+crl> {"crl": $CRL}
+auth/cert/certs/extensions {"certificate": $CA, "allowed_metadata_extensions": ["2.1.987654.123456"]}
 auth/cert/certs/<+cert role> {"certificate": $CA, "display_name": "<-cert name>", "allowed_common_names": ["<-cn>"], "allowed_dns_sans": ["<-dns>"], "allowed_email_sans": ["<-email san>"], "allowed_uri_sans": ["<-uri>"], "allowed_organizational_units": ["<-unit>"]}
 identity/entity {"name": "<+entity>", "policies": ["<+entity policy>"], "metadata": {"<-entity key>": "<-entity value>"}}
 identity/entity-alias {"name": "<-alias>", "canonical_id": $ID, "mount_accessor": $ACCESSOR, "custom_metadata": {"<-alias key>": "<-alias value>"}}
@@ -68,9 +79,10 @@ sys/mounts/transit {"type": "transit"}
 transit/keys/<+transit key> {}
 sys/mounts/totp {"type": "totp"}
 totp/keys/<+totp key> {"generate": true, "issuer": "<-totp issuer>", "account_name": "<-totp account>"}
+totp/keys/imported {"url": "otpauth://totp/<-url issuer>:<-url account>?secret=ORUGKIDTMVSWIIDPMYQGCIDDMFXGC4TZ"}
 sys/mounts/database {"type": "database"}
-database/config/<+connection> {"plugin_name": "postgresql-database-plugin", "connection_url": "postgresql://{{username}}:{{password}}@127.0.0.1:1/<-url>", "username": "<-root user>", "password": "<-root password>", "allowed_roles": ["<-allowed role>"], "verify_connection": false}
-database/roles/<+database role> {"db_name": "<+connection>", "creation_statements": ["CREATE ROLE \"{{name}}\" PASSWORD '{{password}}' IN ROLE <-creation>"], "revocation_statements": ["DROP ROLE \"{{name}}\", <-revocation>"]}
+database/config/<+connection> {"plugin_name": "postgresql-database-plugin", "connection_url": "postgresql://{{username}}:{{password}}@127.0.0.1:1/<-url>", "username": "<-root user>", "password": "<-root password>", "allowed_roles": ["<-allowed role>"], "username_template": "<-template>{{random 20}}", "root_rotation_statements": ["ALTER ROLE <-root rotation> PASSWORD '{{password}}'"], "tls_ca": $CA, "verify_connection": false}
+database/roles/<+database role> {"db_name": "<+connection>", "creation_statements": ["CREATE ROLE \"{{name}}\" PASSWORD '{{password}}' IN ROLE <-creation>"], "revocation_statements": ["DROP ROLE \"{{name}}\", <-revocation>"], "renew_statements": ["SELECT '<-renewal>'"], "rollback_statements": ["SELECT '<-rollback>'"]}
 "#;
 
 const CLAIMS: &str = r#"{"iss": "<-issuer>", "aud": "<-audience>", "sub": "<-subject>", "<-user claim>": "<+login name>",
@@ -108,16 +120,42 @@ async fn send(vault: &Vault, line: &str) -> Value {
     serde_json::from_str(&body).unwrap_or_default()
 }
 
+fn crl() -> String {
+    let (mut ca, at) = (rcgen::CertificateParams::default(), rcgen::date_time_ymd(2026, 1, 1));
+    ca.distinguished_name.push(rcgen::DnType::CommonName, text("-crl issuer"));
+    let revoked = rcgen::RevokedCertParams {
+        serial_number: rcgen::SerialNumber::from_slice(&text("-crl serial").as_bytes()[..20]),
+        revocation_time: at,
+        reason_code: None,
+        invalidity_date: None,
+    };
+    let list = rcgen::CertificateRevocationListParams {
+        this_update: at,
+        next_update: rcgen::date_time_ymd(2027, 1, 1),
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![revoked],
+        key_identifier_method: rcgen::KeyIdMethod::Sha256,
+    };
+    list.signed_by(&rcgen::Issuer::new(ca, rcgen::KeyPair::generate().unwrap())).unwrap().pem().unwrap()
+}
+
 async fn create_resources(vault: &Vault) {
     let issuer = JwtIssuer::generate();
     let values = [
         ("$KEY", issuer.public_key_pem()),
         ("$JWT", issuer.sign(serde_json::from_str(&fill(CLAIMS)).unwrap())),
         ("$ISSUER", issuer.serve()),
+        ("$CRL", crl()),
         ("$CA", rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap().cert.pem()),
     ];
+    send_all(vault, RESOURCES, &values).await;
+}
+
+/// Returns the last response.
+async fn send_all(vault: &Vault, lines: &str, values: &[(&str, String)]) -> Value {
     let mut last = Value::Null;
-    for line in RESOURCES.trim().lines() {
+    for line in lines.trim().lines() {
         let mut line = line.replace("$ID", &last["data"]["id"].to_string());
         if line.contains("$ACCESSOR") {
             line = line
@@ -129,6 +167,7 @@ async fn create_resources(vault: &Vault) {
         )
         .await;
     }
+    last
 }
 
 /// Waits until no conversion, replacement or compaction is running.
@@ -143,18 +182,25 @@ pub(crate) async fn settled(vault: &Vault) -> Value {
 
 #[tokio::test]
 async fn disk_and_backup_show_only_the_documented_fields() {
-    let mut vault = Vault::start(&[]);
+    let (vault, mut hidden) = (Vault::start(&[]), Canaries::default());
     create_resources(&vault).await;
+    hidden.add("TOTP seed", "the seed of a canary");
+    hidden.add("TOTP seed in base32", "ORUGKIDTMVSWIIDPMYQGCIDDMFXGC4TZ");
+    hidden.add("extension", "2.1.987654.123456");
+    expect_only_documented(vault, &[RESOURCES, CLAIMS, "<-crl issuer> <-crl serial>"].concat(), hidden).await;
+}
+
+/// Searches a backup and the vault's files for `hidden` and for the labels in `template`.
+async fn expect_only_documented(mut vault: Vault, template: &str, mut hidden: Canaries) {
     std::fs::write(vault.home().join("backup.jsonl"), backup(&vault).await).unwrap();
     vault.terminate();
 
-    let mut hidden = Canaries::default();
     hidden.add("password hash", "$argon2id$v=19$m=");
     hidden.add("certificate", "BEGIN CERTIFICATE");
     hidden.add("public key", "BEGIN PUBLIC KEY");
     let stored: Vec<_> =
         files_under(&vault.data_dir()).iter().flat_map(|file| std::fs::read(file).unwrap()).collect();
-    for label in labels(RESOURCES).union(&labels(CLAIMS)) {
+    for label in labels(template) {
         if label.starts_with('-') {
             hidden.add(label, &text(label));
             hidden.add(&format!("hash of {label}"), &STANDARD.encode(Sha256::digest(text(label))));

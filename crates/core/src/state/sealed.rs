@@ -63,6 +63,7 @@ pub(super) enum Domain {
     Token = 4,
     Identity = 5,
     Target = 6,
+    Revocation = 7,
 }
 
 impl Domain {
@@ -76,7 +77,12 @@ impl Domain {
         rows.row_keys().map(|keys| keys.hashes(&self.with(&[scope, value]))).unwrap_or_default()
     }
 
-    fn hash(self, keys: &dyn RowKeys, scope: &[u8], value: &[u8]) -> Result<[u8; 32], EncodeError> {
+    pub(super) fn hash(
+        self,
+        keys: &dyn RowKeys,
+        scope: &[u8],
+        value: &[u8],
+    ) -> Result<[u8; 32], EncodeError> {
         keys.hashes(&self.with(&[scope, value])).first().copied().ok_or(EncodeError)
     }
 }

@@ -79,6 +79,8 @@ async fn names_the_scheduled_backups_that_need_an_old_key() {
     fs::remove_file(backup).unwrap();
     expect_report(&aws.vault, 0, &[&old("safe to retire")]);
     assert_eq!(metric(&aws.vault, "hyperion_vault_snapshots_total").await, 1.0, "one compaction is enough");
+    crate::terminal::expect_code(&run(&aws.vault, &["kms", "verify", "--compact"]), 0, "safe to retire");
+    assert_eq!(metric(&aws.vault, "hyperion_vault_snapshots_total").await, 2.0);
 }
 
 /// Regression: the node stayed healthy and wrapped new secrets with the new key, so that neither key opened them all.
@@ -98,6 +100,7 @@ async fn recreated_key_is_detected_and_wraps_nothing() {
     expect_write_refused(&vault).await;
     let (status, reason) = readiness(&vault).await;
     assert!(status == 503 && reason.contains("recreated") && reason.contains("key cache"), "{reason}");
+    assert!(reason.contains("if you have a recovery key"), "anyone can read this: {reason}");
     expect_report(&vault, 1, &["NOT VERIFIED, 0 of 2", "secret a version 1", "UNREADABLE: 2"]);
     assert_eq!(metric(&vault, UNREADABLE).await, 2.0);
     expect_value(&vault, "a", "v").await;

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::state::table::revocation_list;
+use crate::state::table::revocation_list::{self, Revocation};
 use crate::state::{Effect, Outcome, RowsMut, StateFault};
 use crate::token::TokenFingerprint;
 
@@ -15,7 +15,7 @@ pub struct EndFallback {
 
 impl EndFallback {
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
-        revocation_list::add(rows, self.entry, None)?;
+        revocation_list::put(rows, &Revocation::unguessable(self.entry, None))?;
         Ok(Effect::Done.outcome())
     }
 }

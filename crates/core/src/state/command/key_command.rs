@@ -6,6 +6,7 @@ use super::{Command, CreateSecret, Reseal, secret_rows};
 use crate::secret::SecretId;
 use crate::state::table::access_counts::{self, AccessCounts};
 use crate::state::table::meta::{self, KeyRing, WrappedIntegrityKey};
+use crate::state::table::revocation_list::{self, Revocation};
 use crate::state::table::{compaction, identities, kv_mounts, restore, secrets};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -18,6 +19,9 @@ pub enum KeyCommand {
     SetMountKey(#[n(0)] Box<SetMountKey>),
     #[n(2)]
     Reseal(#[n(0)] Vec<Reseal>),
+    /// Adds the entries from [`revocation_list::to_relist`].
+    #[n(3)]
+    Relist(#[n(0)] Vec<Revocation>),
 }
 
 /// Takes the integrity key to its next phase.
@@ -85,6 +89,10 @@ impl KeyCommand {
                 batch.iter().try_for_each(|reseal| reseal.apply(rows))?;
                 Ok(Effect::Done.outcome())
             }
+            KeyCommand::Relist(entries) => {
+                entries.iter().try_for_each(|entry| revocation_list::put(rows, entry))?;
+                Ok(Effect::Done.outcome())
+            }
             // Staged rows are under the current keys, and nothing would convert them.
             _ if restore::get(rows)?.staging.is_some() => Ok(Refusal::RestoreRunning.outcome()),
             KeyCommand::SetRing(command) => command.apply(rows),
@@ -110,6 +118,10 @@ impl SetKeyRing {
             || (self.if_empty && !SetKeyRing::is_vault_empty(rows)?)
         {
             return Ok(Refusal::KeysChanged.outcome());
+        }
+        if self.key.is_some() {
+            // No verification has seen which master key version wraps it.
+            compaction::before_key_change(rows)?;
         }
         let key = self.key.clone().unwrap_or(stored);
         meta::put_integrity_key(rows, &WrappedIntegrityKey { ring: Some(self.ring.clone()), ..key })?;

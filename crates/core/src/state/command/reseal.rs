@@ -7,9 +7,10 @@ use crate::engine_row::EngineRow;
 use crate::policy::Role;
 use crate::secret::Secret;
 use crate::state::table::receipts::Receipt;
+use crate::state::table::revocation_list::{self, Revocation};
 use crate::state::table::{Keyed, Tag, after};
 use crate::state::{AccessRecord, CorruptRow, Rows, RowsMut, StateFault, access_content, row};
-use crate::token::Token;
+use crate::token::{Token, TokenFingerprint};
 
 /// With the largest records, a page takes a few megabytes.
 const PAGE_ROWS: usize = 64;
@@ -38,6 +39,9 @@ pub enum ProtectedRecord {
     Receipt(#[n(0)] Box<Receipt>),
     #[n(5)]
     EngineRow(#[n(0)] Box<EngineRow>),
+    /// With the hash under which it is stored, because sealing changes that.
+    #[n(6)]
+    Revocation(#[n(0)] TokenFingerprint, #[n(1)] Revocation),
 }
 
 type Decoder = fn(&[u8], &[u8]) -> Result<ProtectedRecord, CorruptRow>;
@@ -54,7 +58,7 @@ impl ProtectedRows {
         fn access(record: AccessRecord) -> ProtectedRecord {
             ProtectedRecord::Access(Box::new(record))
         }
-        let tables: [(Tag, Decoder); 10] = [
+        let tables: [(Tag, Decoder); 11] = [
             (Tag::Roles, |key, value| row::decode(key, value).map(ProtectedRecord::Role)),
             (Tag::Tokens, |key, value| row::decode(key, value).map(ProtectedRecord::Token)),
             (Tag::Policies, |key, value| row::decode(key, value).map(AccessRecord::Policy).map(access)),
@@ -69,6 +73,10 @@ impl ProtectedRows {
             (Tag::Secrets, |key, value| row::decode(key, value).map(ProtectedRecord::Secret)),
             (Tag::HiddenSecrets, |key, value| row::decode(key, value).map(ProtectedRecord::Secret)),
             (Tag::Receipts, |key, value| row::decode(key, value).map(ProtectedRecord::Receipt)),
+            (Tag::RevocationList, |key, value| {
+                row::decode(key, value)
+                    .map(|entry: Revocation| ProtectedRecord::Revocation(entry.fingerprint, entry))
+            }),
         ];
         let ranges =
             tables.into_iter().rev().map(|(tag, decode)| (vec![tag as u8], vec![tag as u8 + 1], decode));
@@ -110,6 +118,7 @@ impl ProtectedRecord {
             ProtectedRecord::Secret(secret) => secret.key(),
             ProtectedRecord::Receipt(receipt) => Keyed::key(&**receipt),
             ProtectedRecord::EngineRow(row) => row.key(),
+            ProtectedRecord::Revocation(listed, _) => revocation_list::key_of(listed),
             ProtectedRecord::Access(record) => match &**record {
                 AccessRecord::Policy(policy) => policy.key(),
                 AccessRecord::AuthSetting(setting) => setting.key(),
@@ -130,6 +139,10 @@ impl Reseal {
         match &self.record {
             // Only these records have indexes that depend on a key.
             ProtectedRecord::Access(record) => access_content::put(rows, record),
+            ProtectedRecord::Revocation(listed, entry) => {
+                revocation_list::remove(rows, listed)?;
+                revocation_list::put(rows, entry)
+            }
             ProtectedRecord::Role(role) => row::put(rows, &key, role),
             ProtectedRecord::Token(token) => row::put(rows, &key, token),
             ProtectedRecord::Secret(secret) => row::put(rows, &key, secret),

@@ -3,11 +3,10 @@
 use super::records::{seal_policy, seal_setting};
 use super::{AsStored, RowKeys, Sealable};
 use crate::state::command::{
-    AdoptPassword, ChangeIdentities, FinishCopy, LoginWithSecretId, MovedTarget, Setting, StageRecords,
+    AdoptPassword, ChangeIdentities, FinishCopy, LoginWithSecretId, MovedTarget, Setting,
 };
-use crate::state::content::ContentRecord;
-use crate::state::table::{restore, revocation_list, secret_ids, secrets};
-use crate::state::{AccessRecord, Command, Effect, EncodeError, Rows, StateFault};
+use crate::state::table::secrets;
+use crate::state::{Command, Effect, EncodeError, Rows, StateFault};
 
 impl Command {
     /// Whether the command must pass through [`Command::seal`]. A new command does not compile until it declares this.
@@ -65,7 +64,9 @@ impl Command {
                 issue.grant.seal(keys)?;
                 issue.entity_change.iter_mut().try_for_each(|change| seal_identities(change, keys))?;
             }
-            Command::StageRecords(stage) => seal_staged(stage, keys, rows)?,
+            Command::StageRecords(stage) => {
+                stage.records.iter_mut().try_for_each(|record| record.seal(keys))?
+            }
             // Fail rather than store a command that is declared sensitive, but not handled above.
             other => return if other.is_sensitive() { Err(EncodeError.into()) } else { Ok(()) },
         }
@@ -90,24 +91,6 @@ fn moved_target(
     source.id = finish.id;
     source.seal(keys)?;
     Ok(source.target.map(|target| Box::new(MovedTarget { replaces, target })))
-}
-
-/// Earlier versions listed a revoked secret ID by its fingerprint, which the state machine can't see in a sealed record.
-fn seal_staged(stage: &mut StageRecords, keys: &dyn RowKeys, rows: &dyn Rows) -> Result<(), StateFault> {
-    let revives = restore::get(rows)?.staging.is_some_and(|staging| staging.revive_tokens);
-    for mut record in std::mem::take(&mut stage.records) {
-        if let ContentRecord::Access(access) = &record
-            && let AccessRecord::SecretId(secret_id) = &**access
-            && !revives
-            && revocation_list::contains(rows, &secret_id.grant.fingerprint)?
-            && secret_ids::get(rows, secret_id.grant.role, &secret_id.grant.accessor)?.is_none()
-        {
-            continue;
-        }
-        record.seal(keys)?;
-        stage.records.push(record);
-    }
-    Ok(())
 }
 
 impl Effect {

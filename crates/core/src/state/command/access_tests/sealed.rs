@@ -3,12 +3,12 @@
 use zeroize::Zeroizing;
 
 use super::*;
-use crate::auth::{AppRoleSecretId, GuardedBytes};
+use crate::auth::GuardedBytes;
 use crate::identity::{Alias, AliasName, Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity};
 use crate::secret::{SealedVersion, SecretFormat, SecretId, SecretKind};
 use crate::state::sealed::RowKeys;
 use crate::state::table::meta::KeyRing;
-use crate::state::table::revocation_list;
+use crate::state::table::revocation_list::Revocation;
 use crate::target::{Target, TargetText};
 
 struct Transparent;
@@ -101,20 +101,16 @@ fn sealed_command_encoding_is_stable() {
 }
 
 #[test]
-fn restore_omits_secret_id_that_an_earlier_version_revoked() {
-    let grants = [1, 2].map(auth_settings::secret_id);
-    let mut rows = BTreeMap::new();
-    revocation_list::add(&mut rows, grants[0].fingerprint, None).unwrap();
-    let staged = |grants: &[crate::auth::SecretIdGrant], rows: &BTreeMap<_, _>| {
-        let records = grants
-            .iter()
-            .cloned()
-            .map(|grant| crate::state::AccessRecord::SecretId(AppRoleSecretId { grant, mac: MAC, uses: 0 }));
-        let records = records.map(Box::new).map(ContentRecord::Access).collect();
-        let mut command = Command::StageRecords(StageRecords { id: [1; 16], chunk: 0, records });
-        command.seal(&Transparent, rows).unwrap();
-        command
-    };
-    assert_eq!(staged(&grants, &rows), staged(&grants[1..], &BTreeMap::new()));
-    assert_ne!(staged(&grants, &rows), staged(&grants, &BTreeMap::new()));
+fn revocation_encoding_is_stable() {
+    let fingerprint = TokenFingerprint::from_bytes([1; 32]);
+    let inherited: Revocation = minicbor::decode(&minicbor::to_vec((fingerprint,)).unwrap()).unwrap();
+    let (plain, sealed) = ("01".repeat(32), inherited.resealed(&Transparent).unwrap().unwrap());
+    assert_eq!(hex::encode(minicbor::to_vec(&inherited).unwrap()), format!("815820{plain}"));
+    let hash = hex::encode(TokenFingerprint::of(&[[7, 0].as_slice(), &[1; 32]].concat()).as_bytes());
+    assert_eq!(
+        hex::encode(minicbor::to_vec(ProtectedRecord::Revocation(fingerprint, sealed)).unwrap()),
+        format!("8206825820{plain}835820{hash}f6820181582107{plain}")
+    );
+    let relist = KeyCommand::Relist(vec![Revocation::unguessable(fingerprint, None)]);
+    assert_eq!(hex::encode(minicbor::to_vec(relist).unwrap()), format!("82038181835820{plain}f6820080"));
 }
