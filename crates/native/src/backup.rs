@@ -90,7 +90,7 @@ fn restore_response(required_keys: Vec<backup::RequiredKmsKey>) -> Response {
 fn restore_effects(preview: Preview) -> RestoreEffects {
     let Preview { changes, rotations, is_own, pauses_engines } = preview;
     let mut warnings = Vec::new();
-    if rotations.with_target > 0 {
+    if rotations.with_target > 0 && !pauses_engines {
         warnings.push(if is_own { STALE_PASSWORDS_WARNING } else { SHARED_TARGET_WARNING }.to_owned());
     }
     warnings.extend(pauses_engines.then(|| PAUSE_WARNING.to_owned()));

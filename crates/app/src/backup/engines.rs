@@ -36,5 +36,6 @@ pub(super) fn disable_displaced_mounts(
 
 /// Whether restoring the record would make this cluster act on an external system.
 pub(super) fn schedules_external_work(record: &ContentRecord) -> bool {
-    matches!(record, ContentRecord::EngineRow(row) if row.public.is_external && row.due_at().is_some())
+    matches!(record, ContentRecord::Secret(secret) if secret.target.is_some() && secret.hidden.is_none())
+        || matches!(record, ContentRecord::EngineRow(row) if row.public.is_external && row.due_at().is_some())
 }

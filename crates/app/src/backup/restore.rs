@@ -12,7 +12,7 @@ use hyperion_vault_core::state::command::{
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::restore::{self, RestoreId};
 use hyperion_vault_core::state::table::{meta, secrets};
-use hyperion_vault_core::state::{Command, Outcome, Refusal};
+use hyperion_vault_core::state::{Command, ENGINES_SINCE, Outcome, Refusal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -36,12 +36,12 @@ const WAITING_CHUNKS_MAX: usize = 2;
 /// Number of displaced mounts staged by one command.
 const DISPLACED_CHUNK_MOUNTS: usize = STAGED_BYTES_MAX / AUTH_SETTING_BYTES_MAX;
 
-/// Warning shown when restoring another cluster's secrets that have rotation targets.
+/// Warning shown when restoring another cluster's secrets that have rotation targets, without a pause.
 pub const SHARED_TARGET_WARNING: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \
     VAULT_ROTATION_ENABLED=false";
 
-/// Warning shown when restoring another cluster's leases or engine rotations.
-pub const PAUSE_WARNING: &str = "lease revocation and the engines' scheduled rotation will be paused, because the backup is \
+/// Warning shown when restoring another cluster's leases, rotation targets or engine rotations.
+pub const PAUSE_WARNING: &str = "database access, lease revocation and the engines' scheduled rotation will be paused, because the backup is \
     from another cluster; once that cluster is shut down, run `hyperion-vault lease resume`";
 
 /// The result of a dry run.
@@ -77,7 +77,7 @@ impl Backups {
             checked.readability.refuse_unreadable()?;
         }
         let with_target = checked.rotations.with_target;
-        if with_target > 0 && !self.is_own(&checked.verified)? {
+        if with_target > 0 && !self.is_own(&checked.verified)? && !self.pauses_engines(&checked)? {
             tracing::warn!(with_target, "restoring another cluster's secrets: {SHARED_TARGET_WARNING}");
         }
         audit.record_before_change().await?;
@@ -148,7 +148,8 @@ impl Backups {
 
     /// The source cluster may still manage the same accounts and keys.
     fn pauses_engines(&self, checked: &CheckedBackup) -> Result<bool, AppError> {
-        Ok(checked.has_external_work && !self.is_own(&checked.verified)?)
+        let can_pause = meta::feature_level(&*self.dependencies.replica.view())? >= ENGINES_SINCE;
+        Ok(can_pause && checked.has_external_work && !self.is_own(&checked.verified)?)
     }
 
     fn new_id(&self) -> RestoreId {

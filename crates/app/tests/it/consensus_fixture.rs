@@ -163,7 +163,8 @@ impl Consensus for Member {
         let State { rows, index } = self.applied();
         // A full restore switches to the other slot.
         let Ok(slot @ Slot::Second) = Slot::in_use(&*rows) else { return (rows, index) };
-        let visible: Table = rows.iter().map(|(key, row)| (slot.stored_key(key).into_owned(), row.clone())).collect();
+        let visible: Table =
+            rows.iter().map(|(key, row)| (slot.stored_key(key).into_owned(), row.clone())).collect();
         (Arc::new(visible), index)
     }
 

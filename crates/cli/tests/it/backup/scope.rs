@@ -164,6 +164,12 @@ async fn restore_resets_rotation_schedules() {
     assert!(listed[0]["next_rotation_at"].as_str() >= planned["first_at"].as_str(), "{listed}");
 
     let elsewhere = Vault::start(&[]);
-    let planned = preview(&elsewhere, "").await;
+    let planned = preview(&elsewhere, "&prefix=db/").await;
     assert!(planned["warnings"][0].as_str().unwrap().contains("VAULT_ROTATION_ENABLED=false"), "{planned}");
+    let planned = preview(&elsewhere, "").await;
+    assert!(planned["warnings"][0].as_str().unwrap().contains("lease resume"), "{planned}");
+    assert_eq!(restore(&elsewhere, "", file.clone()).await.status(), 204);
+    let rotated = elsewhere.admin(Method::POST, "/v1/secrets/db/app/rotate").send().await.unwrap();
+    let refusal = rotated.text().await.unwrap();
+    assert!(refusal.contains("paused after a restore"), "{refusal}");
 }
