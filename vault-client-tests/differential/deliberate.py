@@ -45,6 +45,13 @@ def deleted_source(case: Case) -> bool:
     return case.at("auth/token/lookup") and case.statuses(200, 403) and subject(case.step) in case.world.sourceless
 
 
+@_rule("Deleted source", discard)
+def deleted_entity(case: Case) -> bool:
+    # Both servers refuse the token at once. The vault also removes it, in the background.
+    is_gone = case.vault_says("bad token|token not found|invalid (accessor|token)")
+    return is_gone and subject(case.step) in case.world.entityless
+
+
 @_rule("Renewal", discard)
 def renewal_after_change(case: Case) -> bool:
     if not (case.at(RENEWAL) and case.statuses(200, 400) and case.world.source_changed(subject(case.step))):
@@ -316,6 +323,13 @@ def role_limits_of_batch_token(case: Case) -> bool:
     if case.name != "auth.lease_duration" or case.exchange.vault.section("auth").get("token_type") != "batch":
         return False
     return case.vault in (case.token_role.get("token_period"), case.token_role.get("token_explicit_max_ttl"))
+
+
+@_rule("Token roles", end_sequence)
+def stored_limits_of_batch_token(case: Case) -> bool:
+    # OpenBao's batch tokens have no place for a role's limits.
+    is_dropped = case.name in ("data.num_uses", "data.explicit_max_ttl", "data.period") and not case.openbao
+    return is_dropped and case.exchange.vault.section("data").get("type") == "batch"
 
 
 @_rule("Lenient requests", end_sequence)

@@ -55,6 +55,8 @@ class World:
     version_limits: dict[str, int] = field(default_factory=dict)
     # The newest version of each KV secret, or 0 if a limit applied when it was written.
     current_versions: dict[str, int] = field(default_factory=dict)
+    # Tokens whose entity may have been deleted.
+    entityless: set[str] = field(default_factory=set)
     group_deleted: bool = False
     # The group that last received each alias.
     alias_groups: dict[str, str] = field(default_factory=dict)
@@ -113,6 +115,8 @@ class World:
     def _note_for_rules(self, step: Step, data: Object) -> None:
         if step.field("max_versions") is not None:
             self.version_limits[step.path] = step.field("max_versions")
+        if step.path.startswith("identity/entity/") and (step.method == "DELETE" or step.field("entity_ids")):
+            self.entityless |= {token for token, auth in self.issued.items() if auth.get("entity_id")}
         self.group_deleted |= step.method == "DELETE" and step.path.startswith("identity/group/")
         if step.path.startswith("identity/group-alias") and step.field("canonical_id"):
             self.alias_groups[alias_of(step)] = step.field("canonical_id")
