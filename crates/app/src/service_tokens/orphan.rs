@@ -12,8 +12,8 @@ use super::{SESSION_PATH, ServiceTokens, TokenRef};
 use crate::error::AppError;
 
 impl ServiceTokens {
-    /// Detaches the token's children, then revokes it. Its web UI sessions end with it, and so does a child that is
-    /// created or renewed meanwhile.
+    /// Detaches the token's children, then revokes it. Its web UI sessions and batch tokens end with it, and so does a
+    /// child that is created or renewed meanwhile.
     ///
     /// # Errors
     /// [`AppError::Invalid`] if the token is not valid.
@@ -47,7 +47,7 @@ impl ServiceTokens {
         let Some(Bearer::Service(mut token)) = self.find(&TokenRef::Accessor(accessor))? else {
             return Ok(None);
         };
-        if token.grant.path.as_str() == SESSION_PATH {
+        if token.grant.path.as_str() == SESSION_PATH || token.grant.is_batch() {
             return Ok(None);
         }
         token.grant.parent = None;
