@@ -7,7 +7,7 @@ use hyperion_vault_core::engine_row::LEASE_TABLE;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::{engine_rows, leases};
-use hyperion_vault_engine::Disclosure;
+use hyperion_vault_engine::{Disclosure, Effect, Route};
 use tokio::time::Instant;
 
 use super::{LeaseRef, Revocation, Revoked};
@@ -108,12 +108,14 @@ impl Engines {
     fn current_id(&self, mount: &EngineMount, id: &str) -> String {
         let routes = self.of_kind(mount.kind).map(hyperion_vault_engine::Engine::routes).unwrap_or_default();
         let (path, random) = id.rsplit_once('/').unwrap_or_default();
-        let mut suffixes = path.match_indices('/').filter_map(|(at, _)| path.get(at + 1..));
-        let route = suffixes.find(|rest| {
-            routes
-                .iter()
-                .any(|route| route.disclosure == Some(Disclosure::Leased) && route.parameters(rest).is_some())
-        });
+        let find = |may_lease: fn(&Route) -> bool| {
+            let mut suffixes = path.match_indices('/').filter_map(|(at, _)| path.get(at + 1..));
+            suffixes
+                .find(|rest| routes.iter().any(|route| may_lease(route) && route.parameters(rest).is_some()))
+        };
+        // A role can ask for leases on routes that usually have none, such as those that issue certificates.
+        let route = find(|route| route.disclosure == Some(Disclosure::Leased))
+            .or_else(|| find(|route| route.effect == Effect::Change));
         format!("{}/{}/{random}", mount.path, route.unwrap_or_default())
     }
 }

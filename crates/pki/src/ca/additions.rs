@@ -1,0 +1,66 @@
+//! Adds keys and issuers to a mount in one transaction, and chooses the defaults.
+
+use hyperion_vault_engine::{EngineError, Host, Transaction};
+
+use crate::catalog::{Catalog, check_item};
+use crate::issuer::Issuer;
+use crate::key::Key;
+use crate::store::{self, REVOKED_ISSUERS};
+use crate::x509::PrivateKey;
+
+pub(super) struct Additions {
+    /// Includes the additions, which have no revision.
+    pub(super) catalog: Catalog,
+    rows: Transaction,
+}
+
+impl Additions {
+    pub(super) fn new(host: &dyn Host) -> Result<Additions, EngineError> {
+        Ok(Additions { catalog: Catalog::load(host)?, rows: Transaction::default() })
+    }
+
+    /// Returns the ID. A key that the mount already has keeps its name.
+    pub(super) fn key(&mut self, name: &str, private: &PrivateKey) -> Result<String, EngineError> {
+        let key = Key::new(name, private.public.clone(), None);
+        let (id, Catalog { keys, defaults, .. }) = (key.id.clone(), &mut self.catalog);
+        if keys.iter().all(|other| other.id != id) {
+            check_item(keys, &key)?;
+            self.rows = key.put(std::mem::take(&mut self.rows), private)?;
+            if keys.iter().all(|other| other.id != defaults.key) {
+                defaults.key.clone_from(&id);
+            }
+            keys.push(key);
+        }
+        Ok(id)
+    }
+
+    /// Returns the ID.
+    pub(super) fn issuer(&mut self, host: &dyn Host, mut issuer: Issuer) -> Result<String, EngineError> {
+        let id = issuer.id.clone();
+        if self.catalog.issuers.iter().all(|other| other.id != id) {
+            check_item(&self.catalog.issuers, &issuer)?;
+            issuer.revoked_at = store::find(host, &REVOKED_ISSUERS, &id)?;
+            self.rows = issuer.put(std::mem::take(&mut self.rows))?;
+            self.catalog.issuers.push(issuer);
+        }
+        Ok(id)
+    }
+
+    /// Commits the additions together with `other`.
+    pub(super) async fn commit(self, host: &dyn Host, other: Transaction) -> Result<Catalog, EngineError> {
+        let Additions { mut catalog, rows } = self;
+        let can_now_sign = |issuer: &&Issuer| {
+            let is_new = |key: &Key| key.revision.is_none() || issuer.revision.is_none();
+            issuer.revoked_at.is_none() && catalog.key_of(issuer).is_some_and(is_new)
+        };
+        let has_default = catalog.issuers.iter().any(|issuer| issuer.id == catalog.defaults.issuer);
+        let candidate = catalog.issuers.iter().find(can_now_sign).map(|issuer| issuer.id.clone());
+        if let Some(id) = candidate.filter(|_| !has_default || catalog.defaults.follows_latest_issuer) {
+            catalog.defaults.issuer = id;
+        }
+        let mut transaction = catalog.change(host)?;
+        transaction.steps.extend(rows.steps.into_iter().chain(other.steps));
+        host.commit(transaction).await?;
+        Ok(catalog)
+    }
+}

@@ -1,0 +1,123 @@
+//! Creates roots and the CSRs of intermediates, and signs intermediates.
+
+use hyperion_vault_engine::{EngineError, Host, Request, Response, Transaction};
+use serde_json::json;
+
+use super::additions::Additions;
+use super::request::{CaLimits, CaProfile, INTERMEDIATE_TTL, KeySource, ROOT_TTL};
+use crate::catalog::{Catalog, DEFAULT};
+use crate::certificates::Stored;
+use crate::draft::{Draft, SignedBy, Subject};
+use crate::input::Inputs;
+use crate::issuer::{Issuer, IssuerSettings};
+use crate::names::{RequestedNames, syntax};
+use crate::output::{Document, Output};
+use crate::profile::{self, Purpose};
+use crate::validity::RequestedValidity;
+use crate::x509::{Csr, extension, pem};
+
+pub(crate) async fn root(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+    let (fields, mut warnings, mut additions) = (request.fields, Vec::new(), Additions::new(host)?);
+    let (source, limits, output) = (KeySource::read(fields)?, CaLimits::read(fields)?, Output::read(fields)?);
+    let (role, names) =
+        (CaProfile::read(fields)?.into_role(ROOT_TTL), RequestedNames::read(fields)?.for_ca()?);
+    ensure!(!names.common_name.is_empty(), "the common_name field is required");
+    let mut issuer_name = fields.text("issuer_name")?.unwrap_or_default();
+    let is_rotation = request.route.pattern.starts_with("root/rotate");
+    if is_rotation && issuer_name.is_empty() && additions.catalog.find_issuer("next")?.is_none() {
+        issuer_name = "next".to_owned();
+    }
+    let validity = RequestedValidity::read(fields)?.resolve(host, &role, &mut warnings)?;
+    let (purpose, constraints) = (limits.purpose(&[])?, limits.constraints()?);
+    let key = source.obtain(host, &additions.catalog, request).await?;
+    let draft =
+        Draft { role: &role, subject: Subject::Named(&names, &key.public), validity, purpose, constraints };
+    let (serial, der) = draft.sign(host, SignedBy::Itself(&key)).await?;
+    let issuer =
+        Issuer::new(&der, IssuerSettings { issuer_name: issuer_name.clone(), ..IssuerSettings::default() })?;
+    let stored =
+        Stored::new(host, &issuer, der.clone(), validity.not_after).put(Transaction::default(), &serial)?;
+    let (key_id, issuer_id) = (additions.key(&source.key_name, &key)?, additions.issuer(host, issuer)?);
+    host.audit_name(&key_id).await;
+    let catalog = additions.commit(host, stored).await?;
+    let details = json!({
+        "issuing_ca": output.encode(pem::CERTIFICATE, &der),
+        "serial_number": serial.to_string(),
+        "expiration": validity.not_after,
+        "issuer_id": issuer_id,
+        "issuer_name": issuer_name,
+        "key_id": key_id,
+        "key_name": catalog.key(&key_id)?.name,
+    });
+    let exported = request.route.discloses().then_some(&key);
+    Ok(Response { warnings, ..output.respond(&Document::Certificate(&der, &[]), exported, &details)? })
+}
+
+pub(crate) async fn csr(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+    let (fields, mut additions) = (request.fields, Additions::new(host)?);
+    let (source, output) = (KeySource::read(fields)?, Output::read(fields)?);
+    let (role, names) =
+        (CaProfile::read(fields)?.into_role(INTERMEDIATE_TTL), RequestedNames::read(fields)?.for_ca()?);
+    syntax::check(&names)?;
+    let (subject, scheme) = (profile::subject(&role, &names)?, role.scheme()?);
+    let key = source.obtain(host, &additions.catalog, request).await?;
+    let mut extensions = extension::alternative_names(&names, &subject);
+    if fields.flag("add_basic_constraints")? == Some(true) {
+        extensions.extend(profile::extensions(
+            &role,
+            key.public.kind,
+            Purpose::Ca { path_length: None },
+            None,
+        )?);
+    }
+    let der = key.sign(host, scheme, &Csr::body(&subject, &key.public, &extensions)).await?;
+    let key_id = additions.key(&source.key_name, &key)?;
+    host.audit_name(&key_id).await;
+    additions.commit(host, Transaction::default()).await?;
+    output.respond(
+        &Document::Csr(&der),
+        request.route.discloses().then_some(&key),
+        &json!({"key_id": key_id}),
+    )
+}
+
+pub(crate) async fn sign_intermediate(
+    host: &dyn Host,
+    request: &Request<'_>,
+) -> Result<Response, EngineError> {
+    let (fields, mut warnings, catalog) = (request.fields, Vec::new(), Catalog::load(host)?);
+    let (csr, limits, output) =
+        (crate::issue::read_csr(fields)?, CaLimits::read(fields)?, Output::read(fields)?);
+    let (role, mut names) =
+        (CaProfile::read(fields)?.into_role(INTERMEDIATE_TTL), RequestedNames::read(fields)?.for_ca()?);
+    if names.common_name.is_empty() {
+        names.common_name.clone_from(&csr.names.common_name);
+    }
+    let in_body = fields.text("issuer_ref")?.filter(|reference| !reference.is_empty());
+    let signer = catalog
+        .signer(host, request.parameters.first().copied().or(in_body.as_deref()).unwrap_or(DEFAULT))
+        .await?;
+    let validity = RequestedValidity::read(fields)?.resolve(host, &role, &mut warnings)?;
+    let validity = validity.under(signer.issuer, true, &mut warnings)?;
+    let is_verbatim = fields.flag("use_csr_values")? == Some(true);
+    let subject = if is_verbatim { Subject::Verbatim(&csr) } else { Subject::Named(&names, &csr.key) };
+    let (purpose, constraints) = (limits.purpose(&signer.path)?, limits.constraints()?);
+    let draft = Draft { role: &role, subject, validity, purpose, constraints };
+    let (serial, der) = draft.sign(host, SignedBy::Issuer(&signer)).await?;
+    let stored = Stored::new(host, signer.issuer, der, validity.not_after);
+    host.commit(stored.put(Transaction::default(), &serial)?).await?;
+    host.confirm_caller()?;
+    let (chain, mut ca_chain) =
+        (catalog.chain(signer.issuer), vec![output.encode(pem::CERTIFICATE, &stored.der.0)]);
+    ca_chain.extend(chain.iter().map(|issuer| output.issuer(issuer).into_owned()));
+    let details = json!({
+        "issuing_ca": output.issuer(signer.issuer),
+        "ca_chain": ca_chain,
+        "serial_number": serial.to_string(),
+        "expiration": validity.not_after,
+    });
+    Ok(Response {
+        warnings,
+        ..output.respond(&Document::Certificate(&stored.der.0, &chain), None, &details)?
+    })
+}
