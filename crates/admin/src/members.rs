@@ -59,7 +59,7 @@ impl Admin {
         }))
     }
 
-    async fn entity_of(&self, method: &AuthMethod, name: &str) -> Result<Option<Fields>> {
+    pub(crate) async fn entity_of(&self, method: &AuthMethod, name: &str) -> Result<Option<Fields>> {
         let alias = Body::default().with("alias_name", alias_name(method, name));
         self.post(LOOKUP, &alias.with("alias_mount_accessor", method.accessor.as_str())).await
     }

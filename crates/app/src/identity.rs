@@ -11,6 +11,7 @@ mod login;
 mod members;
 mod merge;
 mod reader;
+mod second_factors;
 mod write;
 
 use std::collections::BTreeSet;

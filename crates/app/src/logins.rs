@@ -6,6 +6,7 @@ mod groups;
 mod host;
 mod issue;
 mod manage;
+pub mod mfa;
 mod own_password;
 mod renewal;
 mod sealed_text;
@@ -77,6 +78,9 @@ pub enum LoginError {
     NotAdmitted { detail: &'static str, reason: String },
     #[error("{0}")]
     UnknownRole(&'static str),
+    /// The credential is right, and [`Logins::finish_login`] exchanges the codes for the token.
+    #[error("this login needs a second factor")]
+    NeedsSecondFactor(mfa::Challenge),
     #[error(transparent)]
     App(#[from] AppError),
 }

@@ -16,7 +16,7 @@ use crate::operation::Operation;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Access, Endpoint, Row, Verb};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, fallback, query};
+use crate::{VaultApi, fallback, mfa, query};
 
 /// Matches the paths of all auth methods except `token`, whose routes are in the main table.
 pub(crate) const PATTERN: &str = "/v1/auth/{*}";
@@ -133,6 +133,9 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         {
             Ok(Reply::errors(403, &[&reason]))
         }
+        Err(LoginError::NeedsSecondFactor(challenge)) => {
+            Box::pin(mfa::login::challenge(api, &challenge, call)).await
+        }
         result => login_reply(api, result),
     }
 }
@@ -213,7 +216,7 @@ fn record_guess<T>(call: &Call, guess: &Guess, result: &Result<T, LoginError>) -
     }
 }
 
-fn login_reply(api: &VaultApi, result: LoginResult) -> HandlerResult {
+pub(crate) fn login_reply(api: &VaultApi, result: LoginResult) -> HandlerResult {
     match result {
         Ok(IssuedServiceToken { token, row, warnings }) => {
             let json = api.service_token_view(&row)?.auth_json(&token, row.grant.created_at);

@@ -196,8 +196,10 @@ impl Frontend for VaultApi {
         use Operation as O;
         let is_public = endpoint.engine.is_some() && endpoint.access == Access::Open;
         let is_lookup = matches!(endpoint.operation, O::ReadMount | O::ListVisibleMounts | O::LookUpWrapping);
-        let is_login =
-            matches!(endpoint.operation, O::LogIn | O::LogInByPassword | O::BeginSignOn | O::FinishSignOn);
+        let is_login = matches!(
+            endpoint.operation,
+            O::LogIn | O::LogInByPassword | O::BeginSignOn | O::FinishSignOn | O::SelfEnroll | O::ValidateMfa
+        );
         !(is_public || is_lookup || is_login)
     }
 

@@ -18,7 +18,7 @@ use crate::error::invalid;
 use crate::fields::Fields;
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
-use crate::{VaultApi, unknown_fields};
+use crate::{VaultApi, mfa, unknown_fields};
 use response::AuthMounts;
 
 pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -122,12 +122,16 @@ pub(crate) async fn merge(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let from = fields.strings("from_entity_ids")?.unwrap_or_default();
     let keep = fields.strings("conflicting_alias_ids_to_keep")?.unwrap_or_default();
     call.audit.set_name(&format!("{to},{}", from.join(",")));
-    api.identities.merge(&permit, (&from, &to), &keep, &mut call.audit).await?;
+    let force = fields.flag("force")?.unwrap_or_default();
+    api.identities.merge(&permit, (&from, &to), (&keep, force), &mut call.audit).await?;
     Ok(Reply::no_content())
 }
 
 fn details_reply(api: &VaultApi, details: &IdentityDetails) -> HandlerResult {
-    Ok(Reply::json(&response::details(details, &AuthMounts::load(api)?)))
+    let mut json = response::details(details, &AuthMounts::load(api)?);
+    let factors = api.logins.enrolled_factors(&details.identity)?;
+    json.extend((!factors.is_empty()).then(|| ("mfa_factors".to_owned(), mfa::factors_json(&factors))));
+    Ok(Reply::json(&json))
 }
 
 /// Interprets a path such as `identity/group/name/ops` or `identity/entity-alias/id`.

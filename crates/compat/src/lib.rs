@@ -16,6 +16,7 @@ mod kv;
 mod kv_mounts;
 mod leases;
 mod metrics;
+mod mfa;
 mod mounts;
 pub mod operation;
 mod operator;

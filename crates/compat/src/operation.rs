@@ -7,7 +7,7 @@ use hyperion_vault_pipeline::Call;
 use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
-    VaultApi, auth, capabilities, engines, fallback, identity, kv, kv_mounts, leases, metrics, mounts,
+    VaultApi, auth, capabilities, engines, fallback, identity, kv, kv_mounts, leases, metrics, mfa, mounts,
     operator, password_policies, policies, quotas, status, token, token_roles, wrapping,
 };
 
@@ -160,6 +160,22 @@ operations! {
     ReadAlias             200 IdentityRead               identity::alias::read,
     WriteAlias            200 IdentityWrite              identity::alias::write,
     DeleteAlias           204 IdentityDelete             identity::alias::delete,
+    ListMfaMethods        200 MfaRead                    mfa::list_methods,
+    ReadMfaMethod         200 MfaRead                    mfa::read_method,
+    CreateMfaMethod       200 MfaWrite                   mfa::write_method,
+    WriteMfaMethod        204 MfaWrite                   mfa::write_method,
+    DeleteMfaMethod       204 MfaDelete                  mfa::delete_method,
+    ListMfaEnforcements   200 MfaRead                    mfa::list_enforcements,
+    ReadMfaEnforcement    200 MfaRead                    mfa::read_enforcement,
+    WriteMfaEnforcement   204 MfaWrite                   mfa::write_enforcement,
+    DeleteMfaEnforcement  204 MfaDelete                  mfa::delete_enforcement,
+    GenerateFactor        200 MfaEnroll                  mfa::generate,
+    GenerateOwnFactor     200 MfaEnroll                  mfa::generate_own,
+    DestroyFactor         204 MfaReset                   mfa::destroy,
+    ReadOwnFactors        200 MfaRead                    mfa::read_own,
+    ReplaceOwnFactor      200 MfaEnroll                  mfa::replace_own,
+    SelfEnroll            200 MfaEnroll                  mfa::login::self_enroll,
+    ValidateMfa           200 LogIn                      mfa::login::validate,
     ListPolicies          200 PolicyList                 policies::list,
     ReadPolicy            200 PolicyRead                 policies::read,
     WritePolicy           204 PolicyWrite                policies::write,

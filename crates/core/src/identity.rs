@@ -91,9 +91,12 @@ pub struct Identity {
     /// `None` instead of an empty list, which keeps the encoding and the MAC of records without roles.
     #[n(14)]
     pub roles: Option<Vec<RoleName>>,
-    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata and aliases.
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata, aliases and second factors.
     #[n(16)]
     pub sealed: Option<GuardedBytes>,
+    /// An entity's second factors, in a format that only the use cases know. Always `None` in the sealed form.
+    #[n(17)]
+    pub factors: Option<GuardedBytes>,
 }
 
 impl Identity {
@@ -117,6 +120,7 @@ impl Identity {
             is_external: false,
             sealed: None,
             roles: None,
+            factors: None,
         }
     }
 

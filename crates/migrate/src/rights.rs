@@ -30,6 +30,8 @@ pub(crate) struct Observed {
     pub(crate) policies: BTreeMap<String, Rules>,
     /// The source's entities and groups by path.
     pub(crate) identities: BTreeMap<String, Fields>,
+    /// The names of the MFA enforcements that the destination has too.
+    pub(crate) mfa_enforcements: BTreeSet<String>,
     /// What a dry run would have written, by path.
     pub(crate) planned: BTreeMap<String, Fields>,
 }

@@ -10,9 +10,8 @@ const AUDIT_DEVICES: &str = "sys/audit";
 /// A path to list, what it holds, and the next step.
 type Feature = (&'static str, &'static str, &'static str);
 
-const FEATURES: [Feature; 7] = [
+const FEATURES: [Feature; 6] = [
     (AUDIT_DEVICES, "Audit devices", "Collect the built-in audit log instead."),
-    ("identity/mfa/login-enforcement", "Login MFA rules", "Require MFA at an OIDC provider instead."),
     ("identity/oidc/client", "OIDC provider clients", "Move them to another OIDC provider."),
     ("identity/oidc/role", "Identity token roles", "Move them to another token issuer."),
     ("sys/namespaces", "Namespaces", "Copy each one to its own cluster with --from-namespace."),

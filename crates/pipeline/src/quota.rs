@@ -120,6 +120,7 @@ impl Call {
             Action::ShareCreate => "sys/wrapping/wrap",
             Action::ShareOpen => "sys/wrapping/unwrap",
             Action::MountList | Action::MountRead | Action::MountUpdate => "sys/mounts",
+            Action::MfaRead | Action::MfaWrite | Action::MfaEnroll => "identity/mfa",
             Action::IdentityRead | Action::IdentityWrite => "identity/group",
             Action::PersonList
             | Action::PersonDisable

@@ -15,10 +15,27 @@ const SIGNATURE: &[u8] = b"\x89PNG\r\n\x1a\n";
 /// One bit per pixel, grayscale, and the standard compression and filters without interlacing.
 const PIXEL_FORMAT: &[u8] = &[1, 0, 0, 0, 0];
 
-/// `pixels` is the width and the height.
-pub(crate) fn draw(text: &str, pixels: i64) -> Result<Zeroizing<Vec<u8>>, EngineError> {
-    let code = QrCode::new(text)
-        .map_err(|_| EngineError::invalid("the issuer and account_name are too long for a QR code"))?;
+fn qr_code(text: &str) -> Result<QrCode, EngineError> {
+    QrCode::new(text)
+        .map_err(|_| EngineError::invalid("the issuer and account_name are too long for a QR code"))
+}
+
+/// Returns the rows of a QR code, including its border. `true` is dark.
+pub fn modules(text: &str) -> Result<Zeroizing<Vec<Vec<bool>>>, EngineError> {
+    let code = qr_code(text)?;
+    let side = code.width() + 2 * QUIET_ZONE;
+    let mut rows = Zeroizing::new(vec![vec![false; side]; side]);
+    for (row, colors) in rows.iter_mut().skip(QUIET_ZONE).zip(code.to_colors().chunks(code.width())) {
+        for (module, color) in row.iter_mut().skip(QUIET_ZONE).zip(colors) {
+            *module = *color == Color::Dark;
+        }
+    }
+    Ok(rows)
+}
+
+/// Returns a PNG image of a QR code. `pixels` is the width and the height.
+pub fn draw(text: &str, pixels: i64) -> Result<Zeroizing<Vec<u8>>, EngineError> {
+    let code = qr_code(text)?;
     let width = code.width();
     let pixels =
         u16::try_from(pixels).ok().filter(|pixels| usize::from(*pixels) >= width && *pixels <= PIXELS_MAX);

@@ -6,7 +6,6 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Response, duration};
 use serde::Serialize;
-use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use crate::require;
@@ -41,13 +40,11 @@ pub(crate) async fn validate(
     let (mut key, revision) = Key::require(host, name)?;
     let Version { generator, skew, used_until, .. } = &mut key.current;
     require(code.len() == usize::from(generator.digits), "invalid number of digits for the code")?;
-    let now = generator.step_at(unix_seconds(host.now()));
-    let matches = |step: &u64| bool::from(generator.code(*step).as_bytes().ct_eq(code.as_bytes()));
-    let step = (now.saturating_sub(*skew)..=now + *skew).rfind(matches);
-    if let Some(step) = step {
-        require(generator.end_of(step) > *used_until, "code already used; wait until the next time period")?;
-        *used_until = generator.end_of(step);
+    let step_end = generator.find(&code, unix_seconds(host.now()), *skew);
+    if let Some(end) = step_end {
+        require(end > *used_until, "code already used; wait until the next time period")?;
+        *used_until = end;
         key.commit(host, name, Some(revision)).await?;
     }
-    Response::json(&BTreeMap::from([("valid", step.is_some())]))
+    Response::json(&BTreeMap::from([("valid", step_end.is_some())]))
 }

@@ -3,8 +3,10 @@
 use std::num::NonZeroU32;
 
 use aws_lc_rs::hmac;
+use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_engine::EngineError;
 use serde::{Deserialize, Serialize};
+use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use crate::require;
@@ -57,8 +59,22 @@ impl Default for Generator {
 }
 
 impl Generator {
+    /// Returns a generator with a new seed of `bytes` bytes and the default parameters.
+    pub fn random(entropy: &dyn Entropy, bytes: i64) -> Result<Generator, EngineError> {
+        Ok(Generator { seed: Seed::generate(entropy, bytes)?, ..Generator::default() })
+    }
+
+    /// If `code` belongs to a time step within `skew` steps of the time, returns the end of that step. A caller that
+    /// stores it, and requires a later one next time, accepts each code once.
+    #[must_use]
+    pub fn find(&self, code: &str, unix_seconds: u64, skew: u64) -> Option<u64> {
+        let now = self.step_at(unix_seconds);
+        let matches = |step: &u64| bool::from(self.code(*step).as_bytes().ct_eq(code.as_bytes()));
+        (now.saturating_sub(skew)..=now + skew).rfind(matches).map(|step| self.end_of(step))
+    }
+
     /// Applies a parameter of a request or URL. It ignores an unknown or empty one.
-    pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<(), EngineError> {
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), EngineError> {
         let invalid = |rule: &str| EngineError::Invalid(format!("the {name} value {rule}"));
         match name {
             _ if value.is_empty() => {}

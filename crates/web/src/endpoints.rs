@@ -8,7 +8,7 @@ use crate::failure::HandlerResult;
 use crate::frontend::WebUi;
 use crate::handler::admin::engine::leases;
 use crate::handler::admin::{
-    auth_entry, auth_method, engine, group, kv_mount, password, person, setup, shares, usage,
+    auth_entry, auth_method, engine, group, kv_mount, mfa, own_factor, password, person, setup, shares, usage,
 };
 use crate::handler::{
     access, audit, compare, edit, folder, health, policy, reads, relocate, role, secret, secrets, share,
@@ -115,6 +115,10 @@ endpoints! {
     PageRevokeShare     POST "/ui/shares"              303 Applied      Token   ShareRevoke         shares::revoke,
     PagePassword        GET  "/ui/password"            200 Applied      Token   TokenRead           password::show,
     PagePasswordDo      POST "/ui/password"            303 Applied      Guess   PasswordChange      password::submit,
+    PageOwnFactor       GET  "/ui/second-factor"       200 Applied      Token   MfaRead             own_factor::show,
+    PageOwnFactorDo     POST "/ui/second-factor"       200 Applied      Token   MfaEnroll           own_factor::submit,
+    PageMfa             GET  "/ui/mfa"                 200 Applied      Token   MfaRead             mfa::show,
+    PageMfaDo           POST "/ui/mfa"                 303 Applied      Token   MfaWrite            mfa::submit,
     PageNewRole         GET  "/ui/new-role"            200 Applied      Token   RoleList            role::new,
     PageCreateRole      POST "/ui/new-role"            303 Applied      Token   RoleCreate          role::create,
     PageRole            GET  "/ui/roles/{name}"        200 Applied      Token   RoleRead            role::show,

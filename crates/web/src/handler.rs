@@ -13,6 +13,7 @@ pub(crate) mod policy;
 pub(crate) mod reads;
 pub(crate) mod relocate;
 pub(crate) mod role;
+mod second_factor;
 pub(crate) mod secret;
 pub(crate) mod secrets;
 pub(crate) mod share;

@@ -46,6 +46,7 @@ pub(crate) struct User {
     pub(crate) mounts: Vec<String>,
     has_engines: bool,
     has_password: bool,
+    has_second_factor: bool,
     form_token: TokenFingerprint,
     failures: FailureCount,
 }
@@ -94,6 +95,7 @@ impl WebUi {
         let user = User {
             mounts: kv_mounts.map(|mount| mount.path.to_string()).collect(),
             has_engines: mounts.iter().any(|mount| mount.engine.is_some()),
+            has_second_factor: !self.logins.own_factors(&principal)?.is_empty(),
             has_password: self.logins.own_user(&principal)?.is_some(),
             name: person.unwrap_or(principal.token.as_str()).to_owned(),
             principal: with_user_name(person, principal),
@@ -194,6 +196,7 @@ impl User {
                 share: true,
                 engines: self.has_engines,
                 password: self.has_password,
+                second_factor: self.has_second_factor,
                 access: is_admin,
                 audit: is_admin,
                 health: is_admin.then(|| self.failures.count()),

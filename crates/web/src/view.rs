@@ -18,6 +18,7 @@ mod health;
 pub(crate) mod periods;
 mod relocate;
 mod role;
+mod second_factor;
 mod secret;
 mod secrets;
 mod share;
@@ -40,7 +41,7 @@ pub use edit::{
     Alphabet, Edit, EditPermissions, Entry, EnvLine, ExistingSecret, Format, Generated, Generator,
     ImportEffect, Pair, Settings,
 };
-pub use engine::{Control, ControlKind, EnginePage, Grid, Pane, RouteForm};
+pub use engine::{Control, ControlKind, EnginePage, Grid, Pane, RouteForm, Search};
 pub use error::{ErrorKind, ErrorPage, RetryPage, StandaloneErrorPage};
 pub use field::Field;
 pub use folder::FolderChange;
@@ -50,6 +51,7 @@ pub use health::{
 };
 pub use relocate::{Relocate, Relocation};
 pub use role::{Grants, Holders, Role, Rule};
+pub use second_factor::{CodePrompt, NewKey, SecondFactor};
 pub use secret::{
     Deletion, Reader, Reads, Reveal, Secret, SecretPermissions, SecretRead, SecretReads, Version,
     VersionOrigin, VersionState,

@@ -246,6 +246,22 @@ pub(super) fn setup(request: &SetupRequest) -> Zeroizing<Vec<u8>> {
     Zeroizing::new([br#"{"answers":"#.as_slice(), &answers.into_bytes(), b"}"].concat())
 }
 
+pub(super) fn self_enroll(request_id: &SecretText, method: &str) -> Zeroizing<Vec<u8>> {
+    Fields::default()
+        .secret("mfa_request_id", Some(request_id))
+        .plain("mfa_method_id", Some(method))
+        .into_bytes()
+}
+
+/// Unlike Vault, the server also takes a code without a list around it.
+pub(super) fn mfa_codes(request_id: &SecretText, codes: &[(&str, SecretText)]) -> Zeroizing<Vec<u8>> {
+    let payload =
+        codes.iter().fold(Fields::default(), |fields, (method, code)| fields.secret(method, Some(code)));
+    let mut start = Fields::default().secret("mfa_request_id", Some(request_id)).into_bytes();
+    start.pop();
+    Zeroizing::new([start.as_slice(), br#","mfa_payload":"#, &payload.into_bytes(), b"}"].concat())
+}
+
 pub(super) fn open_share(code: &SecretText) -> Zeroizing<Vec<u8>> {
     Fields::default().secret("code", Some(code)).into_bytes()
 }

@@ -27,6 +27,7 @@ use super::mount_keys::MountKeys;
 use super::restore::is_restored;
 use super::{BackupDependencies, RestoreRequest};
 use crate::error::AppError;
+use crate::logins::mfa::keep_live_factors;
 
 /// Maximum names listed per kind of change. Further names are only counted.
 pub const PLAN_NAMES_MAX: usize = 10_000;
@@ -135,6 +136,9 @@ fn compute(
             let mut record = checked.keys.open_record(checked.readability.with_live_key(record));
             dependencies.grants.keys()?.adopt(&mut record, &checked.keys)?;
             checked.retention.restart(&mut record, &*view)?;
+            if !request.revive_tokens {
+                keep_live_factors(&mut record, &*view, &dependencies.grants)?;
+            }
             let records = runtime.block_on(mount_keys.convert(vec![record]))?;
             relist(&records, request.revive_tokens, &*view)?.map_or(Ok(()), |command| run.apply(&command))?;
             records

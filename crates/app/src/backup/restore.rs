@@ -26,6 +26,7 @@ use super::rotations::{RotationSummary, rescheduled};
 use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::failpoint::reached;
+use crate::logins::mfa::keep_live_factors;
 use crate::roles::assignment::check_own_admin_role;
 
 /// How long to retry each step while the cluster is unavailable.
@@ -238,7 +239,10 @@ impl Backups {
             let records = chunk.into_iter().map(|record| rescheduled(readability.with_live_key(record), now));
             let records = records.map(|record| adopt(record, &keys, &own_keys));
             let records = records.map(|record| self.restart_retention(record?, retention));
-            let records = records.collect::<Result<_, _>>()?;
+            let mut records = records.collect::<Result<Vec<_>, _>>()?;
+            for record in records.iter_mut().filter(|_| !revives) {
+                keep_live_factors(record, &*self.dependencies.replica.view(), &self.dependencies.grants)?;
+            }
             let records = mount_keys.convert(records).await?;
             let relisting = relist(&records, revives, &*self.dependencies.replica.view())?;
             if let Some(command) = relisting {

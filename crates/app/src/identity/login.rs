@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_core::auth::{AuthMount, AuthName};
-use hyperion_vault_core::identity::{Alias, AliasName, Identity, IdentityId, IdentityKind};
+use hyperion_vault_core::identity::{Alias, AliasName, Identity, IdentityId, IdentityKind, StoredIdentity};
 use hyperion_vault_core::limits::PERMANENT_ENTITIES_MAX;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{TokenMetadata, TokenText};
@@ -11,6 +11,7 @@ use hyperion_vault_core::state::IDENTITY_SINCE;
 use hyperion_vault_core::state::command::ChangeIdentities;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::state::table::{identity_counts, meta};
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 
 use super::IdentityReader;
@@ -83,19 +84,35 @@ impl<'a> EntityLogin<'a> {
             return Ok((None, None));
         }
         let mut draft = Draft::new(IdentityReader::new(&view, grants), entropy, replica.now(&view)?);
+        let (old, mut entity) = self.find(&draft)?;
+        self.update_metadata(&mut entity, &draft);
+        if old.as_ref().is_none_or(|old| old.identity != entity) {
+            draft.put(old.as_ref(), entity.clone())?;
+        }
+        Ok((Some(entity), draft.finish()))
+    }
+
+    /// Returns the entity with the groups that this login would give it.
+    pub(crate) fn preview(
+        &self,
+        reader: IdentityReader<'_>,
+        entropy: &dyn Entropy,
+        now: Timestamp,
+    ) -> Result<Identity, AppError> {
+        Ok(self.find(&Draft::new(reader, entropy, now))?.1)
+    }
+
+    /// Returns the stored entity, if any, and the entity with this login's groups.
+    pub(super) fn find(&self, draft: &Draft<'_>) -> Result<(Option<StoredIdentity>, Identity), AppError> {
         let key =
             UniqueKey::AliasName { mount_accessor: self.mount_accessor.as_str(), name: self.name.as_str() };
         let old = draft.reader.find(IdentityKind::Entity, key)?;
         let mut entity = match &old {
             Some(old) => old.identity.clone(),
-            None => self.new_entity(&draft)?,
+            None => self.new_entity(draft)?,
         };
-        self.update_metadata(&mut entity, &draft);
         entity.groups = self.groups(&entity, &draft.reader)?;
-        if old.as_ref().is_none_or(|old| old.identity != entity) {
-            draft.put(old.as_ref(), entity.clone())?;
-        }
-        Ok((Some(entity), draft.finish()))
+        Ok((old, entity))
     }
 
     fn new_entity(&self, draft: &Draft<'_>) -> Result<Identity, AppError> {

@@ -9,15 +9,17 @@ use hyperion_vault_core::policy::{Permit, call};
 
 use super::{Identities, invalid};
 use crate::error::AppError;
+use crate::logins::mfa::Factors;
 
 impl Identities {
     /// Moves the aliases, groups and tokens of the entities `from` to the entity `to`, and deletes them. As in Vault,
     /// their roles, policies and metadata are dropped. `keep` names the alias that remains if several have the same mount.
+    /// Second factors move too, and dropping one needs `force`.
     pub async fn merge(
         &self,
         permit: &Permit<call::MergeEntities>,
         (from, to): (&[String], &str),
-        keep: &[String],
+        (keep, force): (&[String], bool),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let from = BTreeSet::from_iter(from.iter().map(String::as_str));
@@ -35,6 +37,7 @@ impl Identities {
                 let source = draft.reader.by_id(IdentityKind::Entity, id)?;
                 let source = source.ok_or_else(|| invalid("entity id to merge from is invalid"))?;
                 draft.remove(&source)?;
+                Factors::merge(&mut merged, &source.identity, force)?;
                 absorb(&mut merged, source.identity);
             }
             merged.aliases = without_clashes(&merged.aliases, keep)?;

@@ -1,4 +1,4 @@
-//! Finds the tokens and secret IDs that a person created for services, and that outlive the person's logins.
+//! Finds the tokens, secret IDs and second factors that a person created for others, and that outlive the person's logins.
 
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::Principal;
@@ -10,9 +10,9 @@ use hyperion_vault_core::state::{
 };
 use hyperion_vault_core::time::Timestamp;
 
-use super::People;
 use super::evidence::Evidence;
 use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
+use super::{Names, People};
 use crate::access_review::scan;
 use crate::app_role_paths::AppRolePaths;
 use crate::error::AppError;
@@ -23,7 +23,23 @@ const SECRET_ID: &str = "A service that uses it needs a new one. Tokens from its
 const UNNAMED_SECRET_ID: &str =
     "They created a secret ID for this role at about that time, but its audit record has no accessor.";
 
+const SECOND_FACTOR: &str = "They generated its key. Its owner should replace it, or an admin reset it.";
+
 impl People {
+    pub(super) async fn created_factors(&self, names: &Names) -> Result<Vec<Item>, AppError> {
+        let found = self.identities.factors_generated_by(names.entities.clone()).await?;
+        let items = found.into_iter().map(|(entity, at)| Item {
+            place: Place::SecondFactor(entity.id.to_string()),
+            kind: format!("second factor of {}", entity.name),
+            keys: Vec::new(),
+            at,
+            state: State::Current,
+            advice: SECOND_FACTOR,
+            step: Step::Manual,
+        });
+        Ok(items.collect())
+    }
+
     pub(super) fn created_tokens(
         &self,
         caller: &Principal,

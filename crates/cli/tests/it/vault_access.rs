@@ -8,6 +8,7 @@ mod client_habits;
 mod constraints;
 mod groups;
 mod identity;
+mod mfa;
 mod nested_paths;
 mod openbao_parity;
 mod orphans;

@@ -98,6 +98,26 @@ calls! {
     ReadAlias(alias = IdentityPath) => Only(Read), alias.path("-alias");
     WriteAlias(alias = IdentityPath) => Only(Update), alias.path("-alias");
     DeleteAlias(alias = IdentityPath) => Only(Delete), alias.path("-alias");
+
+    ListMfaMethods(is_typed = bool) => Only(List), mfa_methods(*is_typed);
+    ReadMfaMethod((is_typed, id) = (bool, String)) => Only(Read), format!("{}/{id}", mfa_methods(*is_typed));
+    WriteMfaMethod(id = Option<String>) => Only(Update), id.iter().fold(TOTP_METHODS.to_owned(), |path, id| path + "/" + id);
+    DeleteMfaMethod(id = String) => Only(Delete), format!("{TOTP_METHODS}/{id}");
+    ListMfaEnforcements(() = ()) => Only(List), MFA_ENFORCEMENTS;
+    ReadMfaEnforcement(name = String) => Only(Read), format!("{MFA_ENFORCEMENTS}/{name}");
+    WriteMfaEnforcement(name = String) => Only(Update), format!("{MFA_ENFORCEMENTS}/{name}");
+    DeleteMfaEnforcement(name = String) => Only(Delete), format!("{MFA_ENFORCEMENTS}/{name}");
+    GenerateOwnFactor(() = ()) => Only(Update), format!("{TOTP_METHODS}/generate");
+    GenerateFactor(() = ()) => Only(Update), format!("{TOTP_METHODS}/admin-generate");
+    DestroyFactor(() = ()) => Only(Update), format!("{TOTP_METHODS}/admin-destroy");
+}
+
+const TOTP_METHODS: &str = "identity/mfa/method/totp";
+const MFA_ENFORCEMENTS: &str = "identity/mfa/login-enforcement";
+
+/// MFA methods can be read with or without their type in the path.
+const fn mfa_methods(is_typed: bool) -> &'static str {
+    if is_typed { TOTP_METHODS } else { "identity/mfa/method" }
 }
 
 /// Policies are served under two paths, which are authorized separately.

@@ -10,11 +10,12 @@ use super::{Differences, is_accepted, report};
 use crate::auth::{Method, MethodCopy, Methods};
 use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
+use crate::identity::without_namespace;
+use crate::mfa::ENFORCEMENTS as MFA_RULES;
 use crate::policies::{ENTITY_TEMPLATES, FOLDER};
 use crate::report::Category;
 use crate::run::Run;
 
-const MFA_RULES: &str = "identity/mfa/login-enforcement";
 const REFUSES: &str = "refuses a value with a slash or wildcard";
 const NEEDS_MFA: &str = "the source requires MFA";
 
@@ -22,7 +23,8 @@ pub(crate) struct Comparison<'a> {
     methods: &'a Methods,
     pub(super) source: Directory,
     destination: Directory,
-    mfa_rules: Vec<Fields>,
+    /// Each with whether it was copied.
+    mfa_rules: Vec<(Fields, bool)>,
     /// What concerns every login.
     general: Differences,
     /// The aliases whose owners differ, unless that was accepted.
@@ -99,9 +101,10 @@ impl<'a> Comparison<'a> {
         found.extend(
             after.names("roles").iter().map(|role| Gain(format!("the destination adds the role {role}"))),
         );
-        let mut covered =
-            self.mfa_targets("identity_entity_ids").chain(self.mfa_targets("identity_group_ids"));
-        if covered.any(|id| before.0.iter().any(|identity| fields::text(identity, "id") == id)) {
+        let is_lost = |(rule, is_copied): &(Fields, bool)| {
+            covers(rule, &before.0) && !(*is_copied && covers(rule, &after.0))
+        };
+        if self.mfa_rules.iter().any(is_lost) {
             found.insert(Gain(NEEDS_MFA.to_owned()));
         }
         policies.insert(DEFAULT_POLICY.to_owned());
@@ -118,8 +121,12 @@ impl<'a> Comparison<'a> {
         self.general.iter().cloned().chain(needs_mfa.then(|| Gain(NEEDS_MFA.to_owned()))).collect()
     }
 
+    /// Covers the enforcements that were not copied.
     fn mfa_targets(&self, field: &'static str) -> impl Iterator<Item = &str> {
-        self.mfa_rules.iter().flat_map(move |rule| fields::list(rule, field))
+        self.mfa_rules
+            .iter()
+            .filter(|(_, is_copied)| !is_copied)
+            .flat_map(move |(rule, _)| fields::list(rule, field))
     }
 
     /// Compares the policies that someone holds on each side. A name without a policy grants nothing.
@@ -197,10 +204,19 @@ impl<'a> Comparison<'a> {
     }
 }
 
-async fn read_mfa_rules(run: &Run<'_>) -> Step<Vec<Fields>> {
+/// Whether an MFA enforcement names one of these entities and groups.
+fn covers(rule: &Fields, identities: &[&Fields]) -> bool {
+    let mut named = fields::list(rule, "identity_entity_ids").chain(fields::list(rule, "identity_group_ids"));
+    named.any(|id| {
+        identities.iter().any(|one| without_namespace(fields::text(one, "id")) == without_namespace(id))
+    })
+}
+
+async fn read_mfa_rules(run: &Run<'_>) -> Step<Vec<(Fields, bool)>> {
     let mut rules = Vec::new();
     for name in run.source.list(MFA_RULES).await? {
-        rules.extend(run.source.read::<Fields>(&format!("{MFA_RULES}/{name}")).await?);
+        let rule = run.source.read::<Fields>(&format!("{MFA_RULES}/{name}")).await?;
+        rules.extend(rule.map(|rule| (rule, run.observed.borrow().mfa_enforcements.contains(&name))));
     }
     Ok(rules)
 }

@@ -9,6 +9,8 @@ pub(crate) mod engine;
 pub(crate) mod group;
 pub(crate) mod kv_mount;
 pub(super) mod links;
+pub(crate) mod mfa;
+pub(crate) mod own_factor;
 pub(crate) mod password;
 pub(crate) mod person;
 pub(crate) mod setup;

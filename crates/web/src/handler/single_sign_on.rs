@@ -11,6 +11,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zeroize::Zeroizing;
 
+use super::second_factor;
 use super::sign_in::{landing_page, safe_redirect_path};
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
@@ -87,6 +88,9 @@ pub(crate) async fn callback(ui: &WebUi, call: &mut Call) -> HandlerResult {
             let mut response = render_view(StatusCode::OK, &redirect, RenderMode::Page)?;
             ui.set_session_cookie(&mut response, &issued, call)?;
             response
+        }
+        Err(LoginError::NeedsSecondFactor(challenge)) => {
+            second_factor::ask(ui, &challenge, &state.next, None, call)?
         }
         Err(error) => render_login_error(ui, error, &state.next, call)?,
     };

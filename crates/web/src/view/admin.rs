@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use askama::Template;
 
 use super::frame::{self, Framed, Section};
-use super::{Field, Frame, Plaintext};
+use super::{Field, Frame, NewKey, Plaintext};
 use crate::filters;
 use crate::html::{Html, RenderError, RenderMode, View};
 
@@ -33,6 +33,7 @@ pub enum Block {
     Table(Table),
     /// Text to copy.
     Value(Plaintext),
+    NewKey(NewKey),
     /// Shown next to the other blocks.
     Aside(Panel),
 }

@@ -61,6 +61,7 @@ pub struct Sections {
     pub engines: bool,
     /// Whether the user signed in with a password, which they can change.
     pub password: bool,
+    pub second_factor: bool,
     pub access: bool,
     pub audit: bool,
     /// Failure count for the Health badge, or `None` to hide the entry.

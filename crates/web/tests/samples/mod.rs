@@ -87,6 +87,7 @@ fn frame(text: Text) -> Frame {
             share: true,
             engines: true,
             password: true,
+            second_factor: true,
             access: true,
             audit: true,
             health: Some(2),

@@ -235,7 +235,13 @@ impl Logins {
         (key, fallback): (RowKey<'_>, Fallback),
         audit: &mut AuditContext,
     ) -> Result<bool, LoginError> {
-        let answer = self.source()?.log_in(server, login).await.map_err(AppError::from)?;
+        let mut answer = self.source()?.log_in(server, login).await.map_err(AppError::from)?;
+        let (SourceLogin::Password { name: alias, .. } | SourceLogin::SecretId { role_id: alias, .. }) =
+            login;
+        // A factor here takes the place of the source's. Self-enrollment must not, because it needs only the credential.
+        if answer == SourceAnswer::NeedsMfa && self.has_enforced_factor(key.0, alias)? {
+            answer = SourceAnswer::Accepted;
+        }
         let progress = match answer {
             SourceAnswer::Wrong => return Ok(false),
             SourceAnswer::Accepted => FallbackProgress::Pending,
@@ -255,7 +261,7 @@ impl Logins {
             audit.begin_next(login_action);
         }
         if answer == SourceAnswer::NeedsMfa {
-            let reason = "the previous server requires MFA for this login; ask an admin for a new credential";
+            let reason = "the previous server requires MFA for this login; ask an admin to enroll a second factor here";
             return Err(LoginError::not_admitted("MFA required at the source", reason));
         }
         Ok(answer == SourceAnswer::Accepted)

@@ -1,12 +1,14 @@
 //! The rows of the auth methods. Each check compares what the host reports with real logins.
 
 mod samples;
+mod sts;
 
 use hyperion_vault_auth::{Purpose, Route, Verb};
 use hyperion_vault_server::auth_methods::registered;
 use serde_json::{Value, json};
 
 use super::{Cell, Service};
+use crate::authenticator::{answer, code};
 use crate::backup::{backup, restore};
 use crate::disk_reserve::{DISK_KIB, leave};
 use crate::engines::{send, token_with, wait_until};
@@ -38,9 +40,10 @@ pub(super) fn cell(kind: &str, service: Service) -> Option<Cell> {
 
 async fn access_review(kind: &'static str) {
     let (sample, client) = Sample::start(kind, |_| {}).await;
+    let who = if sample.directory.is_some() { "m/users/shop" } else { "m/shop" };
     let mut answers = Vec::new();
     for name in ["allowed", "other"] {
-        let mut report = sample.admin(&format!("GET admin/access?who=m/shop&name={name}"), NONE, 200).await;
+        let mut report = sample.admin(&format!("GET admin/access?who={who}&name={name}"), NONE, 200).await;
         answers.push(report["findings"][0]["allowed"].take());
     }
     assert_eq!(answers, [true, false], "{kind}");
@@ -81,7 +84,10 @@ async fn restore_preview(kind: &'static str) {
     sample.with_login(&login, READ, 200).await;
     assert_eq!(restore(&sample.vault, "", file).await.status(), 204);
     sample.with_login(&login, READ, 403).await;
-    sample.log_in(&later, 400).await;
+    match sample.directory {
+        Some(_) => sample.with_login(&sample.log_in(&later, 200).await, READ, 403).await,
+        None => _ = sample.log_in(&later, 400).await,
+    }
     sample.with_login(&sample.log_in(&earlier, 200).await, READ, 200).await;
 }
 
@@ -168,5 +174,22 @@ async fn declared_routes_are_authorized_and_handled() {
             let is_handled = matches!(status, 200 | 204 | 400 | 404) && !text.contains("unsupported");
             assert!(is_handled, "{kind}: {verb} {path}: {status} {text}");
         }
+    }
+}
+
+#[tokio::test]
+async fn mfa_covers_every_auth_method() {
+    for kind in kinds() {
+        let (sample, client) = Sample::start(kind, |_| {}).await;
+        let method = json!({"method_name": "app", "issuer": "a", "enable_self_enrollment": true});
+        sample.admin("POST identity/mfa/method/totp", method, 200).await;
+        let rule = json!({"mfa_method_ids": "app", "auth_method_types": kind});
+        sample.admin("POST identity/mfa/login-enforcement/all", rule, 204).await;
+        let login = sample.log_in(&client, 200).await;
+        let key = sample.admin("POST identity/mfa/method/totp/self-enroll", answer(&login, ""), 200).await;
+        let proof = answer(&login, code(key["data"]["url"].as_str().unwrap(), 0));
+        let login = sample.admin("POST sys/mfa/validate", proof, 200).await;
+        sample.with_login(&login, READ, 200).await;
+        sample.with_login(&login, "POST auth/token/renew-self", 200).await;
     }
 }

@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::delete_auth_setting::delete;
-use crate::auth::{AuthKind, AuthName};
+use crate::auth::{AuthKind, AuthName, MethodData};
 use crate::limits::SWEPT_ACCESS_MAX;
 use crate::state::table::{auth_settings, meta};
 use crate::state::{Effect, MOUNTS_SINCE, Outcome, RowsMut, StateFault};
@@ -30,7 +30,7 @@ impl DeleteAuthMount {
                 !matches!(
                     found.setting.kind(),
                     AuthKind::SecretsMount | AuthKind::KvMount | AuthKind::Quotas | AuthKind::PasswordPolicy
-                )
+                ) && found.mount.as_str() != MethodData::MFA_MOUNT
             });
         }
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;

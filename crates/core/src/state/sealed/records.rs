@@ -1,5 +1,7 @@
 //! The sealed form of each record.
 
+use minicbor::{Decode, Encode};
+
 use super::{Domain, RowKeys, Sealable, encrypt, take, unreadable};
 use crate::auth::{AuthName, AuthSetting, GuardedBytes, SealedSetting, SecretIdGrant};
 use crate::identity::{Alias, AliasName, Identity};
@@ -170,13 +172,18 @@ impl Sealable for TokenGrant {
     }
 }
 
+/// The metadata, aliases and second factors. A trailing `None` is not encoded.
+#[derive(Encode, Decode)]
+struct IdentityFields(#[n(0)] TokenMetadata, #[n(1)] Vec<Alias>, #[n(2)] Option<GuardedBytes>);
+
 impl Sealable for Identity {
     /// The name of an alias is often an email address, and for `AppRole` it is the role ID.
     fn seal(&mut self, keys: &dyn RowKeys) -> Result<(), EncodeError> {
         if self.sealed.is_some() {
             return Ok(());
         }
-        let fields = (std::mem::take(&mut self.metadata), &self.aliases);
+        let fields =
+            IdentityFields(std::mem::take(&mut self.metadata), self.aliases.clone(), self.factors.take());
         self.sealed = Some(encrypt(keys, &Domain::Identity.with(&[self.id.as_bytes()]), &fields)?);
         for alias in &mut self.aliases {
             let (accessor, name) = (alias.mount_accessor.clone(), alias.name.as_str().to_ascii_lowercase());
@@ -189,7 +196,7 @@ impl Sealable for Identity {
 
     fn open(&mut self, keys: &dyn RowKeys) {
         if let Some(fields) = take(keys, &Domain::Identity.with(&[self.id.as_bytes()]), &mut self.sealed) {
-            (self.metadata, self.aliases) = fields;
+            IdentityFields(self.metadata, self.aliases, self.factors) = fields;
         }
     }
 

@@ -1,6 +1,7 @@
 //! Finds the commands that use roles and policies in a way that older members don't know.
 
 use crate::auth::AuthSetting;
+use crate::identity::Identity;
 use crate::policy::Rule;
 use crate::state::content::ContentRecord;
 use crate::state::{AccessRecord, Command};
@@ -12,7 +13,9 @@ pub(super) fn are_extended(command: &Command) -> bool {
         Command::IssueToken(command) => command.permissions.single_role().is_none(),
         Command::IssueMarkedToken(command) => command.issue.permissions.single_role().is_none(),
         Command::PutAuthSetting(command) => is_extended_token_role(&command.setting),
-        Command::ChangeIdentities(command) => command.new.iter().any(|new| new.identity.roles.is_some()),
+        Command::ChangeIdentities(command) => {
+            command.new.iter().any(|new| is_extended_identity(&new.identity))
+        }
         Command::PutPolicy(command) => command.allows_slashes.is_some(),
         Command::StageRecords(command) => command.records.iter().any(is_extended_record),
         _ => false,
@@ -25,7 +28,7 @@ fn is_extended_record(record: &ContentRecord) -> bool {
         ContentRecord::Token(token) => token.permissions.single_role().is_none(),
         ContentRecord::Access(record) => match &**record {
             AccessRecord::Policy(stored) => stored.allows_slashes.is_some(),
-            AccessRecord::Identity(stored) => stored.identity.roles.is_some(),
+            AccessRecord::Identity(stored) => is_extended_identity(&stored.identity),
             AccessRecord::AuthSetting(stored) => is_extended_token_role(&stored.setting),
             _ => false,
         },
@@ -39,4 +42,8 @@ fn has_full_path(rules: &[Rule]) -> bool {
 
 fn is_extended_token_role(setting: &AuthSetting) -> bool {
     matches!(setting, AuthSetting::TokenRole(role) if !role.token.roles.is_empty() || role.entity_aliases.is_some())
+}
+
+fn is_extended_identity(identity: &Identity) -> bool {
+    identity.roles.is_some() || identity.factors.is_some()
 }

@@ -169,7 +169,9 @@ impl Team<'_> {
 
         self.add_login("userpass", "mfa", json!({"token_policies": "wide"}), false).await;
         let entity = self.add_identity("entity", json!({"name": "mfa"}), &[("userpass", "mfa")]).await;
-        let method = self.source.post("identity/mfa/method/totp", json!({"issuer": "test"})).await;
+        // Unlike TOTP, this method can't be copied. No login gets far enough to contact it.
+        let duo = json!({"secret_key": "a", "integration_key": "b", "api_hostname": "127.0.0.1:1"});
+        let method = self.source.post("identity/mfa/method/duo", duo).await;
         let rule = json!({"mfa_method_ids": [method["data"]["method_id"]], "identity_entity_ids": [entity]});
         self.source.post("identity/mfa/login-enforcement/rule", rule).await;
     }

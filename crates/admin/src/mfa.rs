@@ -1,0 +1,118 @@
+//! Requires second factors, and enrolls and resets people by the names with which they log in.
+
+use hyperion_vault_api::client::{MfaEnrollment, PathVerb};
+use serde_json::Value;
+
+use crate::error::{invalid, not_found};
+use crate::listing::text;
+use crate::request::unreadable;
+use crate::{Admin, AdminError, Body, Fields, Result};
+
+const METHODS: &str = "identity/mfa/method/totp";
+const ENFORCEMENTS: &str = "identity/mfa/login-enforcement";
+
+/// Where `method` is `None`, there must be only one to choose from.
+impl Admin {
+    /// Returns the enforcements by name.
+    pub async fn mfa_enforcements(&self) -> Result<Fields> {
+        Ok(self.list(ENFORCEMENTS, &[]).await?.key_info)
+    }
+
+    /// Creates an enforcement, and an MFA method with self-enrollment if there is none.
+    pub async fn require_mfa(
+        &self,
+        name: &str,
+        (auth_paths, groups): (&[String], &[String]),
+        method: Option<&str>,
+    ) -> Result<()> {
+        let path = format!("{ENFORCEMENTS}/{name}");
+        if self.get::<Fields>(&path).await?.is_some() {
+            return Err(AdminError::Exists { item: format!("MFA enforcement {name}") });
+        }
+        let (mut accessors, mut group_ids) = (Vec::new(), Vec::new());
+        for path in auth_paths {
+            accessors.push(self.auth_method(path).await?.accessor);
+        }
+        for name in groups {
+            let group = self.get::<Fields>(&format!("identity/group/name/{name}")).await?;
+            group_ids.push(
+                text(&group.ok_or_else(|| not_found(format!("identity group {name}")))?, "id").to_owned(),
+            );
+        }
+        if method.is_none() && self.list(METHODS, &[]).await?.keys.is_empty() {
+            let body = Body::default().with("method_name", "totp").with("issuer", "hyperion-vault");
+            self.put(METHODS, &body.with("enable_self_enrollment", true)).await?;
+        }
+        let body = Body::default().with("mfa_method_ids", self.mfa_method(method).await?);
+        self.put(&path, &body.with("auth_method_accessors", accessors).with("identity_group_ids", group_ids))
+            .await
+    }
+
+    pub async fn remove_mfa_enforcement(&self, name: &str) -> Result<()> {
+        let path = format!("{ENFORCEMENTS}/{name}");
+        self.get::<Fields>(&path).await?.ok_or_else(|| not_found(format!("MFA enforcement {name}")))?;
+        self.delete(&path).await.map(drop)
+    }
+
+    pub async fn enroll(
+        &self,
+        (auth_path, name): (&str, &str),
+        method: Option<&str>,
+    ) -> Result<MfaEnrollment> {
+        let body = Body::default().with("method_id", self.mfa_method(method).await?);
+        let body =
+            body.with_optional("entity_id", self.ensure_entities(auth_path, &[name.to_owned()]).await?.pop());
+        let enrollment = self.post(&format!("{METHODS}/admin-generate"), &body).await?;
+        enrollment.ok_or_else(|| AdminError::Exists { item: format!("a second factor of {name}") })
+    }
+
+    /// Removes all of a person's second factors.
+    pub async fn reset_factors(&self, (auth_path, name): (&str, &str)) -> Result<()> {
+        let entity = self.entity_of(&self.auth_method(auth_path).await?, name).await?.unwrap_or_default();
+        let methods = enrolled_methods(&entity);
+        if methods.is_empty() {
+            return Err(not_found(format!("a second factor of {name}")));
+        }
+        for method in methods {
+            let body = Body::default().with("entity_id", text(&entity, "id")).with("method_id", method);
+            self.put(&format!("{METHODS}/admin-destroy"), &body).await?;
+        }
+        Ok(())
+    }
+
+    /// Exchanges a current code or a recovery code for a new key.
+    pub async fn replace_own_factor(&self, method: Option<&str>, code: &str) -> Result<MfaEnrollment> {
+        let own: Fields = self.get("identity/mfa/self").await?.unwrap_or_default();
+        let method = method.map_or_else(
+            || only(enrolled_methods(&own), "your second factor"),
+            |method| Ok(method.to_owned()),
+        )?;
+        let (path, body) = (
+            "identity/mfa/self/replace",
+            Body::default().with("method_id", method).with_secret("passcode", code),
+        );
+        self.post(path, &body).await?.ok_or_else(|| unreadable(PathVerb::Write, path))
+    }
+
+    async fn mfa_method(&self, method: Option<&str>) -> Result<String> {
+        match method {
+            Some(method) => Ok(method.to_owned()),
+            None => only(self.list(METHODS, &[]).await?.keys, "an MFA method"),
+        }
+    }
+}
+
+fn enrolled_methods(entity: &Fields) -> Vec<String> {
+    let factors = entity.get("mfa_factors").and_then(Value::as_array).into_iter().flatten();
+    factors.filter_map(|factor| Some(factor.get("method_id")?.as_str()?.to_owned())).collect()
+}
+
+fn only(mut methods: Vec<String>, item: &str) -> Result<String> {
+    if methods.len() > 1 {
+        return Err(invalid(format!(
+            "choose one of these MFA methods with --mfa-method: {}",
+            methods.join(", ")
+        )));
+    }
+    methods.pop().ok_or_else(|| not_found(item))
+}

@@ -1,0 +1,15 @@
+"""The deliberate differences that docs/mfa-api.md lists."""
+
+from .rule import Case, rule_list
+
+RULES, _rule = rule_list()
+
+
+@_rule("Recovery codes")
+def recovery_codes(case: Case) -> bool:
+    return case.at("identity/mfa/.+generate") and case.name == "data.recovery_codes"
+
+
+@_rule("Method in use")
+def method_in_use(case: Case) -> bool:
+    return case.statuses(500, 400) and case.vault_says("still uses this MFA method")
