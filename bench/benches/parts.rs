@@ -15,7 +15,7 @@ use hyperion_vault_core::secret::{SecretId, VersionNumber};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::{AssociatedData, DataKey, open, seal};
-use hyperion_vault_server::adapters::clock::SystemClock;
+use hyperion_vault_platform::SystemClock;
 use redb::{Database, ReadableDatabase, TableDefinition};
 
 /// Has the length of a generated password.

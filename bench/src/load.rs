@@ -16,7 +16,7 @@ pub(crate) struct Load {
     /// Empty if the request has no body.
     pub(crate) body: String,
     pub(crate) numbers: Numbers,
-    /// Headers in the form `Name: value`.
+    /// Headers in the form `Name: value`. Requests take turns among the values of a repeated name.
     pub(crate) headers: Vec<String>,
 }
 

@@ -4,9 +4,11 @@
 //! background load affects them all. See `docs/performance.md` for the method and results.
 
 mod aim;
+mod authority;
 mod bare_route;
 mod chart;
 mod clients;
+mod deployment;
 mod disk;
 mod failover;
 mod load;
@@ -26,11 +28,13 @@ use anyhow::Context;
 use clap::{Parser, Subcommand, ValueEnum};
 
 use part::headline::Headline;
-use part::{builds, greedy, growth, leases, one_node, remote_kms, three_nodes, transit, watch};
+use part::{
+    builds, certificates, connections, greedy, growth, leases, one_node, remote_kms, three_nodes, transit,
+    watch,
+};
 use peers::Product;
 use report::Report;
 use rounds::Schedule;
-use servers::UPDATED_SECRETS;
 
 #[derive(Parser)]
 struct Arguments {
@@ -51,9 +55,9 @@ struct RunArguments {
     /// Path of the hyperion-vault binary
     #[arg(long)]
     vault: PathBuf,
-    /// The `--release` build. If given, the part `headline` measures it, and `builds` compares it with `--vault`
+    /// The `dist` build, which the part `builds` compares with `--vault`
     #[arg(long)]
-    release: Option<PathBuf>,
+    dist: Option<PathBuf>,
     /// A build without the change log, whose writes the part `watch` compares with `--vault`
     #[arg(long)]
     baseline: Option<PathBuf>,
@@ -69,21 +73,21 @@ struct RunArguments {
     /// Working directory on the disk to measure
     #[arg(long)]
     folder: PathBuf,
-    /// Parts to run (default: all)
-    #[arg(long, value_enum, value_delimiter = ',')]
+    /// Parts to run
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "headline,certificates")]
     only: Vec<Part>,
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// Duration of each measurement
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 4)]
     seconds: u32,
-    /// Maximum number of secrets in the `growth` and `headline` parts
+    /// Maximum number of secrets in the `growth` part
     #[arg(long, default_value_t = 1_000_000)]
     secrets: u32,
     /// Number of watchers in the `watch` part
     #[arg(long, default_value_t = 1_000)]
     watchers: u32,
-    /// Number of clients that log in at once in the `headline` part
+    /// Number of clients that log in at once in the `connections` part
     #[arg(long, default_value_t = 1_000)]
     clients: u32,
     /// Number of leases in the `leases` part
@@ -94,6 +98,8 @@ struct RunArguments {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
     Headline,
+    Certificates,
+    Connections,
     Builds,
     OneNode,
     ThreeNodes,
@@ -117,21 +123,26 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     std::fs::create_dir_all(&arguments.folder)?;
     let environment = servers::Environment::new(arguments.vault.clone(), arguments.folder.clone())?;
     let schedule = Schedule { rounds: arguments.rounds, seconds: arguments.seconds };
-    let is_wanted = |part| arguments.only.is_empty() || arguments.only.contains(&part);
+    let is_wanted = |part| arguments.only.contains(&part);
     let mut report = Report::default();
+    let openbao = arguments.openbao.as_deref().map(Product::OpenBao);
+    let peers: Vec<_> =
+        openbao.into_iter().chain(arguments.hashicorp_vault.as_deref().map(Product::HashiCorp)).collect();
     if is_wanted(Part::Headline) {
-        let openbao = arguments.openbao.as_deref().map(Product::OpenBao);
-        let peers = openbao.into_iter().chain(arguments.hashicorp_vault.as_deref().map(Product::HashiCorp));
-        let (secrets, clients) = (arguments.secrets.clamp(1, UPDATED_SECRETS), arguments.clients);
-        let vault = arguments.release.as_ref().unwrap_or(&arguments.vault);
-        let environment = servers::Environment::new(vault.clone(), arguments.folder.clone())?;
-        let headline =
-            Headline { environment: &environment, peers: peers.collect(), schedule, secrets, clients };
+        let headline = Headline { environment: &environment, peers: &peers, schedule };
         report.add(headline.run(&arguments.json.with_extension("svg")).await.context("headline")?)?;
     }
+    if is_wanted(Part::Certificates) {
+        report.add(certificates::run(&environment, schedule).await.context("certificates")?)?;
+    }
+    if is_wanted(Part::Connections) {
+        let part = connections::run(&environment, &peers, arguments.clients, schedule).await;
+        report.add(part.context("connections")?)?;
+    }
     if is_wanted(Part::Builds) {
-        let release = arguments.release.as_deref().context("the part `builds` needs --release")?;
-        report.add(builds::run(&environment, release, schedule).await.context("builds")?)?;
+        let dist = arguments.dist.clone().context("the part `builds` needs --dist")?;
+        let dist = servers::Environment::new(dist, arguments.folder.clone())?;
+        report.add(builds::run(&dist, &arguments.vault, schedule).await.context("builds")?)?;
     }
     if is_wanted(Part::OneNode) {
         report.add(one_node::run(&environment, schedule).await.context("one node")?)?;

@@ -1,6 +1,8 @@
 //! The parts of the benchmark. Each starts and stops its own servers.
 
 pub(crate) mod builds;
+pub(crate) mod certificates;
+pub(crate) mod connections;
 pub(crate) mod greedy;
 pub(crate) mod growth;
 pub(crate) mod headline;

@@ -177,14 +177,14 @@ impl From<LoadStats> for Metrics {
 impl Metrics {
     /// `times_us` must be sorted.
     #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^53")]
-    fn of(times_us: &[f64], seconds: f64) -> Metrics {
+    pub(crate) fn of(times_us: &[f64], seconds: f64) -> Metrics {
         let at =
             |permille: usize| times_us.get(times_us.len() * permille / 1_000).copied().unwrap_or(f64::NAN);
         let per_second = times_us.len() as f64 / seconds;
         Metrics { per_second, p50_us: at(500), p99_us: at(990), p999_us: at(999), ..Metrics::default() }
     }
 
-    fn with_usage(self, before: Usage, after: Usage, requests: f64) -> Metrics {
+    pub(crate) fn with_usage(self, before: Usage, after: Usage, requests: f64) -> Metrics {
         let (cpu_us, written) = (after.cpu_us - before.cpu_us, after.written - before.written);
         Metrics { cpu_us: cpu_us / requests, written_bytes: written / requests, ..self }
     }

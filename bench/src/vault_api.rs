@@ -98,8 +98,12 @@ impl VaultApi {
             path: format!("/v1/{path}"),
             body: body.map(Value::to_string).unwrap_or_default(),
             numbers: Numbers::Cycle(1),
-            headers: vec![format!("X-Vault-Token: {}", self.token)],
+            headers: vec![self.token_header()],
         }
+    }
+
+    pub(crate) fn token_header(&self) -> String {
+        format!("X-Vault-Token: {}", self.token)
     }
 
     async fn send(&self, method: Method, path: &str, body: String) -> anyhow::Result<String> {

@@ -3,12 +3,13 @@
 -- Arguments: method, path, body, "cycle" or "count", cycle length, then headers as "Name: value". `#` in the path, body
 -- and headers is replaced by the number. "cycle" repeats the numbers below the length in scattered order, using requests
 -- built before timing starts. "count" never repeats a number. `<megabyte>` in the body becomes 1,000,000 letters.
+-- Requests take turns among the values of a repeated header.
 
 local method, path, body, length, headers
 local prepared, sent = nil, 0
 
 local megabyte = { ["<megabyte>"] = string.rep("x", 1000000) }
-local numbered_headers = {}
+local header_values = {}
 
 local pause_ms = tonumber(os.getenv("PAUSE_MS") or 0)
 if pause_ms > 0 then
@@ -16,7 +17,7 @@ if pause_ms > 0 then
 end
 
 local function numbered(number)
-  for name, value in pairs(numbered_headers) do headers[name] = value:gsub("#", number) end
+  for name, values in pairs(header_values) do headers[name] = values[number % #values + 1]:gsub("#", number) end
   local text = body and body:gsub("#", number)
   if text and text:find("<megabyte>", 1, true) then text = text:gsub("<megabyte>", megabyte) end
   return wrk.format(method, (path:gsub("#", number)), headers, text)
@@ -27,8 +28,8 @@ function init(args)
   length, headers = tonumber(args[5]), { ["Content-Type"] = "application/json" }
   for at = 6, #args do
     local name, value = args[at]:match("^([^:]+): (.*)$")
-    headers[name] = value
-    if value:find("#") then numbered_headers[name] = value end
+    header_values[name] = header_values[name] or {}
+    table.insert(header_values[name], value)
   end
   -- Keep wrk's default headers, including Host.
   for name, value in pairs(wrk.headers) do headers[name] = headers[name] or value end

@@ -1,67 +1,45 @@
-//! Compares the vault with OpenBao and HashiCorp Vault as they are deployed: TLS, a token from a login with several
-//! policies, maps of 1 KiB and an audit file. All servers get the same KV v2 requests, at their leader. Finally, the
-//! vault's leader is killed several times.
+//! Compares the vault with OpenBao and HashiCorp Vault. All servers get the same requests, at their leader. Finally,
+//! the vault's leader is killed several times.
 
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use futures::{StreamExt, TryStreamExt, stream};
-use serde_json::{Map, Value, json};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::aim::{Verdict, p99_us, per_second};
+use crate::aim::{Verdict, per_second};
+use crate::authority;
 use crate::chart::{Bar, Chart, Group};
-use crate::clients::{Clients, Script};
+use crate::deployment::{Deployment, FOLDER, ROLES, Subject, credentials, secret};
 use crate::failover::Writer;
 use crate::load::{Load, Numbers};
-use crate::peers::{Peer, Product};
+use crate::peers::Product;
 use crate::process::{IDLE, MIB, peak_resident_bytes, resident_bytes};
 use crate::report::{Measurement, Part};
 use crate::rounds::{Case, Row, Schedule, measure, median, warm_up};
-use crate::servers::{Environment, Tls, Vault};
-use crate::vault_api::{VaultApi, text};
+use crate::servers::{Environment, Tls};
 
-const VAULT: &str = "hyperion-vault";
-const CONNECTIONS: u32 = 64;
-const FOLDER: &str = "secret/data/shop/production/";
-/// The login grants one policy for each. Only `shop` matches the measured requests.
-const TEAMS: [&str; 4] = ["billing", "platform", "search", "shop"];
-const TLS_P99_GROWTH_MAX: f64 = 2.0;
+const LISTED_SECRETS: u32 = 100;
 const FAILOVER_SECS_MAX: f64 = 0.4;
 const FAILOVER_ROUNDS: usize = 7;
 
-/// A workload, the title of its bars, and the goal as a multiple of the fastest peer.
-const GOALS: [(&str, &str, f64); 4] = [
-    ("read", "Reads per second", 10.0),
-    ("update", "Updates per second, one node", 8.0),
-    ("update, 3 nodes", "Updates per second, three nodes", 6.0),
-    ("login", "Clients per second that connect, log in and read 10 secrets", 4.0),
+/// A workload, the title of its bars, and the goal as a multiple of the faster peer.
+const GOALS: [(&str, &str, f64); 7] = [
+    ("read", "KV read", 15.0),
+    ("update", "KV update", 10.0),
+    ("list", "List a folder of 100", 10.0),
+    ("encrypt", "Transit encrypt", 12.0),
+    ("login", "AppRole login", 10.0),
+    ("sign", "Sign and store a P-256 certificate", 8.0),
+    ("update, 3 nodes", "KV update, three nodes", 6.0),
 ];
 
 pub(crate) struct Headline<'a> {
     pub(crate) environment: &'a Environment,
-    pub(crate) peers: Vec<Product<'a>>,
+    pub(crate) peers: &'a [Product<'a>],
     pub(crate) schedule: Schedule,
-    /// Number of secrets over which requests are spread.
-    pub(crate) secrets: u32,
-    /// Number of clients that log in at once.
-    pub(crate) clients: u32,
-}
-
-/// A server that is ready for the workloads.
-struct Subject {
-    name: &'static str,
-    /// Has the token from a login.
-    app: VaultApi,
-    credentials: Value,
-    pids: Vec<u32>,
-}
-
-/// Keeps the servers running. The vault is the first subject.
-struct Servers {
-    subjects: Vec<Subject>,
-    vault: Vault,
-    _peers: Vec<Peer>,
 }
 
 impl Headline<'_> {
@@ -70,8 +48,8 @@ impl Headline<'_> {
         ensure!(!self.peers.is_empty(), "pass --openbao, --hashicorp-vault or both");
         let home = self.environment.home()?;
         let tls = Tls::generate(home.path()).await?;
-        let (mut rows, mut facts, memory) = self.one_node(&tls).await?;
-        let mut servers = self.start(3, &tls).await?;
+        let (mut rows, mut facts) = self.one_node(&tls).await?;
+        let mut servers = Deployment::start(self.environment, self.peers, 3, Some(&tls)).await?;
         let (updates, elections) = self.three_nodes(&servers).await?;
         rows.extend(updates);
         facts.push(elections);
@@ -80,77 +58,50 @@ impl Headline<'_> {
 
         let (mut aims, mut groups) = (Vec::new(), Vec::new());
         for (work, title, goal) in GOALS {
-            let bars = servers.subjects.iter().map(|subject| bar(&rows, subject.name, work));
+            let bars = servers.subjects.iter().map(|subject| bar(&rows, subject, work));
             let bars = bars.collect::<anyhow::Result<Vec<_>>>()?;
             let (own, peers) = bars.split_first().context("no server was measured")?;
             let ratio = own.value / peers.iter().map(|bar| bar.value).fold(0.0, f64::max);
-            aims.push(Verdict::at_least(&format!("{work} / the fastest peer"), ratio, goal));
+            aims.push(Verdict::at_least(&format!("{work} / the faster peer"), ratio, goal));
             groups.push(Group { title, bars });
         }
-        let growth = |work| {
-            anyhow::Ok(
-                row(&rows, VAULT, work)?.median(p99_us) / row(&rows, "plain HTTP", work)?.median(p99_us),
-            )
-        };
-        let what = |case: &str| format!("read p99 with TLS / plain HTTP, {case}");
-        aims.push(Verdict::at_most(
-            &what("established connections"),
-            growth("read, connected")?,
-            TLS_P99_GROWTH_MAX,
-        ));
-        for (work, case) in [("read", "wrk with its handshakes"), ("connect and read", "new connections")] {
-            facts.push(Measurement { what: what(case), value: growth(work)?, unit: "times" });
-        }
         aims.push(failover);
-        groups.push(memory);
-        let title = "KV v2 with TLS, a login token, 1 KiB maps and an audit file. Bars are medians, lines are ranges.";
+        let title = "Requests per second with TLS, login tokens and an audit file. Bars are medians, lines are ranges.";
         std::fs::write(chart, Chart { title, groups }.to_string()).context("cannot write the chart")?;
         Ok(Part::new("headline", rows, aims).with(facts))
     }
 
-    /// Returns the rows, the memory figures and their bars.
-    async fn one_node(&self, tls: &Tls) -> anyhow::Result<(Vec<Row>, Vec<Measurement>, Group)> {
-        let servers = self.start(1, tls).await?;
-        let (_plain_vault, plain) = self.start_vault("plain HTTP", 1, Vec::new()).await?;
-        sleep(IDLE).await;
-        let mut facts = Vec::new();
-        let mut note = |subject: &Subject, what: &str, bytes: fn(u32) -> anyhow::Result<f64>| {
-            let value = subject.pids.iter().copied().map(bytes).sum::<anyhow::Result<f64>>()? / MIB;
-            facts.push(Measurement { what: format!("{}: {what}", subject.name), value, unit: "MiB" });
-            anyhow::Ok(Bar { label: subject.name, value, range: (value, value) })
-        };
-        let mut cases = Vec::new();
+    /// Returns the rows and the memory figures.
+    async fn one_node(&self, tls: &Tls) -> anyhow::Result<(Vec<Row>, Vec<Measurement>)> {
+        let servers = Deployment::start(self.environment, self.peers, 1, Some(tls)).await?;
+        let (signing_request, mut cases) = (authority::signing_request(tls).await?, Vec::new());
         for subject in &servers.subjects {
-            note(subject, "resident memory when idle", resident_bytes)?;
-            let login = Script::LogIn(subject.credentials.clone());
-            cases.extend([self.read(subject), self.update(subject, "update")]);
-            cases.push(self.clients(subject, "login", self.clients, login));
+            cases.extend(prepare_cases(subject, &signing_request).await?.into_iter().enumerate());
         }
-        cases.push(self.read(&plain));
-        for subject in servers.subjects.iter().take(1).chain([&plain]) {
-            cases.push(self.clients(subject, "read, connected", CONNECTIONS, Script::Read));
-            cases.push(self.clients(subject, "connect and read", CONNECTIONS, Script::Connect));
-        }
+        // The servers take turns at each workload, so that the rates of a ratio are measured seconds apart.
+        cases.sort_by_key(|(workload, _)| *workload);
+        let cases: Vec<Case> = cases.into_iter().map(|(_, case)| case).collect();
+        sleep(IDLE).await;
+        let mut facts = memory(&servers, "resident memory when idle", resident_bytes)?;
         let rows = self.measure(&cases).await?;
-        let peak = |subject| note(subject, "peak resident memory", peak_resident_bytes);
-        let bars = servers.subjects.iter().map(peak).collect::<anyhow::Result<_>>()?;
-        Ok((rows, facts, Group { title: "Peak memory of one node in MiB (less is better)", bars }))
+        facts.extend(memory(&servers, "peak resident memory", peak_resident_bytes)?);
+        Ok((rows, facts))
     }
 
     /// Returns the rows, and the number of the vault's elections under that load.
-    async fn three_nodes(&self, servers: &Servers) -> anyhow::Result<(Vec<Row>, Measurement)> {
-        let updates = servers.subjects.iter().map(|subject| self.update(subject, "update, 3 nodes"));
+    async fn three_nodes(&self, servers: &Deployment) -> anyhow::Result<(Vec<Row>, Measurement)> {
+        let updates = servers.subjects.iter().map(|subject| update(subject, "update, 3 nodes"));
         let client = servers.vault.client()?;
         let before = client.cluster().await?.term;
         let rows = self.measure(&updates.collect::<Vec<_>>()).await?;
         let value = u32::try_from(client.cluster().await?.term.saturating_sub(before))?.into();
-        let what = case_name(VAULT, "elections during the updates, 3 nodes");
+        let what = servers.own()?.label("elections during the updates, 3 nodes");
         Ok((rows, Measurement { what, value, unit: "terms" }))
     }
 
     /// Returns the verdict on the vault's median failover time, and the range of the times.
-    async fn failover(&self, servers: &mut Servers) -> anyhow::Result<(Verdict, [Measurement; 2])> {
-        let (app, body) = (&servers.subjects.first().context("no server was started")?.app, &secret());
+    async fn failover(&self, servers: &mut Deployment) -> anyhow::Result<(Verdict, [Measurement; 2])> {
+        let (app, body) = (servers.own()?.app.clone(), &secret());
         let (vault, mut times) = (&mut servers.vault, Vec::new());
         for _ in 0..FAILOVER_ROUNDS {
             let leader = vault.leader_index().await?;
@@ -161,7 +112,7 @@ impl Headline<'_> {
         let fastest = times.iter().copied().fold(f64::INFINITY, f64::min);
         let slowest = times.iter().copied().fold(0.0, f64::max);
         let range = [("fastest failover", fastest), ("slowest failover", slowest)]
-            .map(|(what, value)| Measurement { what: case_name(VAULT, what), value, unit: "s" });
+            .map(|(what, value)| Measurement { what: what.to_owned(), value, unit: "s" });
         let what = "seconds until writes resume after a leader kill, median";
         Ok((Verdict::at_most(what, median(times), FAILOVER_SECS_MAX), range))
     }
@@ -170,96 +121,42 @@ impl Headline<'_> {
         warm_up(cases, &self.environment.script).await?;
         measure(cases, &self.environment.script, self.schedule).await
     }
-
-    async fn start(&self, nodes: usize, tls: &Tls) -> anyhow::Result<Servers> {
-        let (vault, subject) = self.start_vault(VAULT, nodes, tls.settings()).await?;
-        let (mut subjects, mut peers) = (vec![subject], Vec::new());
-        for product in &self.peers {
-            let peer =
-                Peer::start(self.environment, *product, nodes, Some(tls)).await.context(product.name())?;
-            subjects.push(self.prepare(product.name(), &peer.api, peer.pids()?).await?);
-            peers.push(peer);
-        }
-        Ok(Servers { subjects, vault, _peers: peers })
-    }
-
-    async fn start_vault(
-        &self,
-        name: &'static str,
-        nodes: usize,
-        mut settings: Vec<(&'static str, String)>,
-    ) -> anyhow::Result<(Vault, Subject)> {
-        settings.push(("VAULT_ALLOWED_IPS", "127.0.0.0/8".to_owned()));
-        let vault = Vault::start(self.environment, nodes, &settings).await?;
-        let subject = self.prepare(name, &vault.api().await?, vault.pids()?).await?;
-        Ok((vault, subject))
-    }
-
-    /// Creates the policies and the role, logs in, and writes the secrets.
-    async fn prepare(&self, name: &'static str, admin: &VaultApi, pids: Vec<u32>) -> anyhow::Result<Subject> {
-        for team in TEAMS {
-            let paths = ["data/@/*", "metadata/@/*", "data/shared/+/@", "data/@/production/root"];
-            let [own, metadata, shared, denied] =
-                paths.map(|path| format!("secret/{}", path.replace('@', team)));
-            let rules: [(&str, &[&str]); 4] = [
-                (&own, &["create", "read", "update"]),
-                (&metadata, &["read", "list"]),
-                (&shared, &["read"]),
-                (&denied, &["deny"]),
-            ];
-            admin.write_policy(team, &rules).await?;
-        }
-        let role = "auth/approle/role/shop";
-        admin.post("sys/auth/approle", &json!({"type": "approle"})).await?;
-        admin.post(role, &json!({"token_policies": TEAMS, "token_ttl": "12h"})).await?;
-        let credentials = json!({
-            "role_id": text(&admin.get(&format!("{role}/role-id")).await?, "/data/role_id")?,
-            "secret_id": text(&admin.post(&format!("{role}/secret-id"), &json!({})).await?, "/data/secret_id")?,
-        });
-        let (app, secret) = (admin.with_token(String::new()).log_in(&credentials).await?, secret());
-        let write = async |number| app.post(&format!("{FOLDER}{number}"), &secret).await.map(drop);
-        stream::iter(0..self.secrets).map(write).buffer_unordered(16).try_collect::<()>().await?;
-        Ok(Subject { name, app, credentials, pids })
-    }
-
-    fn read(&self, subject: &Subject) -> Case {
-        self.requests(subject, "read", None)
-    }
-
-    fn update(&self, subject: &Subject, work: &str) -> Case {
-        self.requests(subject, work, Some(&secret()))
-    }
-
-    fn requests(&self, subject: &Subject, work: &str, body: Option<&Value>) -> Case {
-        let load = subject.app.load(&format!("{FOLDER}#"), body, CONNECTIONS);
-        let case =
-            Case::new(work, Load { numbers: Numbers::Cycle(self.secrets), ..load }, subject.pids.clone());
-        Case { name: case_name(subject.name, work), ..case }
-    }
-
-    fn clients(&self, subject: &Subject, work: &str, count: u32, script: Script) -> Case {
-        let clients =
-            Clients { api: subject.app.clone(), count, folder: FOLDER, secrets: self.secrets, script };
-        Case::clients(case_name(subject.name, work), clients, subject.pids.clone())
-    }
 }
 
-/// Returns a write request for a map of 16 keys, whose JSON has 1,025 bytes.
-fn secret() -> Value {
-    let entry = |number: u8| (format!("SETTING_{number:02}"), json!(format!("value-{number:02}").repeat(6)));
-    json!({"data": (0..16).map(entry).collect::<Map<_, _>>()})
+async fn prepare_cases(subject: &Subject, signing_request: &Value) -> anyhow::Result<[Case; 6]> {
+    subject.fill("secret/data/shop/staging/", LISTED_SECRETS).await?;
+    subject.admin.post("sys/mounts/transit", &json!({"type": "transit"})).await?;
+    subject.admin.post("transit/keys/shop", &json!({})).await?;
+    authority::create(&subject.admin).await?;
+    let plaintext = json!({"plaintext": STANDARD.encode([7; 1_024])});
+    let login = subject.load("auth/approle/login", Some(&credentials('#')));
+    Ok([
+        subject.case("read", subject.load(&format!("{FOLDER}#"), None)),
+        update(subject, "update"),
+        subject.case("list", subject.load("secret/metadata/shop/staging/?list=true", None)),
+        subject.case("encrypt", subject.load("transit/encrypt/shop", Some(&plaintext))),
+        subject.case("login", Load { headers: Vec::new(), numbers: Numbers::Cycle(ROLES), ..login }),
+        subject.case("sign", subject.load(authority::SIGN, Some(signing_request))),
+    ])
 }
 
-fn case_name(server: &str, work: &str) -> String {
-    format!("{server}: {work}")
+fn update(subject: &Subject, work: &str) -> Case {
+    subject.case(work, subject.load(&format!("{FOLDER}#"), Some(&secret())))
 }
 
-fn row<'a>(rows: &'a [Row], server: &str, work: &str) -> anyhow::Result<&'a Row> {
-    let name = case_name(server, work);
-    rows.iter().find(|row| row.name == name).with_context(|| format!("{name} was not measured"))
+fn memory(
+    servers: &Deployment,
+    what: &str,
+    bytes: fn(u32) -> anyhow::Result<f64>,
+) -> anyhow::Result<Vec<Measurement>> {
+    let measure = |subject: &Subject| {
+        let value = subject.pids.iter().copied().map(bytes).sum::<anyhow::Result<f64>>()? / MIB;
+        Ok(Measurement { what: subject.label(what), value, unit: "MiB" })
+    };
+    servers.subjects.iter().map(measure).collect()
 }
 
-fn bar(rows: &[Row], label: &'static str, work: &str) -> anyhow::Result<Bar> {
-    let row = row(rows, label, work)?;
-    Ok(Bar { label, value: row.median(per_second), range: row.spread() })
+fn bar(rows: &[Row], subject: &Subject, work: &str) -> anyhow::Result<Bar> {
+    let row = subject.row(rows, work)?;
+    Ok(Bar { label: subject.name, value: row.median(per_second), range: row.spread() })
 }
