@@ -1,7 +1,7 @@
 //! A typed client with failover, retries and read-your-writes consistency.
 //!
 //! A request that was definitely not applied (connection refused, or 503) is retried on the next node, honouring
-//! `Retry-After`. If the outcome is unknown (broken connection, timeout or `X-Vault-Unconfirmed`), only idempotent
+//! `Retry-After`. If the outcome is unknown (broken connection, timeout, gateway error or `X-Vault-Unconfirmed`), only idempotent
 //! requests are retried. The client sends the highest `X-Vault-Index` it has seen, so that every node reflects its
 //! earlier writes. If no node has reached that index, for example because the cluster was rebuilt, it falls back to a
 //! linearizable read and resets the index.
@@ -15,14 +15,17 @@ mod config;
 mod consistency;
 mod endpoints;
 mod error;
+mod gateway;
 mod history;
 mod idempotency;
 mod locate;
 mod login;
+mod mfa;
 mod migration;
 mod path;
 mod permissions;
 mod refusal;
+mod response;
 mod retry;
 mod row_keys;
 mod session;
@@ -39,7 +42,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH, RETRY_AFTER};
 use reqwest::{Body, Method, Response, StatusCode};
-use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use zeroize::Zeroizing;
 
@@ -47,19 +49,19 @@ pub use config::{ClientConfig, ConfigError};
 pub use error::{ClientError, Unreached};
 pub use locate::Located;
 pub use login::{Credentials, GivenToken, SignOn, TokenLife};
+pub use mfa::{LoginStep, MfaChallenge, MfaEnrollment, MfaMethod};
 pub use refusal::NO_REASON;
-pub use session::Login;
+pub use session::{Login, LoginSource};
 pub use stream::{Download, RestoreOptions, Upload};
 pub use vault_path::PathVerb;
 pub use watch::Watch;
 
 use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
-use crate::json;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
-use crate::wiped::Wiped;
-use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite, is_gateway_failure};
+use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite};
 use path::Path;
 use refusal::refusal;
+use response::{next_chunk, read, read_json, read_list};
 use retry::{RetryPolicy, RetryState, TimeoutClass};
 use session::Session;
 
@@ -148,6 +150,11 @@ impl ApiRequest {
     /// A write whose endpoint honours idempotency keys.
     fn keyed(method: Method, path: Path) -> ApiRequest {
         ApiRequest { takes_key: true, ..ApiRequest::once(method, path) }
+    }
+
+    /// Allows retries of a write that is harmless to repeat.
+    fn repeatable_if(self, is_idempotent: bool) -> ApiRequest {
+        ApiRequest { is_idempotent, ..self }
     }
 
     fn allow_long(self) -> ApiRequest {
@@ -250,14 +257,13 @@ impl Client {
     /// Logs in on the first request, and again before each token expires.
     #[must_use]
     pub fn logging_in(self, login: Login) -> Client {
-        Client { session: Some(Arc::new(Session::new(login, None))), ..self }
+        Client { session: Some(Arc::new(Session::new(Box::new(login), None))), ..self }
     }
 
     /// Uses the configured token until it is rejected, then logs in automatically.
     #[must_use]
     pub fn logging_in_once_refused(self, login: Login) -> Client {
-        let session = Session::new(login, self.authorization.clone());
-        Client { session: Some(Arc::new(session)), ..self }
+        self.logging_in_with(Box::new(login))
     }
 
     /// Addresses the KV mount at `path` instead of the built-in one, in calls about secrets. A restore then replaces
@@ -494,8 +500,8 @@ impl Client {
             Ok(response) if sends_index && consistency::is_behind(&response, index, if_match.is_some()) => {
                 AttemptOutcome::Behind(Box::new(refusal(response).await))
             }
-            Ok(response) if call.keyed.is_some() && is_gateway_failure(response.status()) => {
-                AttemptOutcome::Unconfirmed(refusal(response).await.to_string())
+            Ok(response) if gateway::has_failed(&response) => {
+                AttemptOutcome::Unconfirmed(gateway::describe(&response))
             }
             Ok(response) => {
                 self.shared.key_support.note(&response);
@@ -561,38 +567,4 @@ fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
 
 async fn check_status(response: Response) -> Result<Response, ClientError> {
     if response.status().is_success() { Ok(response) } else { Err(refusal(response).await) }
-}
-
-async fn read_json<T: DeserializeOwned>(response: Response) -> Result<T, ClientError> {
-    let bytes = read(response).await?;
-    json::parse(&bytes).map_err(|_| ClientError::Unreadable)
-}
-
-async fn read_list<T: DeserializeOwned>(response: Response) -> Result<Vec<T>, ClientError> {
-    let bytes = read(response).await?;
-    serde_json::from_slice(&bytes).map_err(|_| ClientError::Unreadable)
-}
-
-const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
-
-/// Maximum time between two chunks of a response body.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// Returns the next chunk, or `None` at the end of the body.
-async fn next_chunk(response: &mut Response) -> Result<Option<Bytes>, ClientError> {
-    let broken = |why| ClientError::BrokeOff { why };
-    let next = timeout(CHUNK_TIMEOUT, response.chunk()).await;
-    next.map_err(|_| broken("timed out waiting for data".to_owned()))?
-        .map_err(|error| broken(error::describe(&error)))
-}
-
-async fn read(mut response: Response) -> Result<Zeroizing<Vec<u8>>, ClientError> {
-    let mut buffer = Wiped::default();
-    while let Some(chunk) = next_chunk(&mut response).await? {
-        if buffer.len() + chunk.len() > RESPONSE_BYTES_MAX {
-            return Err(ClientError::Unreadable);
-        }
-        buffer.take(chunk);
-    }
-    Ok(buffer.into_bytes())
 }

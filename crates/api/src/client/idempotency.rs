@@ -3,10 +3,13 @@
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use reqwest::{Method, Response, StatusCode};
+use reqwest::{Method, Response};
 use tokio::time::Instant;
 
-use super::{Client, ClientError, Freshness, Path, RetryableRequest, TimeoutClass, X_VAULT_INDEX, header};
+use super::{
+    Client, ClientError, Freshness, Path, RetryableRequest, Round, TimeoutClass, X_VAULT_INDEX, gateway,
+    header,
+};
 
 pub(super) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 const X_VAULT_IDEMPOTENCY: &str = "x-vault-idempotency";
@@ -64,11 +67,6 @@ impl KeyedWrite {
     }
 }
 
-/// Whether a load balancer reports that it lost the node, possibly after forwarding the request.
-pub(super) fn is_gateway_failure(status: StatusCode) -> bool {
-    matches!(status, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT)
-}
-
 impl Client {
     /// Returns `None` unless support is known before the first attempt: a node that ignores the key leaves no receipt.
     pub(super) async fn keyed_write(&self) -> Option<KeyedWrite> {
@@ -82,7 +80,15 @@ impl Client {
                 timeout_class: TimeoutClass::Read,
                 body: &|| None,
             };
-            self.round(&probe, Freshness::Seen, &self.retry_policy.begin(), None).await.ok()?;
+            // Without a key, the write could not be retried after a gateway error, so wait here.
+            let mut retries = self.retry_policy.begin();
+            while let Round::Failed(failed) =
+                self.round(&probe, Freshness::Seen, &retries, None).await.ok()?
+            {
+                if !(failed.unreached.iter().any(gateway::caused) && retries.pause(None, true).await) {
+                    break;
+                }
+            }
         }
         if self.shared.key_support.get() != Some(true) {
             return None;

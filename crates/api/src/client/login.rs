@@ -5,7 +5,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{ApiRequest, Client, ClientError, Path, read_json, write};
+use super::{ApiRequest, Client, ClientError, LoginStep, MfaChallenge, Path, read_json, write};
 use crate::text::SecretText;
 
 /// Credentials for an auth method.
@@ -74,7 +74,8 @@ struct LookupResponse {
 }
 
 #[derive(Deserialize)]
-struct LoginResponse {
+pub(super) struct LoginResponse {
+    pub warnings: Option<Vec<String>>,
     auth: Auth,
 }
 
@@ -92,8 +93,9 @@ struct AuthUrl {
 struct Auth {
     client_token: SecretText,
     accessor: String,
-    policies: Vec<String>,
+    policies: Option<Vec<String>>,
     lease_duration: u64,
+    mfa_requirement: Option<MfaChallenge>,
 }
 
 impl Client {
@@ -102,14 +104,44 @@ impl Client {
     /// # Errors
     /// [`ClientError`], which never contains the credentials.
     pub async fn log_in(&self, mount: &str, credentials: &Credentials) -> Result<GivenToken, ClientError> {
+        self.begin_login(mount, credentials).await?.into_token()
+    }
+
+    /// Like [`Client::log_in`], for a caller that can supply a second factor.
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub async fn begin_login(
+        &self,
+        mount: &str,
+        credentials: &Credentials,
+    ) -> Result<LoginStep, ClientError> {
         let user = match credentials {
             Credentials::Password { username, .. } => Some(username.as_str()),
             _ => None,
         };
-        let call = ApiRequest::once(Method::POST, Path::login(mount, user)?);
+        // A second attempt could use up a secret ID or count towards a lockout. For these, it only leaves an unused token.
+        let is_reusable = matches!(
+            credentials,
+            Credentials::Jwt { .. } | Credentials::Kubernetes { .. } | Credentials::Certificate { .. }
+        );
+        let call = ApiRequest::once(Method::POST, Path::login(mount, user)?).repeatable_if(is_reusable);
         let response: LoginResponse =
             read_json(self.execute(call.with(write::login(credentials))).await?).await?;
-        Ok(response.into_token())
+        Ok(response.into_step())
+    }
+
+    /// Like [`Client::begin_login`], with a JSON body that is safe to send twice, such as a signed AWS request.
+    ///
+    /// # Errors
+    /// [`ClientError`], which never contains the credentials.
+    pub async fn log_in_with_body(
+        &self,
+        mount: &str,
+        body: zeroize::Zeroizing<Vec<u8>>,
+    ) -> Result<LoginStep, ClientError> {
+        let call = ApiRequest::once(Method::POST, Path::login(mount, None)?).repeatable_if(true);
+        Ok(read_json::<LoginResponse>(self.execute(call.with(body)).await?).await?.into_step())
     }
 
     /// `GET /v1/auth/token/lookup-self`.
@@ -126,10 +158,10 @@ impl Client {
     /// # Errors
     /// [`ClientError`]; 400 for a token that can't be renewed.
     pub async fn renew_token(&self) -> Result<GivenToken, ClientError> {
-        let call = ApiRequest::once(Method::POST, Path::new("/v1/auth/token/renew-self"));
+        let call = ApiRequest::once(Method::POST, Path::new("/v1/auth/token/renew-self")).repeatable_if(true);
         let response: LoginResponse =
             read_json(self.execute(call.with(write::plain(&json!({})))).await?).await?;
-        Ok(response.into_token())
+        response.into_step().into_token()
     }
 
     /// `POST /v1/auth/{mount}/oidc/auth_url`: returns the URL to open in the browser.
@@ -152,6 +184,18 @@ impl Client {
         sign_on: &SignOn<'_>,
         callback_query: &str,
     ) -> Result<GivenToken, ClientError> {
+        self.continue_sign_on(sign_on, callback_query).await?.into_token()
+    }
+
+    /// Like [`Client::finish_sign_on`], for a caller that can supply a second factor.
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub async fn continue_sign_on(
+        &self,
+        sign_on: &SignOn<'_>,
+        callback_query: &str,
+    ) -> Result<LoginStep, ClientError> {
         let value = |name: &str| {
             let mut pairs = callback_query.split('&');
             let value = pairs.find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default();
@@ -164,17 +208,20 @@ impl Client {
         ]);
         let response: LoginResponse =
             read_json(self.execute(ApiRequest::once(Method::GET, path)).await?).await?;
-        Ok(response.into_token())
+        Ok(response.into_step())
     }
 }
 
 impl LoginResponse {
-    fn into_token(self) -> GivenToken {
-        GivenToken {
+    pub(super) fn into_step(self) -> LoginStep {
+        if let Some(challenge) = self.auth.mfa_requirement {
+            return LoginStep::SecondFactor(challenge);
+        }
+        LoginStep::Token(GivenToken {
             token: self.auth.client_token,
             accessor: self.auth.accessor,
-            policies: self.auth.policies,
+            policies: self.auth.policies.unwrap_or_default(),
             ttl_secs: self.auth.lease_duration,
-        }
+        })
     }
 }
