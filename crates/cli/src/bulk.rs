@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hyperion_vault_api::client::ClientError;
-use hyperion_vault_app::error::KEYS_UNAVAILABLE;
+use hyperion_vault_api::text::KEYS_UNAVAILABLE;
 
 /// Half of the KMS calls that a node makes at once.
 const CONCURRENT_REQUESTS_MAX: usize = 32;

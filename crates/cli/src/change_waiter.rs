@@ -19,7 +19,7 @@ const WATCHED_POLL_DELAY: Duration = Duration::from_secs(300);
 /// The time until a watch that the server refused is tried again.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(300);
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
-/// Changes that follow each other within this time are reported once, so that an import causes one restart.
+/// Changes that follow each other within this time are reported once, which limits the reads during an import.
 const QUIET_PERIOD: Duration = Duration::from_millis(250);
 const BURST_MAX: Duration = Duration::from_secs(2);
 
@@ -68,17 +68,18 @@ impl ChangeWaiter {
     }
 
     /// Returns when a secret may have changed since the caller began its last read. Without a watch, or after a failed
-    /// read, that is at `poll_at`. Cancelling the future loses no change.
-    pub(crate) async fn changed(&mut self, poll_at: Instant) {
+    /// read, that is at `poll_at`. It is never after `latest`. Cancelling the future loses no change.
+    pub(crate) async fn changed(&mut self, poll_at: Instant, latest: Option<Instant>) {
+        let limited = |at: Instant| latest.map_or(at, |latest| at.min(latest));
         match &mut self.follower {
             Some(Follower { is_watching, selection, .. }) => {
                 let is_covered = self.is_current && !selection.needs_polling && *is_watching.borrow();
-                let poll_at = if is_covered { poll_at + WATCHED_POLL_DELAY } else { poll_at };
+                let poll_at = limited(if is_covered { poll_at + WATCHED_POLL_DELAY } else { poll_at });
                 if let Ok(Err(_)) = timeout_at(poll_at, is_watching.changed()).await {
                     sleep_until(poll_at).await;
                 }
             }
-            None => sleep_until(poll_at).await,
+            None => sleep_until(limited(poll_at)).await,
         }
         self.is_current = false;
     }

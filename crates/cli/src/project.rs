@@ -2,18 +2,18 @@
 //!
 //! The file is untrusted. It selects only names, never an address, a CA or a program, and errors never quote its values.
 
-use std::fs::{self, Metadata};
+use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
+use hyperion_vault_platform::private::has_trusted_owner;
 use toml::de::{DeTable, DeValue};
 
 use crate::input::read_text;
-use crate::output::printable;
-use crate::remote::MountRemote;
+use crate::output::{printable, report_error};
+use crate::remote::{MountRemote, Remote};
 use crate::saved_token::{self, SavedToken, parse_name};
 use crate::sources::{Assignment, LeaseSource, Selector, check_name};
 
@@ -23,16 +23,20 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 const ITEMS_MAX: usize = 256;
 
 /// Variables that decide which code a program loads, or where a nested client sends its token.
-const RESTRICTED_VARIABLES: [&str; 21] = [
+const RESTRICTED_VARIABLES: [&str; 26] = [
+    "APPDATA",
     "BASH_ENV",
     "CLASSPATH",
+    "COMSPEC",
     "GCONV_PATH",
     "HOME",
     "JAVA_TOOL_OPTIONS",
     "JDK_JAVA_OPTIONS",
+    "LOCALAPPDATA",
     "NODE_OPTIONS",
     "NODE_PATH",
     "PATH",
+    "PATHEXT",
     "PERL5LIB",
     "PERL5OPT",
     "PROMPT_COMMAND",
@@ -43,10 +47,11 @@ const RESTRICTED_VARIABLES: [&str; 21] = [
     "SHELLOPTS",
     "SSL_CERT_DIR",
     "SSL_CERT_FILE",
+    "USERPROFILE",
     "XDG_CONFIG_HOME",
     "ZDOTDIR",
 ];
-const RESTRICTED_PREFIXES: [&str; 3] = ["BAO_", "LD_", "VAULT_"];
+const RESTRICTED_PREFIXES: [&str; 4] = ["BAO_", "DYLD_", "LD_", "VAULT_"];
 
 #[derive(Default)]
 pub(crate) struct Project {
@@ -56,6 +61,7 @@ pub(crate) struct Project {
     mount: Option<String>,
     pub(crate) layers: Vec<String>,
     pub(crate) env: Vec<Assignment>,
+    pub(crate) files: Vec<Assignment>,
     pub(crate) leases: Vec<LeaseSource>,
     pub(crate) expand: bool,
     pub(crate) expand_from: Vec<String>,
@@ -69,7 +75,7 @@ impl Project {
             let path = directory.join(FILE_NAME);
             match fs::symlink_metadata(&path) {
                 // Anyone can create a file in a parent such as /tmp.
-                Ok(file) if directory != start && !has_trusted_owner(&file, &fs::metadata(&start)?) => {
+                Ok(_) if directory != start && !has_trusted_owner(&path, &start)? => {
                     bail!("{} belongs to another user; to use it, pass it to --project", path.display())
                 }
                 Ok(_) => return Project::read(&path).map(Some),
@@ -104,8 +110,11 @@ impl Project {
             project.set(key.get_ref(), value.get_ref()).with_context(context)?;
         }
         ensure!(
-            !(project.layers.is_empty() && project.env.is_empty() && project.leases.is_empty()),
-            "no secrets selected; set layers, [env] or [leases]"
+            !(project.layers.is_empty()
+                && project.env.is_empty()
+                && project.files.is_empty()
+                && project.leases.is_empty()),
+            "no secrets selected; set layers, [env], [files] or [leases]"
         );
         Ok(project)
     }
@@ -120,11 +129,12 @@ impl Project {
             "mount" => self.mount = Some(mount(string(value)?)?),
             "layers" => self.layers = names(value)?,
             "env" => self.env = assignments(value)?,
+            "files" => self.files = assignments(value)?,
             "leases" => self.leases = leases(value)?,
             "expand" => self.expand = value.as_bool().context("must be true or false")?,
             "expand-from" => self.expand_from = names(value)?,
             _ => bail!(
-                "unknown key; use vault, mount, layers, env, leases, expand or expand-from. To select an address or a \
+                "unknown key; use vault, mount, layers, env, files, leases, expand or expand-from. To select an address or a \
                  CA, save them with `hyperion-vault login --as NAME` and set vault to that name"
             ),
         }
@@ -149,13 +159,28 @@ impl Project {
 
 /// Whether `run` refuses to set this variable from a source that a project file selects.
 pub(crate) fn is_restricted(variable: &str) -> bool {
-    RESTRICTED_VARIABLES.contains(&variable)
+    // Windows ignores the case of names.
+    let variable = variable.to_ascii_uppercase();
+    RESTRICTED_VARIABLES.contains(&variable.as_str())
         || RESTRICTED_PREFIXES.iter().any(|prefix| variable.starts_with(prefix))
 }
 
-/// The owner of the working directory could also create the file there.
-fn has_trusted_owner(file: &Metadata, working_directory: &Metadata) -> bool {
-    [0, rustix::process::geteuid().as_raw(), working_directory.uid()].contains(&file.uid())
+/// Warns if a command that does not use the project file is about to use another vault than the file names.
+pub(crate) fn warn_if_bypassed(remote: &Remote) {
+    if remote.is_explicit() {
+        return;
+    }
+    // An invalid file is reported by the commands that use it.
+    let Ok(Some(Project { path, vault: Some(name), .. })) = Project::find() else { return };
+    let saved = saved_token::file_path(Some(&name)).and_then(|path| SavedToken::read(&path).ok()??.addresses);
+    let used = remote.addresses();
+    if !saved.is_some_and(|saved| saved_token::all_known(&used, &saved)) {
+        report_error(&printable(&format!(
+            "warning: using the default vault ({}), but {} names the vault {name}; pass --vault {name} to use that one",
+            used.join(","),
+            path.display()
+        )));
+    }
 }
 
 fn string<'a>(value: &'a DeValue<'_>) -> anyhow::Result<&'a str> {

@@ -176,6 +176,22 @@ struct DeleteArgs {
 }
 
 impl SecretCommand {
+    /// Whether the command waits for an editor, or can make a request for each secret in a folder.
+    fn may_take_long(&self) -> bool {
+        matches!(
+            self,
+            Self::Edit(_)
+                | Self::Import(_)
+                | Self::Export(_)
+                | Self::Diff(_)
+                | Self::Find(_)
+                | Self::Cp(_)
+                | Self::Mv(_)
+                | Self::Delete(_)
+                | Self::Undelete(_)
+        )
+    }
+
     fn is_read_only(&self) -> bool {
         matches!(
             self,
@@ -198,6 +214,15 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
         _ => (Sources::default(), args.remote.clone()),
     };
     let client = remote.client()?;
+    if !matches!(
+        args.command,
+        SecretCommand::Export(_) | SecretCommand::List(ListArgs { complete: true, .. })
+    ) {
+        crate::project::warn_if_bypassed(&remote.connection);
+    }
+    if args.command.may_take_long() {
+        crate::token_renewer::renew_until_exit(&remote.connection)?;
+    }
     // A lagging follower must not decide what is changed, or that nothing needs to change.
     let client = if args.command.is_read_only() { client } else { client.linearizable() };
     block_on(async {

@@ -1,14 +1,17 @@
 //! Selects and reads the secrets of `run` and `secret export`.
 
 mod assignment;
+mod certificate;
+mod file;
 mod lease;
 mod references;
 mod secrets;
 mod template;
 mod values;
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -17,17 +20,18 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 
 pub(crate) use self::assignment::Assignment;
+pub(crate) use self::certificate::CertificateSource;
+pub(crate) use self::file::FileSource;
 pub(crate) use self::lease::LeaseSource;
 use self::secrets::Secrets;
-pub(crate) use self::secrets::Versions;
+pub(crate) use self::secrets::{Version, Versions};
 pub(crate) use self::values::{Naming, Value, Values};
 use crate::change_waiter::Selection;
 use crate::collection::{Collection, ReadError};
 use crate::failure::UsageError;
-use crate::output::printable;
+use crate::output::{printable, report_error};
 use crate::project::{self, Project};
 use crate::remote::MountRemote;
-use crate::server::report_error;
 
 /// The options that `run` and `secret export` share.
 #[derive(Args)]
@@ -52,26 +56,49 @@ pub(crate) struct SourceArgs {
     pub(crate) show_sources: bool,
 }
 
+/// The sources in a command's own options.
+#[derive(Default)]
+pub(crate) struct Named<'a> {
+    /// A single layer.
+    pub(crate) all: &'a [String],
+    pub(crate) assignments: &'a [Assignment],
+    /// `None` for a command that writes no files, and so skips those of the project file.
+    pub(crate) files: Option<&'a [FileSource]>,
+    pub(crate) leases: &'a [LeaseSource],
+    pub(crate) certificates: &'a [CertificateSource],
+}
+
+impl Named<'_> {
+    fn assignments(&self) -> impl Iterator<Item = &Assignment> {
+        let files = self.files.unwrap_or_default().iter();
+        self.assignments.iter().chain(files.filter_map(|file| file.assignment.as_ref()))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.all.is_empty()
+            && self.assignments().next().is_none()
+            && self.leases.is_empty()
+            && self.certificates.is_empty()
+    }
+}
+
 impl SourceArgs {
-    /// Combines the options with the project file, which may also select the vault and mount. `all` is a single layer.
-    /// `required` lists the arguments that name secrets, for the error if there are none.
+    /// Combines the options with the project file, which may also select the vault and mount. `required` lists the
+    /// arguments that name secrets, for the error if there are none.
     pub(crate) fn select(
         &self,
-        all: &[String],
-        assignments: &[Assignment],
-        leases: &[LeaseSource],
+        named: &Named<'_>,
         remote: &MountRemote,
         required: &str,
     ) -> anyhow::Result<(Sources, MountRemote)> {
         let project = match &self.project {
             Some(path) => Some(Project::read(path)?),
             // A file in the working directory must not change the meaning of a complete command.
-            None if !(all.is_empty()
-                && assignments.is_empty()
-                && leases.is_empty()
+            None if !(named.is_empty()
                 && self.layer.is_empty()
                 && (self.template.is_empty() || self.expand_from.is_empty())) =>
             {
+                project::warn_if_bypassed(&remote.connection);
                 None
             }
             None => Some(Project::find()?.ok_or_else(|| {
@@ -79,13 +106,21 @@ impl SourceArgs {
             })?),
         };
         let (mut sources, remote) = match project {
-            Some(project) => from_project(project, remote)?,
-            None => (Sources::from_collections(all), remote.clone()),
+            Some(mut project) => {
+                if named.files.is_none() && !std::mem::take(&mut project.files).is_empty() {
+                    report_error("warning: skipping [files], which only `run` writes");
+                }
+                from_project(project, remote)?
+            }
+            None => (Sources::from_collections(named.all), remote.clone()),
         };
         sources.layers.extend(self.layer.iter().map(|name| Layer::new(name, Selector::CommandLine)));
-        sources.assignments.extend(assignments.iter().map(|given| (given.clone(), Selector::CommandLine)));
-        sources.leases.retain(|from_file| leases.iter().all(|given| given.name != from_file.name));
-        sources.leases.extend_from_slice(leases);
+        sources.assignments.extend(named.assignments().map(|given| (given.clone(), Selector::CommandLine)));
+        sources.files.extend(named.files.unwrap_or_default().iter().map(|file| file.name.clone()));
+        sources.files.extend(named.certificates.iter().flat_map(CertificateSource::variables));
+        sources.certificates = named.certificates.to_vec();
+        sources.leases.retain(|from_file| named.leases.iter().all(|given| given.name != from_file.name));
+        sources.leases.extend_from_slice(named.leases);
         sources.expand_from.extend_from_slice(&self.expand_from);
         sources.templates.clone_from(&self.template);
         sources.expand |= self.expand || !self.expand_from.is_empty();
@@ -98,12 +133,19 @@ fn from_project(project: Project, remote: &MountRemote) -> anyhow::Result<(Sourc
     let remote = project.apply_to(remote)?;
     let sources = Sources {
         layers: project.layers.iter().map(|name| Layer::new(name, Selector::ProjectFile)).collect(),
-        assignments: project.env.into_iter().map(|given| (given, Selector::ProjectFile)).collect(),
+        files: project.files.iter().map(|file| file.name.clone()).collect(),
+        assignments: project
+            .env
+            .into_iter()
+            .chain(project.files)
+            .map(|given| (given, Selector::ProjectFile))
+            .collect(),
         expand: project.expand || !project.expand_from.is_empty(),
         expand_from: project.expand_from,
         leases: project.leases,
         // A file must not supply values, or it could send a secret to any address in a URL.
         templates: Vec::new(),
+        ..Sources::default()
     };
     let vault = match (remote.connection.vault(), &project.vault) {
         (Some(vault), _) => format!(" in vault {vault}"),
@@ -152,6 +194,12 @@ pub(crate) struct Sources {
     expand_from: Vec<String>,
     /// Only `run` takes these. [`Sources::read`] leaves their variables empty.
     pub(crate) leases: Vec<LeaseSource>,
+    /// As with leases, [`Sources::read`] leaves their variables empty.
+    pub(crate) certificates: Vec<CertificateSource>,
+    /// The variables whose values `run` passes in files.
+    pub(crate) files: BTreeSet<String>,
+    /// The layers' values, before expansion, as of [`Sources::remember`].
+    previous: Arc<Vec<Value>>,
 }
 
 /// The result of one read.
@@ -189,7 +237,8 @@ impl Sources {
         for name in self.layer_names() {
             secrets.collections.push(Collection::read(&client, name).await?);
         }
-        let leased = self.leases.iter().flat_map(|lease| lease.values(None)).collect();
+        let certificates = self.certificates.iter().flat_map(|certificate| certificate.values([""; 3]));
+        let leased = self.leases.iter().flat_map(|lease| lease.values(None)).chain(certificates).collect();
         let values = match Values::combine(&self, &mut secrets, naming, leased) {
             Ok(values) => references::read_and_expand(values, &self, &mut secrets, &client).await?,
             failure => failure,
@@ -197,11 +246,38 @@ impl Sources {
         Ok(Snapshot { secrets, values })
     }
 
-    /// Records which names are folders, to avoid resolving them on every poll.
-    pub(crate) fn resolved(mut self, snapshot: &Snapshot) -> Sources {
+    /// Records which names are folders, to avoid resolving them on every poll, and the values to keep if their secrets
+    /// disappear from those folders.
+    pub(crate) fn remember(&mut self, snapshot: &mut Snapshot) -> anyhow::Result<()> {
+        self.previous = Arc::new(Values::from_layers(self, &mut snapshot.secrets, Naming::Variables)?.list);
         let names = self.layers.iter_mut().flat_map(|layer| &mut layer.names);
         names.zip(snapshot.collections()).for_each(|(name, collection)| collection.name().clone_into(name));
-        self
+        Ok(())
+    }
+
+    pub(crate) fn without_memory(&self) -> Sources {
+        Sources { previous: Arc::default(), ..self.clone() }
+    }
+
+    /// Describes everything that decides which stored values are read, and which checks they must pass.
+    pub(crate) fn identity(&self) -> serde_json::Value {
+        let Sources {
+            layers,
+            assignments,
+            templates,
+            expand,
+            expand_from,
+            files,
+            leases: _,
+            certificates: _,
+            previous: _,
+        } = self;
+        let layers: Vec<_> = layers.iter().map(|layer| (&layer.names, layer.selector as u8)).collect();
+        let assignments: Vec<_> = assignments
+            .iter()
+            .map(|(given, selector)| (&given.name, given.source(), *selector as u8))
+            .collect();
+        serde_json::json!([layers, assignments, templates, expand, expand_from, files])
     }
 }
 
@@ -215,7 +291,7 @@ pub(crate) fn check_name(text: &str) -> anyhow::Result<()> {
 }
 
 impl Snapshot {
-    /// Builds the variables again with the credentials of leases, without a request.
+    /// Builds the variables again with the credentials of leases and certificates, without a request.
     pub(crate) fn variables(&mut self, sources: &Sources, leased: Vec<Value>) -> anyhow::Result<Values> {
         let values = Values::combine(sources, &mut self.secrets, Naming::Variables, leased)?;
         references::expand(values, sources, &self.secrets)

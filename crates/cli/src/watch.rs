@@ -11,9 +11,9 @@ use tokio::time::sleep;
 
 use crate::failure::with_hint;
 use crate::http_status::{NOT_FOUND, TOO_MANY_REQUESTS};
-use crate::output::{Format, is_pipe_open, printable};
+use crate::output::{Format, is_pipe_open, printable, report_error};
 use crate::remote::{MountRemote, block_on};
-use crate::server::report_error;
+use crate::token_renewer::renew_until_exit;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
@@ -21,7 +21,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 ///
 /// Each line has the time, the event, the version and the name. With --json it also has a cursor for --after. The
 /// command reconnects to any node without missing or repeating a change. It runs until it is interrupted, access is
-/// denied, or the cursor is no longer valid.
+/// denied, or the cursor is no longer valid. The token is renewed for as long as the server allows.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault watch shop/
@@ -43,6 +43,8 @@ pub(crate) struct WatchArgs {
 
 pub(crate) fn run(args: &WatchArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
+    crate::project::warn_if_bypassed(&args.remote.connection);
+    renew_until_exit(&args.remote.connection)?;
     let prefixes: Vec<_> = args.prefixes.iter().map(String::as_str).collect();
     block_on(async {
         let mut watch = client.watch(&prefixes, args.after.as_deref()).await.map_err(open_error)?;

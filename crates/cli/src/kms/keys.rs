@@ -53,6 +53,7 @@ pub(super) fn show(KeysArgs { format, remote }: &KeysArgs) -> anyhow::Result<()>
 
 pub(super) fn replace(args: &ReplaceKeyArgs) -> anyhow::Result<()> {
     let (client, path) = (args.remote.client()?, args.path.as_deref().map(|path| path.trim_matches('/')));
+    crate::token_renewer::renew_until_exit(&args.remote)?;
     let keys = block_on(async {
         let started = match path {
             Some(path) => client.replace_mount_key(path).await,

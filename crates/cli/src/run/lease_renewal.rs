@@ -7,14 +7,13 @@ use std::time::Duration;
 use hyperion_vault_admin::{Admin, AdminError, Lease};
 use hyperion_vault_api::client::ClientError;
 use hyperion_vault_backoff::Backoff;
-use hyperion_vault_core::limits::PERIOD_MAX;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::report_from_background;
-use super::token_renewer::CappedTtl;
+use super::{bounded, report_from_background};
 use crate::duration::format_secs;
 use crate::output::printable;
+use crate::token_renewer::CappedTtl;
 use crate::watch::is_temporary;
 
 /// A lease is ending once a renewal leaves it no more than its longest TTL divided by this.
@@ -130,9 +129,4 @@ where
 
 fn may_pass(error: &AdminError) -> bool {
     error.client_error().is_some_and(is_temporary)
-}
-
-/// The limit prevents an overflow of the clock.
-fn bounded(ttl_secs: u64) -> Duration {
-    Duration::from_secs(ttl_secs.min(PERIOD_MAX.get()))
 }

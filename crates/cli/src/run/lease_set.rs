@@ -12,11 +12,11 @@ use tokio::time::Instant;
 
 use super::lease_renewal::{self, Ending};
 use super::report_from_background;
-use super::token_renewer::TokenRenewer;
 use crate::failure::{with_admin_hint, with_hint};
 use crate::output::printable;
 use crate::remote::Remote;
 use crate::sources::LeaseSource;
+use crate::token_renewer::TokenRenewer;
 
 pub(super) struct LeaseSet {
     admin: Arc<Admin>,

@@ -1,27 +1,37 @@
 //! Checks the child's variables before it is started, so that a restart does not stop a program that it cannot replace.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ffi::OsString;
 use std::io;
+use std::path::Path;
 
-use anyhow::bail;
-use rustix::param::page_size;
-use rustix::process::{Resource, getrlimit};
+use anyhow::{Context, bail};
+use hyperion_vault_platform::process::{environment_bytes_max, variable_bytes_max, variable_value};
 
 use crate::failure::SpawnError;
+use crate::input::environment;
 use crate::project::is_restricted;
 use crate::remote::CREDENTIAL_VARIABLES;
-use crate::server::environment;
 use crate::sources::{Selector, Value};
 
-/// `MAX_ARG_STRLEN` of execve(2), which includes the name, `=` and the terminating NUL.
-const VARIABLE_PAGES_MAX: usize = 32;
-/// Arguments and variables may use a quarter of the stack limit, within these bounds.
-const TOTAL_BYTES_MIN: usize = 128 * 1024;
-const TOTAL_BYTES_MAX: usize = 6 * 1024 * 1024;
+/// Returns the checked environment, in which each of `files` is set to its path in `directory`.
+pub(super) fn for_program(
+    values: &[Value],
+    files: &BTreeSet<String>,
+    directory: &Path,
+    program: &[OsString],
+) -> anyhow::Result<Vec<Value>> {
+    let mut values = values.to_vec();
+    for name in files {
+        let value = values.iter_mut().find(|value| value.name == *name);
+        let value = value.with_context(|| format!("no source defines {name}; use --file {name}=SECRET"))?;
+        value.bytes = directory.join(name).into_os_string().into_encoded_bytes().into();
+    }
+    check(&values, program).map(|()| values)
+}
 
-pub(super) fn check(values: &[Value], program: &[OsString]) -> anyhow::Result<()> {
-    let bytes_max = VARIABLE_PAGES_MAX * page_size();
+fn check(values: &[Value], program: &[OsString]) -> anyhow::Result<()> {
+    let bytes_max = variable_bytes_max();
     for value in values {
         let Value { name, source, .. } = value;
         if value.selector == Selector::ProjectFile && is_restricted(name) {
@@ -34,6 +44,7 @@ pub(super) fn check(values: &[Value], program: &[OsString]) -> anyhow::Result<()
         if value.bytes.contains(&0) {
             bail!("{source} contains a NUL byte and cannot be assigned to {name}");
         }
+        variable_value(&value.bytes).with_context(|| value.describe())?;
         if size(value) > bytes_max {
             let variable = value.describe();
             return Err(too_long(format!(
@@ -41,7 +52,7 @@ pub(super) fn check(values: &[Value], program: &[OsString]) -> anyhow::Result<()
             )));
         }
     }
-    let total_max = total_bytes_max();
+    let total_max = environment_bytes_max();
     match values.iter().max_by_key(|value| size(value)) {
         Some(largest) if total_bytes(values, program) > total_max => Err(too_long(format!(
             "the variables exceed the system's limit of {total_max} bytes in total; the largest is {}",
@@ -66,13 +77,8 @@ fn total_bytes(values: &[Value], program: &[OsString]) -> usize {
     values.iter().map(size).chain(inherited).chain(arguments).map(|bytes| bytes + size_of::<usize>()).sum()
 }
 
-fn total_bytes_max() -> usize {
-    let stack = getrlimit(Resource::Stack).current.and_then(|bytes| usize::try_from(bytes).ok());
-    (stack.unwrap_or(usize::MAX) / 4).clamp(TOTAL_BYTES_MIN, TOTAL_BYTES_MAX)
-}
-
 /// Has the exit code of a program that cannot be executed.
 fn too_long(message: String) -> anyhow::Error {
-    let message = format!("{message}. Pass large values in a file, with `secret get`");
+    let message = format!("{message}. Pass large values in a file, with --file");
     SpawnError(io::Error::new(io::ErrorKind::ArgumentListTooLong, message)).into()
 }

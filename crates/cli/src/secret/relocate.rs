@@ -10,8 +10,7 @@ use hyperion_vault_core::full_path::FullPath;
 use super::omissions;
 use super::precondition::Precondition;
 use crate::failure::with_hint;
-use crate::output::line;
-use crate::server::report_error;
+use crate::output::{line, report_error};
 
 /// Copy a secret or a folder, with all versions.
 ///

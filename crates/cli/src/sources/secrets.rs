@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::SecretMaterial;
+use hyperion_vault_api::secrets::Kind;
 use hyperion_vault_core::full_path::FullPath;
 
 use crate::change_waiter::Selection;
@@ -18,7 +19,12 @@ pub(crate) type Versions = BTreeMap<String, Version>;
 #[derive(PartialEq, Eq)]
 pub(crate) enum Version {
     /// The time is needed because a recreated secret starts at version 1 again.
-    Stored { number: u64, created_at_ms: u64 },
+    Stored {
+        number: u64,
+        created_at_ms: u64,
+        /// A new version is a complete change, because the secret is rotated or is the only source.
+        changes_alone: bool,
+    },
     /// A digest of an engine's response.
     Content(u64),
 }
@@ -94,9 +100,14 @@ impl Secrets {
     }
 
     pub(super) fn versions(&self) -> Versions {
+        let is_single = self.all().count() == 1 && self.all().all(|only| !only.name().ends_with('/'));
         let version = |collection: &Collection, secret: &SecretMaterial| match collection.poll_within {
             Some(_) => Version::Content(digest(secret)),
-            None => Version::Stored { number: secret.version, created_at_ms: secret.created_at.as_unix_ms() },
+            None => Version::Stored {
+                number: secret.version,
+                created_at_ms: secret.created_at.as_unix_ms(),
+                changes_alone: is_single || matches!(secret.kind, Kind::Automatic),
+            },
         };
         // If a secret changed between two reads, keep the older version so that the next poll sees a change.
         self.secrets()

@@ -25,12 +25,15 @@ pub(crate) enum Naming {
     Keys,
 }
 
+#[derive(Clone)]
 pub(crate) struct Value {
     pub(crate) name: String,
     pub(crate) bytes: Zeroizing<Vec<u8>>,
     /// The secret that the value comes from.
     pub(crate) source: String,
     pub(crate) selector: Selector,
+    /// Whether its secret has disappeared since an earlier read.
+    pub(crate) is_kept: bool,
     /// The name in references. `None` for a key that cannot be converted to a variable name.
     pub(super) variable: Option<String>,
     /// The position of the value's layer. Assignments follow the layers.
@@ -58,6 +61,11 @@ impl Value {
         Value { is_engine_login: true, ..Value::literal(name, Zeroizing::new(text.into()), path, rank) }
     }
 
+    pub(crate) fn cached(name: &str, bytes: &[u8]) -> Value {
+        let rank = Rank { precedence: 0, selector: Selector::CommandLine };
+        Value::literal(name.to_owned(), Zeroizing::new(bytes.to_vec()), "the cache", rank)
+    }
+
     fn literal(name: String, bytes: Zeroizing<Vec<u8>>, source: &str, rank: Rank) -> Value {
         Value {
             variable: Some(name.clone()),
@@ -66,6 +74,7 @@ impl Value {
             source: source.to_owned(),
             selector: rank.selector,
             precedence: rank.precedence,
+            is_kept: false,
             is_template: false,
             is_engine_login: false,
             is_in_entries: false,
@@ -110,19 +119,7 @@ impl Values {
         naming: Naming,
         leased: Vec<Value>,
     ) -> anyhow::Result<Values> {
-        let mut values = Values::default();
-        let assigned = sources.assignments.iter().map(|(assignment, _)| assignment.name.clone()).collect();
-        let mut collections = secrets.collections.iter_mut();
-        for (precedence, layer) in sources.layers.iter().enumerate() {
-            let rank = Rank { precedence, selector: layer.selector };
-            let layer: Vec<_> = collections.by_ref().take(layer.names.len()).collect();
-            match naming {
-                Naming::Variables => values.add_variables(layer, &assigned, rank)?,
-                Naming::Keys => {
-                    layer.into_iter().try_for_each(|collection| values.add_keys(collection, rank))?
-                }
-            }
-        }
+        let mut values = Values::from_layers(sources, secrets, naming)?;
         for (assignment, selector) in &sources.assignments {
             let (secret, bytes) = assignment.resolve(secrets)?;
             let rank = Rank { precedence: sources.layers.len(), selector: *selector };
@@ -139,6 +136,40 @@ impl Values {
         }
         leased.into_iter().try_for_each(|value| values.add_leased(value))?;
         Ok(values)
+    }
+
+    pub(super) fn from_layers(
+        sources: &Sources,
+        secrets: &mut Secrets,
+        naming: Naming,
+    ) -> anyhow::Result<Values> {
+        let mut values = Values::default();
+        let assigned = sources.assignments.iter().map(|(assignment, _)| assignment.name.clone()).collect();
+        let mut collections = secrets.collections.iter_mut();
+        for (precedence, layer) in sources.layers.iter().enumerate() {
+            let rank = Rank { precedence, selector: layer.selector };
+            let layer: Vec<_> = collections.by_ref().take(layer.names.len()).collect();
+            match naming {
+                Naming::Variables => values.add_variables(layer, &assigned, rank)?,
+                Naming::Keys => {
+                    layer.into_iter().try_for_each(|collection| values.add_keys(collection, rank))?
+                }
+            }
+        }
+        values.keep_missing(&sources.previous, secrets);
+        Ok(values)
+    }
+
+    /// Restores the values whose secrets have disappeared, unless their layer or a later one still sets them. A folder
+    /// whose move or deletion was interrupted looks the same as one from which secrets were removed on purpose.
+    fn keep_missing(&mut self, previous: &[Value], secrets: &Secrets) {
+        let present = secrets.versions();
+        for old in previous.iter().filter(|old| !present.contains_key(&old.source)) {
+            let new = self.positions.get(&old.name).and_then(|position| self.list.get(*position));
+            if new.is_none_or(|new| new.precedence < old.precedence && new.bytes != old.bytes) {
+                self.set(Value { is_kept: true, ..old.clone() });
+            }
+        }
     }
 
     fn add_variables(
@@ -200,7 +231,8 @@ impl Values {
         if let Some(other) = self.positions.get(&value.name).and_then(|position| self.list.get(*position))
             && (other.precedence != LEASED || other.source != value.source)
         {
-            bail!("{} clashes with {}; give the lease another name", value.describe(), other.describe());
+            let kind = if value.is_engine_login { "lease" } else { "certificate" };
+            bail!("{} clashes with {}; give the {kind} another name", value.describe(), other.describe());
         }
         self.set(value);
         Ok(())

@@ -8,11 +8,14 @@ mod credential;
 mod edit;
 mod fields;
 mod files;
+mod gateway;
 mod history;
 mod import;
 mod import_options;
+mod installed;
 mod layers;
 mod login;
+mod logout;
 mod migrate;
 mod output;
 mod program;
@@ -22,7 +25,12 @@ mod references;
 mod relocate;
 mod restart;
 mod run_all;
+mod run_cache;
+mod run_certificates;
+mod run_changes;
+mod run_files;
 mod run_watch;
+mod running;
 mod share;
 mod shell;
 mod typo;
@@ -46,7 +54,8 @@ const VALUE: &str = "the value that nobody is to see";
 
 /// Builds a CLI command that runs in the server's directory, with its address and the admin token.
 pub(crate) fn command(vault: &Vault, words: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
+    let mut command =
+        installed::client(vault).unwrap_or_else(|| Command::new(env!("CARGO_BIN_EXE_hyperion-vault")));
     command
         .args(words)
         .env_clear()

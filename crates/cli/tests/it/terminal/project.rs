@@ -100,3 +100,30 @@ async fn saved_login_goes_only_to_its_own_vault() {
     fs::write(other.home().join("config/hyperion-vault/vaults/staging"), &token).unwrap();
     expect_code(&without_token(), 1, "has no saved login");
 }
+
+/// Regression test: `secret put` silently wrote to the default login.
+#[tokio::test]
+async fn warns_if_a_command_uses_another_vault() {
+    let (staging, default) = (Vault::start(&[]), Vault::start(&[]));
+    let address = format!("http://{}", staging.address());
+    stdout(run_piped(&default, &["login", "--as", "staging", "--address", &address], crate::vault::ADMIN));
+    stdout(run_piped(&default, &["login"], crate::vault::ADMIN));
+    fs::write(default.home().join(FILE), "vault = 'staging'\nlayers = ['app']").unwrap();
+    let warnings = |line: &str| {
+        let mut command = command(&default, &line.split(' ').collect::<Vec<_>>());
+        let output = command.env_remove("VAULT_TOKEN").env_remove("VAULT_ADDR").output().unwrap();
+        expect_code(&output, 0, "");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    let put = format!("secret put app --value-file {FILE}");
+    for line in [put.as_str(), "secret get app", "run --env A=app -- true"] {
+        let warning = warnings(line);
+        assert!(
+            warning.contains(default.address()) && warning.contains("names the vault staging"),
+            "{line}: {warning}"
+        );
+    }
+    assert_eq!(warnings(&format!("{put} --vault staging")), "");
+    stdout(run_piped(&default, &["login", "--address", &address], crate::vault::ADMIN));
+    assert_eq!(warnings("secret get app"), "");
+}

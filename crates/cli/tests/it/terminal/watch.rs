@@ -42,3 +42,24 @@ async fn prints_changes_across_restart_until_access_ends() {
     assert_eq!([json.wait().unwrap().code(), text.wait().unwrap().code()], [Some(4); 2]);
     expect_code(&run(&vault, &["watch", "--after", "x"]), 1, "invalid cursor");
 }
+
+/// Regression test: `watch` exited at its token's first TTL, which this waits for.
+#[tokio::test]
+async fn long_running_commands_renew_their_token() {
+    let vault = Vault::start(&[]);
+    let mut children = Vec::new();
+    for words in [["watch", "--json", "app/"], ["audit", "tail", "-f"]] {
+        let request = serde_json::json!({"ttl": "5s"});
+        let created = vault.expect(reqwest::Method::POST, "/v1/auth/token/create", request, 200).await;
+        let (mut command, path) = (command(&vault, &words), vault.home().join(words[0]));
+        command.env("VAULT_TOKEN", created["auth"]["client_token"].as_str().unwrap());
+        children.push((command.stdout(File::create(&path).unwrap()).spawn().unwrap(), path));
+    }
+    tokio::time::sleep(std::time::Duration::from_secs(6)).await;
+    put(&vault, "app/late").await;
+    for (mut child, path) in children {
+        wait_for_text(&path, "app/late").await;
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
+}

@@ -10,6 +10,7 @@ use hyperion_vault_fixtures::wait;
 use super::{Cli, accounts};
 use crate::terminal::command;
 use crate::terminal::program::{signal, wait_for_text};
+use crate::terminal::running::Running;
 use crate::vault::Vault;
 
 const APP: &str = "run --lease DB=database/creds/app";
@@ -148,6 +149,14 @@ pub(super) async fn applies_on_rotate_at_the_maximum_lifetime(admin: &Cli<'_>, p
     wait_for_text(&ignored.output, "use --on-rotate restart").await;
     wait_for_text(&expiring.output, "its token has reached its maximum lifetime").await;
     [restarted, signalled, ignored, expiring].into_iter().for_each(Service::stop);
+    let options =
+        "--lease DB=database/creds/short --file DB_USERNAME --file DB_PASSWORD --on-rotate signal:HUP";
+    let reloading =
+        Running::start(cli.vault, &cli.token, options, "$(cat $DB_USERNAME) $(cat $DB_PASSWORD)").await;
+    let states = reloading.states(2).await;
+    let (username, password) = states[1].split_once(' ').unwrap();
+    assert!(states[0] != states[1] && postgres.can_log_in(username, password));
+    drop(reloading);
     wait::until("the accounts are gone", async || (accounts(postgres) == "0").then_some(())).await;
 }
 

@@ -1,14 +1,15 @@
-//! Keeps the token valid while the child runs.
+//! Keeps the token valid while a command runs.
 
 use std::time::Duration;
 
+use anyhow::Context;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::text::SecretText;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::remote::Remote;
+use crate::remote::{Remote, block_on};
 use crate::watch::is_temporary;
 
 /// The share of the TTL after which the token is renewed.
@@ -16,22 +17,47 @@ const RENEW_AT_PERCENT: u64 = 66;
 /// Limits the renewal rate, because the TTL shrinks as the token nears its maximum.
 const RENEW_INTERVAL_SECS_MIN: u64 = 1;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A command that ends sooner makes no extra request.
+const FIRST_LOOKUP_DELAY: Duration = Duration::from_secs(1);
+
+/// Renews the configured token until the process exits. An automatic login is repeated instead.
+pub(crate) fn renew_until_exit(remote: &Remote) -> anyhow::Result<()> {
+    let Some(token) = remote.token()? else { return Ok(()) };
+    let remote = remote.clone();
+    renew_with(move || remote.client_with(Some(&token)))
+}
+
+/// Uses a thread, because a command may block on a prompt, an editor or a full pipe. The client must be a new one, whose
+/// connections do not depend on the command's runtime.
+pub(crate) fn renew_with(
+    connect: impl FnOnce() -> anyhow::Result<Client> + Send + 'static,
+) -> anyhow::Result<()> {
+    let renew = move || {
+        block_on(async {
+            sleep(FIRST_LOOKUP_DELAY).await;
+            keep_alive(connect()?, None).await;
+            Ok(())
+        })
+    };
+    let thread = std::thread::Builder::new().name("token-renewer".to_owned());
+    thread.spawn(renew).map(drop).context("failed to start renewing the token")
+}
 
 /// A renewal that granted at most half of the usual TTL.
-pub(super) struct CappedTtl {
-    pub(super) granted_secs: u64,
-    pub(super) usual_secs: u64,
+pub(crate) struct CappedTtl {
+    pub(crate) granted_secs: u64,
+    pub(crate) usual_secs: u64,
 }
 
 /// Renews a token in the background until dropped.
-pub(super) struct TokenRenewer {
+pub(crate) struct TokenRenewer {
     /// `None` if no token is configured, as with automatic login.
     token: Option<SecretText>,
     renewals: JoinHandle<()>,
 }
 
 impl TokenRenewer {
-    pub(super) fn start(remote: &Remote, client: &Client) -> TokenRenewer {
+    pub(crate) fn start(remote: &Remote, client: &Client) -> TokenRenewer {
         let token = remote.token().ok().flatten();
         let client = client.clone();
         let has_token = token.is_some();
@@ -44,7 +70,7 @@ impl TokenRenewer {
     }
 
     /// For a client that never changes its token. The receiver learns when the token nears its maximum lifetime.
-    pub(super) fn for_client(client: &Client) -> (TokenRenewer, oneshot::Receiver<CappedTtl>) {
+    pub(crate) fn for_client(client: &Client) -> (TokenRenewer, oneshot::Receiver<CappedTtl>) {
         let (sender, capped) = oneshot::channel();
         (
             TokenRenewer { token: None, renewals: tokio::spawn(keep_alive(client.clone(), Some(sender))) },
@@ -53,7 +79,7 @@ impl TokenRenewer {
     }
 
     /// Whether the configured token has changed, for example after another `login`.
-    pub(super) fn was_replaced(&self, remote: &Remote) -> bool {
+    pub(crate) fn was_replaced(&self, remote: &Remote) -> bool {
         let token = self.token.as_ref().map(SecretText::expose);
         remote.token().is_ok_and(|now| now.is_some_and(|now| Some(now.expose()) != token))
     }

@@ -1,0 +1,136 @@
+//! Reads the sources again when they may have changed.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use hyperion_vault_api::client::Client;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use super::settling::Settling;
+use super::{DENIAL_BACKOFF, RunArgs, bounded, join_or_pending};
+use crate::change_waiter::ChangeWaiter;
+use crate::collection::ReadError;
+use crate::remote::MountRemote;
+use crate::sources::{Naming, Snapshot, Sources};
+use crate::token_renewer::TokenRenewer;
+
+pub(super) type Polled = Result<Snapshot, ReadError>;
+
+pub(super) struct Poller<'a> {
+    args: &'a RunArgs,
+    remote: MountRemote,
+    client: Client,
+    token: TokenRenewer,
+    changes: ChangeWaiter,
+    settling: Settling,
+    next_poll: Instant,
+    /// When a read is due even if the watch reports nothing.
+    due: Option<Instant>,
+    /// The read in progress. It runs as a task so that it cannot delay signal handling.
+    read: Option<JoinHandle<Polled>>,
+    read_started: Instant,
+    denials: u32,
+    /// Polling is suspended until this time, unless the token changes.
+    paused_until: Option<Instant>,
+}
+
+impl<'a> Poller<'a> {
+    /// `first` is `None` after a start from the cache.
+    pub(super) fn start(
+        args: &'a RunArgs,
+        remote: MountRemote,
+        client: Client,
+        first: Option<&Snapshot>,
+    ) -> Poller<'a> {
+        let mut poller = Poller {
+            args,
+            token: TokenRenewer::start(&remote.connection, &client),
+            remote,
+            client,
+            changes: ChangeWaiter::default(),
+            settling: Settling::new(
+                args.settle.map(bounded),
+                first.map(Snapshot::versions).unwrap_or_default(),
+            ),
+            next_poll: next_poll(args.poll, Duration::MAX),
+            due: None,
+            read: None,
+            read_started: Instant::now(),
+            denials: 0,
+            paused_until: None,
+        };
+        if let Some(snapshot) = first {
+            poller.track(snapshot);
+        }
+        poller
+    }
+
+    /// Returns the next failure, or the next read after which no change is in progress. Cancel-safe.
+    pub(super) async fn next(&mut self, sources: &Sources) -> anyhow::Result<Polled> {
+        loop {
+            while self.read.is_none() {
+                self.changes.changed(self.next_poll, self.due).await;
+                self.start_read(sources);
+            }
+            let polled = join_or_pending(&mut self.read).await;
+            self.read = None;
+            let snapshot = match polled.context("the polling task failed")? {
+                Ok(snapshot) => snapshot,
+                Err(read_error) => {
+                    self.back_off(&read_error);
+                    return Ok(Err(read_error));
+                }
+            };
+            self.track(&snapshot);
+            match self.settling.observe(snapshot.versions(), self.read_started, Instant::now()) {
+                Some(settled_at) => self.due = Some(settled_at),
+                None => return Ok(Ok(snapshot)),
+            }
+        }
+    }
+
+    /// After a denial, it waits for a new token or for the backoff to expire.
+    fn start_read(&mut self, sources: &Sources) {
+        (self.next_poll, self.due) = (next_poll(self.args.poll, Duration::MAX), None);
+        if self.denials > 0
+            && self.token.was_replaced(&self.remote.connection)
+            && let Ok(new) = self.remote.service_client()
+        {
+            (self.token, self.client) = (TokenRenewer::start(&self.remote.connection, &new), new);
+            (self.denials, self.paused_until) = (0, None);
+        }
+        if self.paused_until.is_none_or(|until| until <= Instant::now()) {
+            // On a follower that has fallen behind, a change would seem to be over.
+            let client =
+                if self.settling.is_pending() { self.client.linearizable() } else { self.client.clone() };
+            self.read = Some(tokio::spawn(sources.clone().read(client, Naming::Variables)));
+            self.read_started = Instant::now();
+        }
+    }
+
+    /// Schedules the read that follows a successful one.
+    fn track(&mut self, snapshot: &Snapshot) {
+        self.next_poll = next_poll(self.args.poll, snapshot.poll_within());
+        self.due = self.args.cache.refresh_interval().map(|interval| Instant::now() + interval);
+        (self.denials, self.paused_until) = (0, None);
+        if !self.args.no_watch {
+            self.changes.track(&self.client, snapshot.selection());
+        }
+    }
+
+    fn back_off(&mut self, read_error: &ReadError) {
+        self.settling.interrupt();
+        self.next_poll = next_poll(self.args.poll, Duration::MAX);
+        if matches!(read_error.error.status(), Some(401 | 403 | 429)) {
+            self.denials = self.denials.saturating_add(1);
+            self.paused_until = Some(Instant::now() + DENIAL_BACKOFF.pause(self.denials));
+        }
+    }
+}
+
+/// Adds ±10% jitter so that many instances do not poll at once.
+fn next_poll(poll_secs: u64, at_most: Duration) -> Instant {
+    let millis = poll_secs.max(1).saturating_mul(1_000);
+    Instant::now() + Duration::from_millis(millis - millis / 10 + fastrand::u64(..=millis / 5)).min(at_most)
+}

@@ -1,0 +1,98 @@
+//! Commands behind a reverse proxy.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy, copy_bidirectional, sink};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::sleep;
+
+use super::layers::{cli, create, stdout};
+use super::{command, expect_code, run_piped};
+use crate::vault::Vault;
+
+/// Needs a runtime with a worker thread.
+pub(super) struct Gateway {
+    pub(super) address: String,
+    /// Each entry fails one request whose first line contains the text.
+    failures: Arc<Mutex<Vec<(&'static str, u16)>>>,
+}
+
+impl Gateway {
+    /// Forwards writes one at a time, each after `write_delay`.
+    pub(super) async fn start(vault: &Vault, write_delay: Duration) -> Gateway {
+        let (listener, target) =
+            (TcpListener::bind("127.0.0.1:0").await.unwrap(), vault.address().to_owned());
+        let gateway = Gateway {
+            address: format!("http://{}", listener.local_addr().unwrap()),
+            failures: Arc::default(),
+        };
+        let (failures, turn) = (Arc::clone(&gateway.failures), Arc::new(tokio::sync::Mutex::new(())));
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                let (target, failures, turn) = (target.clone(), Arc::clone(&failures), Arc::clone(&turn));
+                tokio::spawn(async move {
+                    let (mut client, mut line) = (BufReader::new(client), String::new());
+                    client.read_line(&mut line).await?;
+                    let failure = failures.lock().unwrap().pop_if(|(text, _)| line.contains(*text));
+                    if let Some((_, status)) = failure {
+                        let reply = format!(
+                            "HTTP/1.1 {status} Failed\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
+                        );
+                        client.write_all(reply.as_bytes()).await?;
+                        return copy(&mut client, &mut sink()).await.map(drop);
+                    }
+                    if !line.starts_with("GET") {
+                        let _turn = turn.lock().await;
+                        sleep(write_delay).await;
+                    }
+                    let mut server = TcpStream::connect(target).await?;
+                    server.write_all(format!("{line}connection: close\r\n").as_bytes()).await?;
+                    copy_bidirectional(&mut client, &mut server).await.map(drop)
+                });
+            }
+        });
+        gateway
+    }
+
+    fn fail_twice(&self, text: &'static str) {
+        *self.failures.lock().unwrap() = vec![(text, 504), (text, 502)];
+    }
+
+    fn remaining(&self) -> usize {
+        self.failures.lock().unwrap().len()
+    }
+}
+
+/// Regression test: a 502 ended `run` at once.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn retries_gateway_errors_only_where_safe() {
+    let vault = Vault::start(&[]);
+    create(&vault, "a", json!("one")).await;
+    let gateway = Gateway::start(&vault, Duration::ZERO).await;
+    let through = |line: &str| cli(&vault, &format!("--address {} {line}", gateway.address));
+    gateway.fail_twice("GET");
+    assert_eq!((stdout(through("run --env A=a -- printenv A")).as_str(), gateway.remaining()), ("one\n", 0));
+
+    gateway.fail_twice("PUT");
+    expect_code(
+        &run_piped(&vault, &["secret", "put", "a", "--address", &gateway.address], "two"),
+        0,
+        "version 2",
+    );
+    assert_eq!(gateway.remaining(), 0);
+    // The client has not yet learned that the cluster takes idempotency keys.
+    gateway.fail_twice("HTTP");
+    expect_code(&through("secret delete a --yes"), 0, "deleted a");
+
+    gateway.fail_twice("/login");
+    std::fs::write(vault.home().join("jwt"), "a.b.c").unwrap();
+    let mut login = command(&vault, &["secret", "list", "--address", &gateway.address]);
+    login.env_remove("VAULT_TOKEN").env("VAULT_JWT_FILE", "jwt").output().unwrap();
+    assert_eq!(gateway.remaining(), 0);
+
+    gateway.fail_twice("POST");
+    expect_code(&through("token create t --role admin"), 5, "may or may not have been applied");
+    assert_eq!(gateway.remaining(), 1);
+}
