@@ -127,6 +127,13 @@ groups:
         annotations:
           summary: The rotation of a static role or a Transit key keeps failing
           action: Check the leader's log for the cause. See docs/leases.md.
+      - alert: VaultIssuerExpiring
+        expr: max by (job) (hyperion_vault_issuers_expiring) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate issuer that is in use expires soon
+          action: The Health page of the web UI names it. See docs/pki.md.
       - alert: VaultRevocationPaused
         expr: max by (job) (hyperion_vault_engines_paused) == 1
         for: 15m

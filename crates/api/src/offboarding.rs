@@ -18,13 +18,23 @@ pub struct Offboarding {
     /// The leases of the revoked tokens. Their credentials are revoked in the background.
     #[serde(default)]
     pub queued_leases: u64,
+    /// SSH user certificates. A server refuses them once it has fetched the revocation list.
+    #[serde(default)]
+    pub revoked_certificates: u64,
     /// `null` from older servers.
     pub exposure: Option<ExposureReport>,
 }
 
 impl From<OffboardingReport> for Offboarding {
     fn from(report: OffboardingReport) -> Offboarding {
-        Offboarding { report, ended_shares: 0, ended_wrapped_responses: 0, queued_leases: 0, exposure: None }
+        Offboarding {
+            report,
+            ended_shares: 0,
+            ended_wrapped_responses: 0,
+            queued_leases: 0,
+            revoked_certificates: 0,
+            exposure: None,
+        }
     }
 }
 

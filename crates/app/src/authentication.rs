@@ -28,6 +28,7 @@ pub use used_token::UsedToken;
 
 pub(crate) use allowlist::check_reader;
 pub(crate) use service_acls::ServiceAcls;
+pub(crate) use templated_acls::placeholder_value;
 pub(crate) use templated_acls::variants::{Unknowns, Variant};
 
 use hyperion_vault_audit::AuditContext;

@@ -3,7 +3,10 @@
 //! Start with `engines/dispatch.rs`. `engines/store.rs` encrypts and replicates the rows.
 
 mod account_registry;
+mod authorities;
 mod blocking;
+mod caller;
+mod certificates;
 mod dispatch;
 mod eviction;
 mod exposure;
@@ -14,6 +17,7 @@ pub mod store;
 mod worker;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use hyperion_vault_audit::{AuditContext, AuditLog};
 use hyperion_vault_core::allowlist::Allowlist;
@@ -24,6 +28,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_telemetry::request_id::RequestIds;
 
+pub use authorities::{AuthorityUpkeep, ExpiringIssuer};
 pub use dispatch::{EngineCall, EngineReply};
 pub use eviction::KeyEviction;
 pub use leases::{LeaseApi, LeaseGrant, LeaseInfo, LeaseRef, LeaseStatus, Revocation, Revoked};
@@ -66,6 +71,7 @@ pub struct Engines {
     auth_settings: Arc<AuthSettings>,
     entropy: Arc<dyn Entropy>,
     blocking: BlockingJobs,
+    expiring_issuer_count: AtomicUsize,
     changes_outside: bool,
     readers: Allowlist,
     audit_log: Arc<AuditLog>,
@@ -86,6 +92,7 @@ impl Engines {
     pub fn new(engines: Vec<Arc<dyn Engine>>, dependencies: EngineDependencies) -> Engines {
         Engines {
             registered: engines,
+            expiring_issuer_count: AtomicUsize::new(0),
             blocking: BlockingJobs::new(dependencies.executor, dependencies.blocking_jobs_max),
             replica: dependencies.replica,
             store: dependencies.store,

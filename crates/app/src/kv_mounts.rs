@@ -167,7 +167,10 @@ impl KvMounts {
         self.select_all(|mount| !mount.is_enabled() && !mount.is_expired(now))
     }
 
-    fn select_all(&self, is_selected: impl Fn(&KvMount) -> bool) -> Result<Vec<KvMount>, AppError> {
+    pub(crate) fn select_all(
+        &self,
+        is_selected: impl Fn(&KvMount) -> bool,
+    ) -> Result<Vec<KvMount>, AppError> {
         let mut mounts = Vec::new();
         for row in kv_mounts::all(&*self.replica.view())? {
             mounts.extend(self.grants.authentic(row)?.and_then(into_mount).filter(&is_selected));

@@ -1,5 +1,6 @@
 //! Disables, enables and offboards people.
 
+mod certificates;
 mod clean_up;
 mod credentials;
 mod engine_items;
@@ -52,6 +53,7 @@ pub struct People {
 pub struct Offboarded {
     pub name: String,
     pub revoked_tokens: u64,
+    pub revoked_certificates: u64,
     /// The leases of those tokens, which the worker revokes.
     pub queued_leases: u64,
     pub ended_shares: u64,
@@ -125,6 +127,7 @@ impl People {
         let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;
         tokens.revoke(&self.replica, audit).await?;
         let (ended_shares, ended_wrapped_responses) = self.end_one_time_values(names.clone(), audit).await?;
+        let (revoked_certificates, failed_mounts) = self.revoke_certificates(&names, audit).await?;
         let evidence = self.evidence(caller, &names).await?;
         Ok(Offboarded {
             name: person.name.clone(),
@@ -132,7 +135,11 @@ impl People {
             queued_leases: tokens.leases as u64,
             ended_shares,
             ended_wrapped_responses,
-            exposure: self.exposure(caller, &evidence, &[], audit).await?,
+            revoked_certificates,
+            exposure: Exposure {
+                failed_mounts,
+                ..self.exposure(caller, (&names, &evidence), &[], audit).await?
+            },
         })
     }
 

@@ -4,7 +4,7 @@ use std::sync::mpsc;
 
 use async_trait::async_trait;
 use hyperion_vault_core::policy::PasswordPolicy;
-use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::policy::{Placeholder, Principal};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
@@ -34,6 +34,22 @@ pub trait Host: Send + Sync {
     /// Returns the caller with its entity, or `None` on a public route and in background tasks.
     fn caller(&self) -> Option<&Principal> {
         None
+    }
+
+    /// Returns the caller's value, if it has an entity with one. See [`Template`](crate::Template).
+    fn identity_value(&self, _: &Placeholder) -> Result<Option<String>, EngineError> {
+        Ok(None)
+    }
+
+    /// Fails if the caller's entity is disabled in the snapshot. Call this between storing a certificate and returning
+    /// it: a concurrent offboarding then either finds the row, or the certificate never leaves the vault.
+    fn confirm_caller(&self) -> Result<(), EngineError> {
+        Ok(())
+    }
+
+    /// Returns the time of the latest restore, which may have added rows without the engine's knowledge.
+    fn restored_at(&self) -> Result<Option<Timestamp>, EngineError> {
+        Ok(None)
     }
 
     /// Names the item in the audit record, for a route whose path doesn't. Call this before the first commit.

@@ -5,6 +5,7 @@
 //! deadlines and leases. Engine code never runs while a log entry is applied.
 
 mod account_use;
+mod authority;
 pub mod duration;
 mod error;
 mod field;
@@ -21,6 +22,7 @@ mod resource;
 mod route;
 pub mod secret_json;
 mod storage;
+mod template;
 
 use async_trait::async_trait;
 use hyperion_vault_core::state::ENGINES_SINCE;
@@ -28,19 +30,21 @@ use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
 
 pub use account_use::AccountUse;
+pub use authority::{Authority, IssuedCertificate, IssuerValidity, REVOCATION_BATCH_MAX, Requester};
 pub use error::EngineError;
 pub use field::{Field, FieldKind, Prominence, heading};
 pub use host::{Host, MountInfo, offload};
 pub use lease::{LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease};
-pub use listing::list_names;
+pub use listing::{list_described, list_names};
 pub use outside::Outside;
-pub use request::{MediaType, Request, Response};
+pub use request::{Header, MediaType, Request, Response, Status};
 pub use resource::{CLOCK_SKEW_MAX, Disclosure, Exposure, Remedy, Resource};
 pub use route::{Access, Effect, Placement, Route, Verb, resolve};
 pub use storage::{
     Change, KEY_BYTES_MAX, OnRestore, PAGE_ROWS_MAX, Revision, Row, Step, TRANSACTION_BYTES_MAX,
     TRANSACTION_STEPS_MAX, Table, Transaction, VALUE_BYTES_MAX,
 };
+pub use template::Template;
 
 /// A type of secrets engine. One instance serves all of its mounts.
 #[async_trait]
@@ -78,6 +82,11 @@ pub trait Engine: Send + Sync + 'static {
         _seen_at: Timestamp,
     ) -> Result<Exposure, EngineError> {
         Ok(host.get(resource.table, name)?.map_or(Exposure::Missing, |_| Exposure::Current))
+    }
+
+    /// Returns `self` if the engine issues certificates.
+    fn authority(&self) -> Option<&dyn Authority> {
+        None
     }
 
     /// Called on the leader once the deadline of a row has passed. The engine must move or remove the deadline. After

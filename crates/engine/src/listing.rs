@@ -1,5 +1,7 @@
 //! Lists the names in a table, with the paging of Vault's API.
 
+use serde_json::{Map, Value, json};
+
 use crate::fields::Fields;
 use crate::{EngineError, Host, Response, Table};
 
@@ -7,6 +9,33 @@ const LISTED_NAMES_MAX: usize = 100_000;
 
 /// Handles a listing whose fields are [`Field::PAGING`](crate::Field::PAGING).
 pub fn list_names(host: &dyn Host, table: &Table, fields: &Fields<'_>) -> Result<Response, EngineError> {
+    list(host, table, fields, Response::keys)
+}
+
+/// Like [`list_names`], with a description of each item in `key_info`.
+pub fn list_described(
+    host: &dyn Host,
+    table: &Table,
+    fields: &Fields<'_>,
+    describe: impl Fn(&str) -> Result<Value, EngineError>,
+) -> Result<Response, EngineError> {
+    list(host, table, fields, |names| {
+        let info = names.iter().map(|name| Ok((name.clone(), describe(name)?)));
+        let info = info.collect::<Result<Map<_, _>, EngineError>>()?;
+        if info.is_empty() {
+            Err(EngineError::NotFound)
+        } else {
+            Response::json(&json!({"keys": names, "key_info": info}))
+        }
+    })
+}
+
+fn list(
+    host: &dyn Host,
+    table: &Table,
+    fields: &Fields<'_>,
+    respond: impl FnOnce(&[String]) -> Result<Response, EngineError>,
+) -> Result<Response, EngineError> {
     let after = fields.text("after")?.filter(|after| !after.is_empty());
     let requested = fields.number("limit")?.and_then(|limit| usize::try_from(limit).ok());
     let limit = requested.filter(|limit| *limit > 0).unwrap_or(usize::MAX).min(LISTED_NAMES_MAX);
@@ -19,7 +48,7 @@ pub fn list_names(host: &dyn Host, table: &Table, fields: &Fields<'_>) -> Result
         }
         names.extend(page);
     }
-    let response = Response::keys(&names)?;
+    let response = respond(&names)?;
     if names.len() < LISTED_NAMES_MAX {
         return Ok(response);
     }

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use hyperion_vault_core::policy::Placeholder;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use parking_lot::Mutex;
 
 use crate::fields::Fields;
 use crate::{
-    Change, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, NewLease, PAGE_ROWS_MAX, Request,
-    Response, Revision, Route, Row, Table, Transaction, Verb, resolve,
+    Change, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, NewLease, OnRestore, PAGE_ROWS_MAX,
+    Request, Response, Revision, Route, Row, Table, Transaction, Verb, resolve,
 };
 
 const DEFAULT_TTL: Seconds = Seconds::new(3_600);
@@ -29,7 +30,12 @@ struct State {
     revision: u64,
     rows: BTreeMap<(u8, String), Row>,
     leases: Vec<Lease>,
+    identity: BTreeMap<String, String>,
+    restored_at: Option<Timestamp>,
 }
+
+/// The rows of a [`MemoryHost`] at one time.
+pub struct Backup(BTreeMap<(u8, String), Row>);
 
 impl MemoryHost {
     #[must_use]
@@ -50,8 +56,14 @@ impl MemoryHost {
         let (route, parameters) = resolve(engine.routes(), verb, path)
             .ok_or_else(|| EngineError::Internal(format!("no route for {verb:?} {path}")))?;
         let (fields, raw_body) = route.parse_body(body.as_bytes())?;
-        let request =
-            Request { route, parameters: &parameters, fields: &fields, raw_body, display_name: "test" };
+        let request = Request {
+            route,
+            parameters: &parameters,
+            fields: &fields,
+            raw_body,
+            display_name: "test",
+            client: None,
+        };
         let response = engine.handle(self, &request).await?;
         check_declared(route, &fields)?;
         if response.data.is_some() != route.has_data(body.as_bytes()) {
@@ -72,6 +84,38 @@ impl MemoryHost {
             }
         }
         Ok(())
+    }
+
+    /// Gives the caller a value for a placeholder such as `identity.entity.name`.
+    pub fn set_identity(&self, placeholder: &str, value: &str) {
+        self.state.lock().identity.insert(placeholder.to_owned(), value.to_owned());
+    }
+
+    #[must_use]
+    pub fn backup(&self) -> Backup {
+        Backup(self.state.lock().rows.clone())
+    }
+
+    /// Restores a backup of this or another host, which takes a millisecond, and tells the engine.
+    pub async fn restore(&self, engine: &dyn Engine, backup: &Backup) -> Result<(), EngineError> {
+        let is_kept = |id: u8| {
+            engine.tables().iter().any(|table| table.id == id && table.on_restore == OnRestore::Keep)
+        };
+        {
+            let mut state = self.state.lock();
+            state.now = state.now.plus_ms(1);
+            state.restored_at = Some(state.now);
+            state.revision += 1;
+            let revision = Revision(state.revision);
+            state.rows.retain(|(id, _), _| is_kept(*id));
+            for (key, row) in &backup.0 {
+                state.rows.entry(key.clone()).or_insert_with(|| Row { revision, ..row.clone() });
+            }
+        }
+        match engine.authority() {
+            Some(authority) => authority.handle_restore(self).await,
+            None => Ok(()),
+        }
     }
 
     /// Makes the host refuse connections to outside systems, as a copy of a vault does.
@@ -112,6 +156,14 @@ impl Host for MemoryHost {
 
     fn mount_limits(&self) -> Result<LeaseLimits, EngineError> {
         Ok(LeaseLimits { ttl: DEFAULT_TTL, max_ttl: Seconds::new(u32::MAX.into()) })
+    }
+
+    fn identity_value(&self, placeholder: &Placeholder) -> Result<Option<String>, EngineError> {
+        Ok(self.state.lock().identity.get(&placeholder.to_string()).cloned())
+    }
+
+    fn restored_at(&self) -> Result<Option<Timestamp>, EngineError> {
+        Ok(self.state.lock().restored_at)
     }
 
     fn now(&self) -> Timestamp {

@@ -43,6 +43,7 @@ pub(crate) async fn offboard(people: &People, call: &mut Call) -> HandlerResult 
     let done = people.offboard(&caller, &person, &mut call.audit).await?;
     let mut report = Offboarding::from(summary(&done));
     (report.ended_shares, report.ended_wrapped_responses) = (done.ended_shares, done.ended_wrapped_responses);
+    report.revoked_certificates = done.revoked_certificates;
     (report.queued_leases, report.exposure) = (done.queued_leases, Some(exposure_report(&done.exposure)));
     Ok(respond::json(StatusCode::OK, &report))
 }
@@ -78,7 +79,7 @@ fn summary(Offboarded { name, revoked_tokens, exposure, .. }: &Offboarded) -> Of
                 });
             }
             Place::Token(name) => remaining_tokens.push(name),
-            Place::SecretId(_) => {}
+            Place::SecretId(_) | Place::SecondFactor(_) => {}
         }
     }
     OffboardingReport {

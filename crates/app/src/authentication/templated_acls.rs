@@ -85,11 +85,7 @@ impl TemplatedAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Arc<Acl>, AppError> {
-        let value = |placeholder: &Placeholder| {
-            let accessor =
-                placeholder.mount_path().map(|path| mount_accessor(path, view, grants)).transpose()?;
-            Ok(placeholder.value(entity, accessor.flatten().as_deref()))
-        };
+        let value = |placeholder| placeholder_value(placeholder, entity, view, grants);
         let key: Key = (
             templated.generation,
             templated.placeholders.iter().map(value).collect::<Result<_, AppError>>()?,
@@ -109,6 +105,16 @@ impl TemplatedAcls {
         cache.acls.insert(key, Arc::clone(&acl));
         Ok(acl)
     }
+}
+
+pub(crate) fn placeholder_value(
+    placeholder: &Placeholder,
+    entity: &ResolvedEntity,
+    view: &View,
+    grants: &GrantVerifier,
+) -> Result<Option<String>, AppError> {
+    let accessor = placeholder.mount_path().map(|path| mount_accessor(path, view, grants)).transpose()?;
+    Ok(placeholder.value(entity, accessor.flatten().as_deref()))
 }
 
 /// Returns the accessor of the auth method that is now enabled at `path`.

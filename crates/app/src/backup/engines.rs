@@ -1,18 +1,16 @@
 //! The steps of a full restore that concern secrets engines.
 
-use hyperion_vault_core::auth::AuthSetting;
+use hyperion_vault_core::auth::{AuthSetting, KvMount};
 use hyperion_vault_core::state::command::displaced_mounts;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::{AccessRecord, Rows};
-use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::time::Timestamp;
 
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 
-/// How long a mount can be recovered after a restore has taken its path.
-const DISPLACED_RETENTION: Seconds = Seconds::new(30 * 86_400);
-
-/// Returns the records that disable the newer engine mounts whose paths the staged backup uses.
+/// Returns the records that disable the newer engine mounts whose paths the staged backup uses. They are never
+/// purged on a timer, because no backup may have their keys.
 pub(super) fn disable_displaced_mounts(
     rows: &dyn Rows,
     now: Timestamp,
@@ -24,7 +22,7 @@ pub(super) fn disable_displaced_mounts(
         let is_authentic = grants.is_authentic(&stored)?;
         if let AuthSetting::KvMount(mount) = &mut stored.setting {
             tracing::warn!(path = %mount.path, "restoring this backup disables a newer mount, whose path it uses");
-            mount.purge_at = Some(now.plus(DISPLACED_RETENTION));
+            mount.purge_at = Some(KvMount::NEVER);
         }
         if is_authentic {
             stored.mac = grants.mac(&stored.mac_input()?)?;

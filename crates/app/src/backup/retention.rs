@@ -1,6 +1,6 @@
 //! Restarts the retention period of disabled mounts, which an old backup would otherwise have purged at once.
 
-use hyperion_vault_core::auth::AuthSetting;
+use hyperion_vault_core::auth::{AuthSetting, KvMount};
 use hyperion_vault_core::state::command::outlives_restore;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
@@ -26,17 +26,20 @@ impl Retention {
         };
         // A mount that had expired when the backup was taken may be partly purged.
         let Some(purge_at) = mount.purge_at.filter(|at| *at > self.taken_at) else { return Ok(false) };
-        // The live mount takes the place of an expired one, so its keys and leases stay usable.
-        if mount.is_expired(self.now)
-            && let Some(current) =
-                kv_mounts::get(live, &mount.id)?.as_ref().and_then(StoredSetting::engine_mount)
+        let mut restarted =
+            self.now.plus(self.period).max(self.now.plus_ms(purge_at.ms_since(self.taken_at)));
+        if let Some(current) = kv_mounts::get(live, &mount.id)?.as_ref().and_then(StoredSetting::engine_mount)
             && !current.is_expired(self.now)
             && outlives_restore(live, current, self.now)?
         {
-            return Ok(false);
+            // The live mount takes the place of an expired one, so its keys and leases stay usable.
+            if mount.is_expired(self.now) {
+                return Ok(false);
+            }
+            // A restore must not shorten the life of keys.
+            restarted = restarted.max(current.purge_at.unwrap_or(KvMount::NEVER));
         }
-        mount.purge_at =
-            Some(self.now.plus(self.period).max(self.now.plus_ms(purge_at.ms_since(self.taken_at))));
+        mount.purge_at = Some(restarted.min(KvMount::NEVER));
         Ok(true)
     }
 }

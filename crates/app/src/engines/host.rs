@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::mount::MountPath;
-use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::policy::{Capability, CapabilitySet, Denied, PasswordPolicy};
+use hyperion_vault_core::policy::{Placeholder, Principal};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::RowPurpose;
-use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{
@@ -136,9 +136,13 @@ impl<'a> MountHost<'a> {
 
     /// Returns the route's claim on a nearly full disk, if every member understands one.
     fn purpose(&self) -> Result<Option<RowPurpose>, AppError> {
+        let is_authority = self.engine.authority().is_some();
         let purpose = match self.request {
+            Some(request) if request.route.only_removes && is_authority => RowPurpose::Revocation,
             Some(request) if request.route.only_removes => RowPurpose::Removal,
             Some(request) if request.route.is_upkeep => RowPurpose::Upkeep,
+            // Offboarding and the publication of revocations run outside requests.
+            None if is_authority => RowPurpose::Revocation,
             _ => return Ok(None),
         };
         Ok((meta::feature_level(&*self.view())? >= RowPurpose::SINCE).then_some(purpose))
@@ -244,6 +248,19 @@ impl Host for MountHost<'_> {
 
     fn caller(&self) -> Option<&Principal> {
         Some(self.request?.permit.as_ref()?.caller())
+    }
+
+    fn identity_value(&self, placeholder: &Placeholder) -> Result<Option<String>, EngineError> {
+        self.caller_value(placeholder).map_err(|error| self.engine_error(error))
+    }
+
+    fn confirm_caller(&self) -> Result<(), EngineError> {
+        self.caller_entity().map(drop).map_err(|error| self.engine_error(error))
+    }
+
+    fn restored_at(&self) -> Result<Option<Timestamp>, EngineError> {
+        let state = restore::get(&*self.view()).map_err(|fault| self.engine_error(fault.into()))?;
+        Ok(state.last.map(|last| last.at))
     }
 
     async fn audit_name(&self, name: &str) {

@@ -50,8 +50,9 @@ impl People {
         caller.authorize_admin()?;
         audit.set_name(&person.name);
         let entity = person.entity().filter(|_| person.id.is_some()).map(|resolved| &resolved.entity);
-        let evidence = self.evidence(caller, &self.names_of(person, entity)?).await?;
-        let exposure = self.exposure(caller, &evidence, keep, audit).await?;
+        let names = self.names_of(person, entity)?;
+        let evidence = self.evidence(caller, &names).await?;
+        let exposure = self.exposure(caller, (&names, &evidence), keep, audit).await?;
         if let Some(unknown) = keep.iter().find(|id| exposure.items.iter().all(|item| item.id() != **id)) {
             return Err(AppError::Invalid(format!("cannot keep {unknown}: the preview has no such item")));
         }
@@ -86,7 +87,7 @@ impl People {
             };
             steps.push((item, result));
         }
-        Ok(CleanedUp { steps, exposure: self.exposure(caller, &evidence, keep, audit).await? })
+        Ok(CleanedUp { steps, exposure: self.exposure(caller, (&names, &evidence), keep, audit).await? })
     }
 
     async fn perform(
@@ -133,5 +134,6 @@ fn action_of(item: &Item) -> Action {
         Place::Engine { .. } => Action::PersonCleanUp,
         Place::Token(_) => Action::TokenRevoke,
         Place::SecretId(_) => Action::SecretIdWrite,
+        Place::SecondFactor(_) => Action::MfaReset,
     }
 }

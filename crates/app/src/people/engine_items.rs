@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_engine::{Disclosure, Engine, Exposure, Field, Route, Verb};
+use hyperion_vault_engine::{Disclosure, Engine, Exposure, Field, Resource, Route, Verb};
 
 use super::People;
 use super::evidence::Evidence;
@@ -108,14 +108,8 @@ impl Sighting<'_> {
     /// Names the item by the route that reads its settings, whichever route disclosed it.
     fn item(&self, state: State, step: Step, advice: &'static str) -> Item {
         let resource = self.route.resource;
-        let shows_item = |route: &&Route| {
-            route.verb == Verb::Read
-                && resource.is_some()
-                && route.resource == resource
-                && route.disclosure.is_none()
-                && route.path_fields().len() == 1
-        };
-        let route = self.engine.routes().iter().find(shows_item).unwrap_or(self.route);
+        let route =
+            resource.and_then(|resource| describing_route(self.engine, resource)).unwrap_or(self.route);
         let is_known = |field: &Field| field.name == Field::NAME.name && !self.name.is_empty();
         let route = route.path(|field| if is_known(field) { self.name } else { "*" }.to_owned());
         let kind =
@@ -130,4 +124,14 @@ impl Sighting<'_> {
             step,
         }
     }
+}
+
+/// Returns the route that reads the settings of an item.
+pub(super) fn describing_route(engine: &dyn Engine, resource: &Resource) -> Option<&'static Route> {
+    engine.routes().iter().find(|route| {
+        route.verb == Verb::Read
+            && route.resource == Some(resource)
+            && route.disclosure.is_none()
+            && route.path_fields().len() == 1
+    })
 }

@@ -7,8 +7,8 @@ use hyperion_vault_core::policy::{Principal, SecretPermit};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
-use super::People;
 use super::evidence::Evidence;
+use super::{Names, People};
 use crate::engines::EngineMount;
 use crate::error::AppError;
 use crate::revision;
@@ -69,6 +69,8 @@ pub enum Place {
     /// A name or an accessor.
     Token(String),
     SecretId(String),
+    /// The ID of its entity.
+    SecondFactor(String),
 }
 
 #[derive(Debug, Clone)]
@@ -92,6 +94,7 @@ impl Item {
             Place::Secret { mount, name } | Place::Engine { mount, route: name } => {
                 format!("/{mount}/{name}")
             }
+            Place::SecondFactor(entity) => format!("mfa:{entity}"),
             Place::Token(name) => format!("token:{name}"),
             Place::SecretId(accessor) => format!("secret-id:{accessor}"),
         }
@@ -125,6 +128,8 @@ pub struct Exposure {
     pub lost: Vec<u64>,
     /// Whether the search ended before the start of the logs.
     pub is_partial: bool,
+    /// The mounts in which offboarding failed to find or revoke certificates.
+    pub failed_mounts: Vec<String>,
 }
 
 impl Exposure {
@@ -149,6 +154,11 @@ impl Exposure {
         });
         nodes
             .chain(lost)
+            .chain(
+                self.failed_mounts.iter().map(|mount| {
+                    format!("the certificates in /{mount} could not be read or revoked; try again")
+                }),
+            )
             .chain(self.is_partial.then(|| "the audit logs are too long to search".to_owned()))
             .collect()
     }
@@ -159,14 +169,16 @@ impl People {
     pub(super) async fn exposure(
         &self,
         caller: &Principal,
-        evidence: &Evidence,
+        (names, evidence): (&Names, &Evidence),
         keep: &[String],
         audit: &mut AuditContext,
     ) -> Result<Exposure, AppError> {
         let mut items = self.known_secrets(caller, evidence).await?;
         items.extend(self.engine_items(caller, evidence, audit).await?);
+        items.extend(self.valid_certificates(names, audit).await?);
         items.extend(self.created_tokens(caller, evidence)?);
         items.extend(self.created_secret_ids(evidence).await?);
+        items.extend(self.created_factors(names).await?);
         // An item that was disclosed in several ways is listed once, in its worst state.
         items.sort_by(|one, other| {
             (&one.place, one.state, other.at).cmp(&(&other.place, other.state, one.at))
@@ -180,6 +192,7 @@ impl People {
             unreachable: evidence.unreachable.clone(),
             lost: evidence.lost.clone(),
             is_partial: evidence.is_partial,
+            failed_mounts: Vec::new(),
         })
     }
 }

@@ -32,6 +32,9 @@ pub struct KvMount {
 }
 
 impl KvMount {
+    /// The `purge_at`, in the year 9999, of a mount that stays until someone deletes it.
+    pub const NEVER: Timestamp = Timestamp::from_unix_ms(253_370_764_800_000);
+
     #[must_use]
     pub fn mount(&self) -> Mount {
         Mount::new(MountId::Kv(self.id), self.path.as_str(), self.version)

@@ -32,7 +32,8 @@ enum Field {
 
 impl Placeholder {
     /// Parses the text between the braces.
-    pub(super) fn parse(text: &str) -> Option<Placeholder> {
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Placeholder> {
         let text = text.trim().strip_prefix("identity.")?;
         let (subject, field) = if let Some(rest) = text.strip_prefix("entity.aliases.") {
             let (mount, field) = split_field(rest)?;

@@ -193,6 +193,7 @@ impl WebUi {
         alerts.extend(failures);
         let leases = self.engines.status()?;
         alerts.extend(lease_alerts(&leases, user));
+        alerts.extend(self.engines.expiring_issuers().await?.into_iter().map(Alert::IssuerExpiring));
         alerts.extend(cluster_alerts(&status, user.now));
         if has_policies && call.reads_without_token() {
             alerts.push(Alert::TokenlessReads);

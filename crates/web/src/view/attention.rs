@@ -1,6 +1,7 @@
 //! Alerts on the Health page.
 
 use askama::Template;
+use hyperion_vault_app::engines::ExpiringIssuer;
 use hyperion_vault_core::time::Timestamp;
 
 use super::Frame;
@@ -39,6 +40,7 @@ pub enum Alert {
     DeadlinesOverdue {
         count: u64,
     },
+    IssuerExpiring(ExpiringIssuer),
     TokenExpiring {
         token: String,
         at: Timestamp,
@@ -92,6 +94,7 @@ impl Alert {
         !matches!(
             self,
             Alert::TokenExpiring { .. }
+                | Alert::IssuerExpiring(_)
                 | Alert::QuorumAtRisk
                 | Alert::SlowLink { .. }
                 | Alert::NodeLagging { .. }

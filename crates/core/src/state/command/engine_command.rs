@@ -30,6 +30,9 @@ pub enum RowPurpose {
     Removal,
     #[n(1)]
     Upkeep,
+    /// Removes access by adding rows, at most once for each certificate.
+    #[n(2)]
+    Revocation,
 }
 
 impl RowPurpose {

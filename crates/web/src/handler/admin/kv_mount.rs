@@ -39,7 +39,8 @@ fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, AdminP
         let all = ui.kv_mounts.deleted(&user.principal.permit(call::ListDeletedMounts(()))?)?;
         let mount = all.into_iter().find(|mount| hex::encode(mount.id) == deleted).ok_or(MISSING)?;
         page.title = format!("{}/", mount.path);
-        let until = mount.purge_at.map(|at| page.frame.until(&at)).unwrap_or_default();
+        let purge_at = mount.purge_at.filter(|at| *at < KvMount::NEVER);
+        let until = purge_at.map_or_else(|| "when you delete it".to_owned(), |at| page.frame.until(&at));
         let content = if mount.engine.is_some() { "keys and settings" } else { "secrets" };
         page.blocks
             .push(Block::Text(format!("This mount is disabled. Its {content} will be purged {until}.")));

@@ -22,6 +22,10 @@ pub(super) fn report(page: &mut AdminPage, done: &Offboarded) {
         pluralize(done.ended_wrapped_responses, "wrapped response"),
         pluralize(done.queued_leases, "lease"),
     )));
+    if done.revoked_certificates > 0 {
+        let certificates = pluralize(done.revoked_certificates, "SSH certificate");
+        page.blocks.push(Block::Text(format!("Added to the revocation list: {certificates}.")));
+    }
     list(page, &done.exposure, &[]);
     offer_clean_up(page, &done.exposure, &[]);
 }
@@ -69,7 +73,7 @@ fn list(page: &mut AdminPage, exposure: &Exposure, keep: &[String]) {
     let [mut secrets, mut credentials, mut harmless] = [Vec::new(), Vec::new(), Vec::new()];
     for item in &exposure.items {
         let rows = match item.place {
-            Place::Token(_) | Place::SecretId(_) => &mut credentials,
+            Place::Token(_) | Place::SecretId(_) | Place::SecondFactor(_) => &mut credentials,
             Place::Secret { .. } | Place::Engine { .. } if item.step_name() == "none" => &mut harmless,
             Place::Secret { .. } | Place::Engine { .. } => &mut secrets,
         };
@@ -145,8 +149,10 @@ fn link(item: &Item) -> Link {
         Place::Secret { mount, name } if item.state != State::Missing => {
             Link::new(item.id(), secret_url(mount, name))
         }
-        Place::Secret { .. } | Place::Engine { .. } | Place::Token(_) | Place::SecretId(_) => {
-            Link::plain(item.id())
-        }
+        Place::Secret { .. }
+        | Place::Engine { .. }
+        | Place::Token(_)
+        | Place::SecretId(_)
+        | Place::SecondFactor(_) => Link::plain(item.id()),
     }
 }

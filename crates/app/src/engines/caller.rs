@@ -1,0 +1,27 @@
+//! Resolves the entity of an engine's caller.
+
+use hyperion_vault_core::identity::ResolvedEntity;
+use hyperion_vault_core::policy::{Denied, Placeholder};
+use hyperion_vault_engine::Host;
+
+use super::host::MountHost;
+use crate::authentication::placeholder_value;
+use crate::error::AppError;
+use crate::identity::{IdentityReader, ResolveError};
+
+impl MountHost<'_> {
+    /// Returns `None` if the caller has no entity. Fails if it was disabled or deleted since the request began.
+    pub(super) fn caller_entity(&self) -> Result<Option<ResolvedEntity>, AppError> {
+        let Some(entity) = self.caller().and_then(|caller| caller.entity.as_ref()) else { return Ok(None) };
+        match IdentityReader::new(&self.view(), &self.engines.auth_settings.grants).resolve(entity.id) {
+            Ok(resolved) if !resolved.entity.is_disabled => Ok(Some(resolved)),
+            Err(ResolveError::Failed(error)) => Err(error),
+            _ => Err(Denied.into()),
+        }
+    }
+
+    pub(super) fn caller_value(&self, placeholder: &Placeholder) -> Result<Option<String>, AppError> {
+        let Some(entity) = self.caller_entity()? else { return Ok(None) };
+        placeholder_value(placeholder, &entity, &self.view(), &self.engines.auth_settings.grants)
+    }
+}

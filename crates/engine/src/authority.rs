@@ -1,0 +1,109 @@
+//! What the host needs from an engine that issues certificates: for offboarding, alerts and restores.
+
+use async_trait::async_trait;
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{EngineError, Host, Resource};
+
+/// The most certificates in one call of [`Authority::revoke_certificates`].
+pub const REVOCATION_BATCH_MAX: usize = 100;
+const EXPIRY_WARNING_MAX: Seconds = Seconds::new(30 * 86_400);
+
+/// A certificate authority. See [`Engine::authority`](crate::Engine::authority).
+///
+/// Its keys, certificates and revocations belong in tables with [`OnRestore::Keep`](crate::OnRestore::Keep). A
+/// revocation needs a row of its own, because a restore adds missing rows but changes none. Its removing routes
+/// and background tasks may therefore add rows on a full disk, and must commit nothing when they are repeated.
+#[async_trait]
+pub trait Authority: Send + Sync {
+    /// The issued certificates. Reports name one by the route that reads it.
+    fn certificates(&self) -> &'static Resource;
+
+    /// Describes the certificate with this row key, unless it is missing, expired or revoked.
+    fn valid_certificate(&self, host: &dyn Host, key: &str)
+    -> Result<Option<IssuedCertificate>, EngineError>;
+
+    /// Revokes [personal](IssuedCertificate::is_personal) certificates in one transaction. Returns how many of them
+    /// were still valid. The host calls this again after a conflict.
+    async fn revoke_certificates(&self, _: &dyn Host, _keys: &[String]) -> Result<u64, EngineError> {
+        Err(EngineError::Internal("the engine issues no personal certificates".to_owned()))
+    }
+
+    /// Returns the issuers whose expiry would interrupt a service, even if they have already expired.
+    fn issuers_in_use(&self, _: &dyn Host) -> Result<Vec<IssuerValidity>, EngineError> {
+        Ok(Vec::new())
+    }
+
+    /// Brings derived rows, such as a CRL, up to date with those that a restore added. The leader calls this within
+    /// seconds, and again after an error or an election. [`Host::restored_at`] identifies the restore.
+    async fn handle_restore(&self, _: &dyn Host) -> Result<(), EngineError> {
+        Ok(())
+    }
+}
+
+/// Who asked for a certificate. Engines store it with the certificate.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Requester {
+    /// A login such as `userpass/ada`, or the name of a token. Empty if the request had no token.
+    pub name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entity_id: Option<String>,
+}
+
+impl Requester {
+    /// Describes the caller of the current request.
+    #[must_use]
+    pub fn of(host: &dyn Host) -> Requester {
+        let Some(caller) = host.caller() else { return Requester::default() };
+        let entity = caller.entity.as_deref();
+        let login = entity.map(|entity| entity.login.as_str()).filter(|login| !login.is_empty());
+        Requester {
+            name: login.unwrap_or(caller.token.as_str()).to_owned(),
+            entity_id: entity.map(|entity| entity.id.to_string()),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IssuedCertificate {
+    pub requester: Requester,
+    /// The common name or the principals.
+    pub subject: String,
+    pub issued_at: Timestamp,
+    /// Whether offboarding revokes it. It only lists the others, because services may depend on them.
+    pub is_personal: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IssuerValidity {
+    /// The issuer's name, or else its ID.
+    pub name: String,
+    pub not_before: Timestamp,
+    pub not_after: Timestamp,
+}
+
+impl IssuerValidity {
+    /// Whether less than 30 days and less than a third of the lifetime remain.
+    #[must_use]
+    pub fn is_expiring(&self, now: Timestamp) -> bool {
+        let third = Seconds::new(self.not_after.since(self.not_before).get() / 3);
+        self.not_after <= now.plus(third.min(EXPIRY_WARNING_MAX))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn short_lived_issuer_is_expiring_only_in_its_last_third() {
+        let day = |number: u64| Timestamp::from_unix_ms(number * 86_400_000);
+        for (lifetime, first_warning) in [(9, 6), (365, 335)] {
+            let issuer = IssuerValidity { name: String::new(), not_before: day(0), not_after: day(lifetime) };
+            let warnings =
+                [first_warning - 1, first_warning, lifetime + 1].map(|at| issuer.is_expiring(day(at)));
+            assert_eq!(warnings, [false, true, true]);
+        }
+    }
+}
