@@ -7,7 +7,7 @@ import re
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
-from . import deliberate_engines
+from . import deliberate_aws, deliberate_engines, deliberate_ldap, deliberate_mfa, deliberate_ssh
 from .rule import Case, discard, end_sequence, rule_list
 from .step import Step, is_positive
 from .world import World, alias_of, covers, subject
@@ -15,7 +15,13 @@ from .world import World, alias_of, covers, subject
 RENEWAL = "auth/token/renew.*"
 # OpenBao serves these only at their exact path.
 STATUS_ROUTES = ("sys/health", "sys/init", "sys/leader", "sys/seal-status", "sys/unseal")
-RULES, _rule = rule_list(*deliberate_engines.RULES)
+RULES, _rule = rule_list(
+    *deliberate_aws.RULES,
+    *deliberate_engines.RULES,
+    *deliberate_ldap.RULES,
+    *deliberate_mfa.RULES,
+    *deliberate_ssh.RULES,
+)
 
 
 def for_openbao(step: Step, world: World) -> Step:

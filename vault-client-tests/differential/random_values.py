@@ -6,7 +6,9 @@ A symbol includes the form of its value, such as a key version and a length, so 
 import re
 from collections.abc import Iterator
 
-from . import fixed_keys
+import authenticator
+
+from . import fixed_keys, ssh_values
 from .step import ROOT, Object, Step
 
 VERSIONED = re.compile(r"vault:(v\d+):(.*)")
@@ -19,6 +21,12 @@ def find(step: Step, body: Object) -> Iterator[tuple[str, str]]:
     data = body.get("data") or {}
     if step.path.startswith("database/"):
         yield from _of_database(step, body.get("lease_id", ""), data)
+    elif step.path.startswith("ssh/"):
+        yield from ssh_values.find(step, data)
+    elif requirement := (body.get("auth") or {}).get("mfa_requirement"):
+        yield requirement["mfa_request_id"], "$mfa_request"
+    elif step.path.startswith("identity/mfa/"):
+        yield from _of_mfa(data)
     elif step.path.startswith("totp/") and "url" in data:
         start, _, seed = data["url"].partition("secret=")
         yield data["url"], f"$url:{step.number}:{start}{len(seed)}"
@@ -35,6 +43,16 @@ def items(data: Object) -> list[Object]:
 def folder_of(lease: str) -> str:
     """Returns the path of the request that a lease's symbol stands for."""
     return lease.rpartition(":")[2].replace(",", "/")
+
+
+def _of_mfa(data: Object) -> Iterator[tuple[str, str]]:
+    if "method_id" in data:
+        yield data["method_id"], "$mfa_method"
+    if "url" in data:
+        # The label ends with the ID of the entity.
+        start, _, seed = re.sub(r":[0-9a-f-]{36}\?", "?", data["url"]).partition("secret=")
+        yield data["url"], f"$url:{start}{len(seed)}"
+        yield authenticator.code(data["url"]), "$mfa_code"
 
 
 def _of_transit(step: Step, data: Object) -> Iterator[tuple[str, str]]:

@@ -5,7 +5,7 @@ from urllib.parse import quote
 from .client import Client
 from .step import Object, Step
 
-BUILT_IN_POLICIES = ("default", "root")
+BUILT_IN_POLICIES = ("default", "default-ceiling", "root")
 IDENTITY_FOLDERS = ("identity/group/id/", "identity/entity/id/")
 
 
@@ -18,6 +18,8 @@ def reset(client: Client) -> None:
     _call(client, "POST", "sys/quotas/config", {"rate_limit_exempt_paths": ["sys/quotas/"]})
     _empty(client, "sys/quotas/rate-limit/")
     _empty(client, "sys/policies/password/")
+    _empty(client, "identity/mfa/login-enforcement/")
+    _empty(client, "identity/mfa/method/totp/")
     # A mount is destroyed only after its leases, and a sequence may have changed the password that revokes them.
     _call(client, "POST", "sys/leases/revoke-force/database")
     own = _call(client, "GET", "auth/token/lookup-self")["accessor"]
@@ -29,7 +31,7 @@ def reset(client: Client) -> None:
         if mount != "token/":
             _call(client, "DELETE", f"sys/auth/{mount.rstrip('/')}")
     for mount, entry in _call(client, "GET", "sys/mounts").items():
-        if entry["type"] in ("kv", "totp", "transit", "database") and mount != "secret/":
+        if entry["type"] in ("kv", "ssh", "totp", "transit", "database") and mount != "secret/":
             _call(client, "DELETE", f"sys/mounts/{mount.rstrip('/')}")
     # Only the vault keeps disabled mounts.
     for mount_id in client.call(Step("LIST", "sys/deleted-mounts")).section("data").get("keys", []):

@@ -22,6 +22,8 @@ pub(crate) const NEEDS: &[Need] = &[
     // The tests load plugins that mariadb-server-core lacks.
     debian("mariadb-server", "/usr/lib/mysql/plugin/simple_password_check.so", "the MySQL tests"),
     debian("pgbouncer", "/usr/sbin/pgbouncer", "the tests that use a connection pooler"),
+    SLAPD,
+    LDAP_UTILS,
     debian("softhsm2", "softhsm2-util", "the PKCS#11 tests"),
     debian("opensc", "pkcs11-tool", "the PKCS#11 tests"),
     debian("age", "age-keygen", "the recovery key tests"),
@@ -42,7 +44,8 @@ pub(crate) const NEEDS: &[Need] = &[
     debian("neovim", "nvim", "the tests of `secret edit`"),
     debian("nano", "nano", "the tests of `secret edit`"),
     debian("bsdutils", "script", "the tests of prompts"),
-    debian("openssh-client", "ssh-keygen", "the SSH key test"),
+    debian("openssh-client", "ssh-keygen", "the SSH tests"),
+    debian("openssh-server", "/usr/sbin/sshd", "the SSH tests"),
     debian("default-jdk-headless", "javac", "the tests of Java properties"),
     debian("nodejs", "node", "the tools from npm"),
     debian("git", "git", "the tests of ignore files and patches"),
@@ -50,9 +53,13 @@ pub(crate) const NEEDS: &[Need] = &[
     debian("openssl", "openssl", "the documentation tests"),
     debian("oathtool", "oathtool", "the TOTP tests"),
     debian("zbar-tools", "zbarimg", "the TOTP tests"),
+    debian("dnsmasq-base", "/usr/sbin/dnsmasq", "the ACME tests"),
+    PIP.tool("certbot", "vault-client-tests/engines/certbot.txt", "the ACME tests"),
+    CONDA.tool("caddy", "vault-client-tests/engines/caddy.txt", "the ACME tests"),
     debian("jq", "jq", "the documentation tests"),
-    PIP.tool("kms-emulator", "crates/fixtures/emulator/requirements.txt", "the AWS and OpenAPI tests"),
+    MOTO,
     PIP.tool("validators", "crates/cli/tests/validators.txt", "the tests of TLS, deploy/ and packages"),
+    PIP.tool("pkilint", "crates/pki/tests/pkilint.txt", "the PKI tests"),
     PIP.tool("readers", "crates/formats/tests/readers.txt", "the import and export format tests"),
     NPM.tool("node-dotenv", "crates/formats/tests/node/package-lock.json", "the .env format tests"),
     // Only its `config` command is used, which needs no Docker daemon.
@@ -69,12 +76,15 @@ pub(crate) const LINT_NEEDS: &[Need] = &[
     debian("git", "git", "listing the files to check"),
     PIP.tool("linters", "xtask/linters.txt", "the Python checks"),
     VAULT_CLIENTS,
-    Need {
-        name: "cargo-deny",
-        used_by: "the dependency check",
-        source: Source::Cargo { version: "0.19.0", is_on_conda_forge: true },
-    },
+    CONDA.tool("actionlint", "xtask/actionlint.txt", "the check of the workflows"),
+    debian("shellcheck", "shellcheck", "the check of the install script and the action"),
+    CARGO_DENY,
 ];
+pub(crate) const CARGO_DENY: Need = Need {
+    name: "cargo-deny",
+    used_by: "the dependency check",
+    source: Source::Cargo { version: "0.19.0", is_on_conda_forge: true },
+};
 
 /// Prerequisites of `cargo xtask compat`.
 pub(crate) const COMPAT_NEEDS: &[Need] = &[VAULT_CLIENTS, NODE_VAULT, POSTGRESQL];
@@ -93,6 +103,8 @@ pub(crate) const ZIG_ENVIRONMENT: &str = "target/tools/zig";
 
 pub(crate) const POSTGRESQL: Need =
     debian("postgresql-15", "/usr/lib/postgresql/15/bin/postgres", "the tests of rotation and leases");
+pub(crate) const MOTO: Need =
+    PIP.tool("kms-emulator", "crates/fixtures/emulator/requirements.txt", "the AWS and OpenAPI tests");
 /// hvac and OpenBao, the reference server.
 pub(crate) const VAULT_CLIENTS: Need =
     PIP.tool("vault-clients", "vault-client-tests/requirements.txt", "the Vault API and Transit tests");
@@ -104,11 +116,20 @@ pub(crate) const PROGRAMS: Need = CONDA.tool(
     "vault-client-tests/programs/conda.txt",
     "the tests in vault-client-tests/programs",
 );
+pub(crate) const SLAPD: Need = debian("slapd", "/usr/sbin/slapd", "the LDAP tests");
+pub(crate) const LDAP_UTILS: Need = debian("ldap-utils", "ldapmodify", "the LDAP tests");
+pub(crate) const SAMBA: &[Need] = &[
+    debian("samba", "/usr/sbin/samba", "the Active Directory test"),
+    debian("samba-ad-provision", "/usr/share/samba/setup/provision.ldif", "the Active Directory test"),
+    debian("samba-dsdb-modules", "/usr/share/doc/samba-dsdb-modules/copyright", "the Active Directory test"),
+    debian("samba-vfs-modules", "/usr/share/doc/samba-vfs-modules/copyright", "the Active Directory test"),
+];
 /// The servers that Debian lacks.
 pub(crate) const DATABASES: &[Need] = &[
     CONDA.tool("postgresql-18", "crates/database/tests/postgresql-18.txt", "the tests of database accounts"),
     CONDA.tool("mysql", "crates/database/tests/mysql.txt", "the tests of database accounts"),
 ];
+pub(crate) const MDBOOK: Need = CONDA.tool("mdbook", "xtask/mdbook.txt", "building the manual");
 pub(crate) const DEBOOTSTRAP: Need =
     debian("debootstrap", "debootstrap", "the test of packages on an old system");
 pub(crate) const CXX: Need = debian("g++", "c++", "the build of libFuzzer");

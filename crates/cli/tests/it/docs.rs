@@ -102,10 +102,13 @@ fn all_tours_work_on_one_server() {
         README_TOUR,
         ("docs/cli.md", "## A tour"),
         ("docs/environments.md", "## Example"),
-        ("docs/import.md", "## Try it"),
+        ("docs/develop.md", "## Replace the file"),
         ("docs/paths.md", "## Example"),
         ("docs/transit.md", ""),
+        ("docs/pki.md", ""),
         ("docs/totp.md", ""),
+        ("docs/mfa.md", ""),
+        ("docs/ssh.md", ""),
         ("docs/api-examples.md", ""),
     ]);
 }
@@ -212,14 +215,6 @@ fn production_example_works() {
     let address = format!("https://localhost:{port}");
     run(std::slice::from_ref(query), home.path(), &[("VAULT_ADDR", &address)]);
     assert_git_ignores(home.path(), &[]);
-}
-
-#[test]
-fn three_node_curl_example_works() {
-    if !has("curl") {
-        return;
-    }
-    on_three_nodes("docs/three-nodes.md", "## With curl");
 }
 
 /// Runs the examples of a page that starts three nodes on this machine.

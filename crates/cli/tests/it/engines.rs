@@ -4,6 +4,7 @@ mod access;
 mod conformance;
 mod database;
 mod leases;
+mod ssh;
 mod transit;
 
 use std::time::Duration;

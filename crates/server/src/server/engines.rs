@@ -13,11 +13,14 @@ use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_database::Database;
 use hyperion_vault_engine::Engine;
+use hyperion_vault_pki::Pki;
 use hyperion_vault_sql::accounts::DatabaseServers;
+use hyperion_vault_ssh::Ssh;
 use hyperion_vault_telemetry::request_id::RequestIds;
 use hyperion_vault_totp::Totp;
 use hyperion_vault_transit::Transit;
 
+use crate::adapters::challenges::Challenges;
 use crate::adapters::executor::TokioExecutor;
 use crate::config::Settings;
 
@@ -27,6 +30,8 @@ pub fn registered(entropy: &Arc<dyn Entropy>) -> Vec<Arc<dyn Engine>> {
     vec![
         Arc::new(Transit::new()),
         Arc::new(Totp),
+        Arc::new(Pki::new().with_challenges(Arc::new(Challenges))),
+        Arc::new(Ssh),
         Arc::new(Database::new(Arc::new(DatabaseServers::new(Arc::clone(entropy))))),
     ]
 }

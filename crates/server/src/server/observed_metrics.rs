@@ -252,7 +252,7 @@ fn overdue_ms(node: &Node) -> Option<Vec<u64>> {
     Some(due_at.filter(|at| *at <= now).map(|at| now.ms_since(at)).collect())
 }
 
-pub(super) fn lease_metrics(engines: &Arc<Engines>) -> [ObservedMetric; 5] {
+pub(super) fn lease_metrics(engines: &Arc<Engines>) -> [ObservedMetric; 6] {
     [
         gauge("leases", "Leases, including those being created or revoked", engines, |engines| {
             Some(signed(engines.status().ok()?.leases))
@@ -274,6 +274,12 @@ pub(super) fn lease_metrics(engines: &Arc<Engines>) -> [ObservedMetric; 5] {
             "Age of the oldest overdue revocation or rotation",
             engines,
             |engines| Some(signed(engines.status().ok()?.overdue_for.get())),
+        ),
+        gauge(
+            "issuers_expiring",
+            "Certificate issuers in use that expire soon or have expired",
+            engines,
+            |engines| Some(length(engines.expiring_issuer_count())),
         ),
         gauge("engines_paused", "1 while revocation is paused after a restore, else 0", engines, |engines| {
             Some(i64::from(engines.status().ok()?.is_paused))

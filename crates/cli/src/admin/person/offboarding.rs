@@ -10,8 +10,7 @@ use hyperion_vault_api::offboarding::{
 
 use crate::admin::Confirmation;
 use crate::failure::with_hint;
-use crate::output::{self, Format, or_dash, printable, table, whole_secs};
-use crate::server::report_error;
+use crate::output::{self, Format, or_dash, printable, report_error, table, whole_secs};
 
 /// Disable a person, end their tokens and shares, and list what they still know or hold.
 ///
@@ -93,6 +92,7 @@ fn describe_offboarding(done: &Offboarding, exposure: &ExposureReport) -> String
     let mut head = vec![format!("disabled {name}; tokens revoked: {}", done.report.revoked_tokens)];
     for (label, count) in [
         ("leases queued for revocation", done.queued_leases),
+        ("SSH certificates revoked", done.revoked_certificates),
         ("shares ended", done.ended_shares),
         ("wrapped responses ended", done.ended_wrapped_responses),
     ] {

@@ -65,3 +65,43 @@ async fn follower_refuses_a_totp_code_that_the_leader_has_accepted() {
     ];
     assert_eq!(pair.race(requests).await[0]["data"]["code"], code);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_never_serves_a_stale_ssh_revocation_list() {
+    let Some(pair) = Pair::start().await else { return };
+    pair.at_leader("POST sys/mounts/ssh", json!({"type": "ssh"})).await;
+    pair.at_leader("POST ssh/config/ca", json!({"key_type": "ed25519"})).await;
+    pair.at_leader(
+        "POST ssh/roles/ops",
+        json!({"key_type": "ca", "allow_user_certificates": true, "allowed_users": "*"}),
+    )
+    .await;
+    let request = json!({"key_type": "ed25519", "valid_principals": "ops"});
+    let serial = expect(pair.at_follower(ADMIN, "POST ssh/issue/ops", request.clone()), 200).await["data"]["serial_number"].take();
+    pair.stop_replication().await;
+    pair.at_leader("POST ssh/revoke", json!({"serial_number": serial})).await;
+    pair.at_leader("DELETE ssh/config/ca", Value::Null).await;
+    let (list, _) = futures::join!(
+        pair.at_follower("", "GET ssh/krl", Value::Null).send(),
+        pair.race([(pair.at_follower(ADMIN, "POST ssh/issue/ops", request), 400)]),
+    );
+    assert!(hex::encode(list.unwrap().bytes().await.unwrap()).ends_with(serial.as_str().unwrap()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_uses_no_stale_crl_or_issuer() {
+    let Some(pair) = Pair::start().await else { return };
+    let request = || json!({"common_name": "localhost", "key_type": "ed25519"});
+    pair.at_leader("POST sys/mounts/pki", json!({"type": "pki"})).await;
+    pair.at_leader("POST pki/root/generate/internal", request()).await;
+    pair.at_leader("POST pki/roles/web", json!({"key_type": "any"})).await;
+    let issue = || pair.at_follower(ADMIN, "POST pki/issue/web", request());
+    let fetch = || pair.at_follower(ADMIN, "GET pki/cert/crl", Value::Null);
+    let (issued, before) = (expect(issue(), 200).await, expect(fetch(), 200).await);
+    pair.stop_replication().await;
+    pair.at_leader("POST pki/revoke", json!({"serial_number": issued["data"]["serial_number"]})).await;
+    pair.at_leader("POST pki/issuer/default", json!({"usage": "crl-signing"})).await;
+    let current = pair.at_leader("GET pki/cert/crl", Value::Null).await;
+    assert_ne!(before["data"], current["data"]);
+    assert_eq!(pair.race([(fetch(), 200), (issue(), 400)]).await[0]["data"], current["data"]);
+}

@@ -1,5 +1,6 @@
 //! The rows of KV and the secrets engines. Each check compares what a service reports with what then happens.
 
+mod authority;
 mod pause;
 mod sample;
 
@@ -22,6 +23,9 @@ pub(super) fn kinds() -> Vec<&'static str> {
 }
 
 pub(super) fn cell(kind: &str, service: Service) -> Option<Cell> {
+    if matches!(kind, "pki" | "ssh") {
+        return Some(authority::cell(service));
+    }
     sample::paths(kind)?;
     Some(match (service, kind) {
         (Service::AccessReview, _) => Cell::Tested(|kind| Box::pin(access_review(kind))),
@@ -151,7 +155,11 @@ async fn shares(kind: &'static str) {
 async fn rewrap(kind: &'static str) {
     let mut sample = Sample::start(kind, &["kept"]).await;
     let before = sample.secret(ADMIN, "kept").await.unwrap();
-    let vault = &mut sample.vault;
+    replace_master_key(&mut sample.vault);
+    assert_eq!(sample.secret(ADMIN, "kept").await, Some(before), "{kind}");
+}
+
+fn replace_master_key(vault: &mut Vault) {
     vault.terminate();
     vault.set("VAULT_LOCAL_MASTER_KEY", &STANDARD.encode([9; 32]));
     vault.set("VAULT_LOCAL_PREVIOUS_KEYS", MASTER_KEY);
@@ -160,5 +168,4 @@ async fn rewrap(kind: &'static str) {
     vault.terminate();
     vault.unset("VAULT_LOCAL_PREVIOUS_KEYS");
     vault.resume();
-    assert_eq!(sample.secret(ADMIN, "kept").await, Some(before), "{kind}");
 }

@@ -230,3 +230,30 @@ async fn totp_screen_is_derived_from_its_routes() {
     admin.open(&format!("{key}&do=code_validate")).await.press("code_validate", &[("code", &code)]).await;
     admin.shows("The code is valid").press("code_validate", &[]).await.expect(400, "already used");
 }
+
+#[tokio::test]
+async fn ssh_screen_issues_lists_and_revokes() {
+    const SSH: &str = "/ui/engines/ssh";
+    let vault = Vault::start(&[]);
+    let mut admin = Tab::admin(&vault).await;
+    enable(&mut admin, "ssh", "ssh", SSH).await;
+    admin.open(&format!("{SSH}?do=ca_write")).await.press("ca_write", &[("key_type", "ed25519")]).await;
+    admin.shows("ssh-ed25519 ");
+    let role = [
+        ("name", "ops"),
+        ("key_type", "ca"),
+        ("allow_user_certificates", "true"),
+        ("allowed_users", "deploy"),
+        ("default_extensions", "permit-pty"),
+    ];
+    admin.open(&format!("{SSH}?do=new")).await.press("role_write", &role).await;
+    let request = [("key_type", "ed25519"), ("valid_principals", "deploy")];
+    admin.open(&format!("{SSH}?name=ops&do=issue")).await.press("issue", &request).await;
+    assert!(output(&admin).contains("OPENSSH PRIVATE KEY"));
+    let serial = between(&admin, "<dt>Serial number</dt><dd>", "<");
+    let record =
+        send(&vault, ADMIN, &format!("GET ssh/cert/{serial}"), json!(null), 200).await["data"].take();
+    assert_eq!(record["expiration"], record["issue_time"].as_u64().unwrap() + 3_600);
+    admin.open(&format!("{SSH}?do=revoke")).await.press("revoke", &[("serial_number", &serial)]).await;
+    admin.open(&format!("{SSH}?show=certificates")).await.shows(&serial).shows("deploy").shows("revoked");
+}

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::agreement::caller::Caller;
 use crate::vault::{ADMIN, Vault};
 
-pub(super) struct Tab {
+pub(crate) struct Tab {
     pub(super) api: Caller,
     pub(super) path: String,
     pub(super) status: u16,
@@ -13,7 +13,7 @@ pub(super) struct Tab {
 }
 
 impl Tab {
-    pub(super) async fn admin(vault: &Vault) -> Tab {
+    pub(crate) async fn admin(vault: &Vault) -> Tab {
         Tab::new(vault, ADMIN).await
     }
 
@@ -22,7 +22,7 @@ impl Tab {
     }
 
     /// Opens a page, which must load.
-    pub(super) async fn open(&mut self, path: &str) -> &mut Tab {
+    pub(crate) async fn open(&mut self, path: &str) -> &mut Tab {
         self.send(&format!("GET {path}")).await;
         assert_eq!(self.status, 200, "{path}: {}", self.html);
         self
@@ -70,12 +70,12 @@ impl Tab {
     }
 
     #[track_caller]
-    pub(super) fn shows(&mut self, text: &str) -> &mut Tab {
+    pub(crate) fn shows(&mut self, text: &str) -> &mut Tab {
         self.expect(200, text)
     }
 
     #[track_caller]
-    pub(super) fn lacks(&mut self, text: &str) -> &mut Tab {
+    pub(crate) fn lacks(&mut self, text: &str) -> &mut Tab {
         assert!(!self.html.contains(text), "{text}: {}", self.html);
         self
     }

@@ -9,10 +9,10 @@ use hyperion_vault_fixtures::faketime;
 use hyperion_vault_fixtures::wait::until;
 use serde_json::Value;
 
-use super::{Observation, Sample, assert_intact, call, samples};
+use super::{Observation, Sample, assert_intact, call, request, samples};
 use crate::backup::backup;
 use crate::postgres_server::Server;
-use crate::vault::Vault;
+use crate::vault::{ADMIN, Vault};
 
 const ACCOUNTS: &str = "SELECT count(*) FROM pg_roles WHERE rolname LIKE 'v-%'";
 
@@ -33,6 +33,10 @@ async fn observe(vault: &Vault, postgres: &Server, sample: &Sample, observation:
             call(vault, "GET", &format!("{}/{path}", sample.mount), Value::Null).await["data"][field]
                 .to_string()
         }
+        Observation::Status(path) => {
+            let read = request(vault, "GET", &format!("{}/{path}", sample.mount), &Value::Null);
+            read.header("x-vault-token", ADMIN).send().await.unwrap().status().to_string()
+        }
         Observation::Query(query) => postgres.sql(query),
     }
 }
@@ -44,7 +48,7 @@ async fn every_deadline_is_handled() {
     let scheduled = deadlines(&vault).await;
     let mounts: BTreeSet<_> = scheduled.iter().map(|(_, mount)| mount).collect();
     let timed = samples.iter().filter(|sample| sample.engine.kind() != "totp");
-    assert_eq!(mounts.len(), timed.count(), "each other sample needs a lease or deadline within an hour");
+    assert_eq!(mounts.len(), timed.count(), "each other sample needs a lease or deadline within 25 hours");
     assert_eq!(postgres.sql(ACCOUNTS).trim(), "1");
     let mut observed = Vec::new();
     for sample in &samples {
@@ -56,7 +60,7 @@ async fn every_deadline_is_handled() {
 
     vault.kill();
     for (name, value) in
-        faketime::environment("+2h").expect("faketime is not installed: run `cargo xtask setup`")
+        faketime::environment("+26h").expect("faketime is not installed: run `cargo xtask setup`")
     {
         vault.set(name, &value);
     }

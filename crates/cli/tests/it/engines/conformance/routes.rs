@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
-use hyperion_vault_engine::{Access, Route, Verb};
+use hyperion_vault_engine::{Access, Route, Verb, glob};
 use hyperion_vault_fixtures::wait::until;
 use reqwest::{Client, Method, Response};
 use serde_json::{Value, json};
@@ -15,6 +15,31 @@ use crate::small_disk::SmallDisk;
 use crate::vault::{ADMIN, Vault};
 
 const CAPABILITIES: [&str; 7] = ["create", "delete", "list", "patch", "read", "sudo", "update"];
+
+/// The actions that may need no token.
+const PUBLIC: &[&str] = &[
+    "pki.acme_account",
+    "pki.acme_authorization",
+    "pki.acme_certificate",
+    "pki.acme_challenge",
+    "pki.acme_directory",
+    "pki.acme_finalize",
+    "pki.acme_key_change",
+    "pki.acme_new_account",
+    "pki.acme_new_nonce",
+    "pki.acme_new_order",
+    "pki.acme_order",
+    "pki.acme_orders",
+    "pki.acme_revoke",
+    "pki.ca_read",
+    "pki.cert_read",
+    "pki.crl_read",
+    "pki.issuer_list",
+    "pki.ocsp",
+    "ssh.krl",
+    "ssh.public_key",
+    "ssh.trusted_keys",
+];
 
 /// Issues one token per set of capabilities, which it has on every path.
 #[derive(Default)]
@@ -57,7 +82,7 @@ struct Target<'a> {
 
 impl Target<'_> {
     async fn send(self, client: &Client, token: Option<&str>, name: &str) -> Response {
-        let path = format!("{}/{}", self.sample.mount, self.route.pattern.replace("{}", name));
+        let path = format!("{}/{}", self.sample.mount, self.route.path(|_| name.to_owned()));
         let mut request = request(self.vault, method_and_capability(self.route).0, &path, &Value::Null);
         if matches!(self.route.verb, Verb::Write | Verb::Patch) {
             let is_patch = self.route.verb == Verb::Patch;
@@ -83,7 +108,9 @@ fn targets<'a>(vault: &'a Vault, samples: &'a [Sample]) -> impl Iterator<Item = 
 
 async fn assert_refuses_missing_capability(target: Target<'_>, tokens: &mut Tokens) {
     let (vault, needed) = (target.vault, method_and_capability(target.route).1);
-    target.expect(None, NAME, 403).await;
+    if target.route.access != Access::Public {
+        target.expect(None, NAME, 403).await;
+    }
     match target.route.access {
         Access::Verb => target.expect(Some(tokens.without(vault, &[needed]).await), NAME, 403).await,
         Access::Sudo => {
@@ -94,7 +121,10 @@ async fn assert_refuses_missing_capability(target: Target<'_>, tokens: &mut Toke
             target.expect(Some(tokens.without(vault, &["create", "update"]).await), NAME, 403).await;
             target.expect(Some(tokens.without(vault, &["create"]).await), "absent", 403).await;
         }
-        Access::Public => panic!("{:?} needs no token: review it, and exempt it here", target.route),
+        Access::Public => {
+            let is_reviewed = PUBLIC.iter().any(|pattern| glob::matches(pattern, target.route.action));
+            assert!(is_reviewed, "{:?} needs no token: review it, and exempt it here", target.route);
+        }
     }
 }
 
@@ -106,7 +136,8 @@ async fn assert_admits(target: Target<'_>, tokens: &mut Tokens, outsider: &Clien
         Access::Sudo => needed.push("sudo"),
         Access::Upsert(_) => needed.push("create"),
     }
-    let token = Some(tokens.with(target.vault, needed).await);
+    let token =
+        Some(tokens.with(target.vault, needed).await).filter(|_| target.route.access != Access::Public);
     let from_outside = target.send(outsider, token, "scratch").await.status();
     assert_eq!(from_outside == 403, target.route.discloses(), "{:?}: {from_outside}", target.route);
     let response = target.send(&target.vault.http, token, "scratch").await;
@@ -143,6 +174,7 @@ async fn every_route_is_authorized_and_audited() {
     ]);
     let outsider =
         Client::builder().local_address(IpAddr::from(Ipv4Addr::new(127, 0, 0, 2))).build().unwrap();
+    let twins = samples(&vault, &postgres, "-twin").await;
     let (samples, mut tokens) = (samples(&vault, &postgres, "").await, Tokens::default());
     for target in targets(&vault, &samples) {
         assert_refuses_missing_capability(target, &mut tokens).await;
@@ -151,7 +183,13 @@ async fn every_route_is_authorized_and_audited() {
         }
     }
     let mut admitted = Vec::new();
-    for target in targets(&vault, &samples) {
+    for (target, twin) in targets(&vault, &samples).zip(targets(&vault, &twins)) {
+        // A deletion without a name would destroy the sample's keys.
+        let target = if target.route.verb == Verb::Delete && target.route.path_fields().is_empty() {
+            twin
+        } else {
+            target
+        };
         admitted.push((target, assert_admits(target, &mut tokens, &outsider).await));
     }
     let records = records_at(&audit_path);

@@ -1,0 +1,173 @@
+//! `setup ssh` and `hyperion-vault ssh` with a real `sshd`, which runs as the `ProxyCommand` and needs no port.
+
+use std::fs;
+use std::process::{Command, Output};
+
+use hyperion_vault_fixtures::prerequisite;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::send;
+use crate::backup::{backup, restore};
+use crate::terminal::{command, expect_code, run, shell_in_pty, shell_line};
+use crate::vault::{ADMIN, Vault, expect};
+
+const SSHD: &str = "/usr/sbin/sshd";
+const HOST: &str = "web.example.test";
+
+/// A server that is configured as the setup prints it, and a person who has the name of the test's account.
+struct Site {
+    vault: Vault,
+    user: String,
+    token: String,
+}
+
+impl Site {
+    async fn start() -> Site {
+        prerequisite::require("openssh-server", fs::exists(SSHD).unwrap());
+        let user = String::from_utf8(prerequisite::command("id").arg("-un").output().unwrap().stdout)
+            .unwrap()
+            .trim()
+            .to_owned();
+        // Only root separates privileges, in a directory that the service would create.
+        prerequisite::require("/run/sshd", user != "root" || fs::create_dir_all("/run/sshd").is_ok());
+        let (vault, password) = (Vault::start(&[]), "correct horse battery");
+        send(&vault, ADMIN, "POST sys/auth/userpass", json!({"type": "userpass"}), 204).await;
+        let output = run(&vault, &["setup", "ssh", "--names-from", "userpass", "--json"]);
+        expect_code(&output, 0, "without HTTPS");
+        let setup: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let person = json!({"password": password, "token_policies": setup["policy"]});
+        send(&vault, ADMIN, &format!("POST auth/userpass/users/{user}"), person, 204).await;
+        let login = vault.request(Method::POST, &format!("/v1/auth/userpass/login/{user}"));
+        let login = expect(login.json(&json!({"password": password})), 200).await;
+        let site = Site { vault, user, token: login["auth"]["client_token"].as_str().unwrap().to_owned() };
+        site.configure(&setup["files"]).await;
+        site
+    }
+
+    async fn configure(&self, files: &Value) {
+        let role = json!({"key_type": "ca", "allow_host_certificates": true, "allowed_domains": "example.test", "allow_subdomains": true});
+        send(&self.vault, ADMIN, "POST ssh/roles/hosts", role, 204).await;
+        self.issue(ADMIN, "hosts", "host", HOST).await;
+        let ca = send(&self.vault, ADMIN, "GET ssh/config/ca", Value::Null, 200).await;
+        let home = self.vault.home().to_str().unwrap();
+        let printed = files[2]["content"].as_str().unwrap().replace("/etc/ssh", home);
+        self.save("vault-sync", files[0]["content"].as_str().unwrap());
+        self.save(
+            "known_hosts",
+            &format!("@cert-authority *.example.test {}", ca["data"]["public_key"].as_str().unwrap()),
+        );
+        self.save("sshd_config", &format!("{printed}HostKey {home}/host\nHostCertificate {home}/host-cert.pub\nAuthorizedKeysFile none\n"));
+        self.save("ssh_config", &format!(
+            "ProxyCommand {SSHD} -i -e -f {home}/sshd_config\nUserKnownHostsFile {home}/known_hosts\nBatchMode yes\n\
+             StrictHostKeyChecking yes\nIdentityAgent none\nKexAlgorithms curve25519-sha256\n"
+        ));
+        expect_code(&self.sync(), 0, "");
+    }
+
+    fn save(&self, name: &str, text: &str) {
+        hyperion_vault_platform::private::replace(&self.vault.home().join(name), text.as_bytes()).unwrap();
+    }
+
+    /// Saves a key and its certificate under the name of their kind, and returns the serial number.
+    async fn issue(&self, token: &str, role: &str, kind: &str, principal: &str) -> Value {
+        let key = hyperion_vault_ssh::PrivateKey::ed25519(&hyperion_vault_platform::OsEntropy).unwrap();
+        let request = json!({"public_key": key.public_key().unwrap().to_string(), "cert_type": kind, "valid_principals": principal});
+        let mut signed = send(&self.vault, token, &format!("POST ssh/sign/{role}"), request, 200).await;
+        self.save(kind, &key.to_openssh().unwrap());
+        self.save(&format!("{kind}-cert.pub"), signed["data"]["signed_key"].as_str().unwrap());
+        signed["data"]["serial_number"].take()
+    }
+
+    fn sync(&self) -> Output {
+        Command::new("sh").arg(self.vault.home().join("vault-sync")).env("no_proxy", "*").output().unwrap()
+    }
+
+    /// Logs in with the saved certificate, after the server has fetched its files.
+    #[track_caller]
+    fn expect_login(&self, code: i32, log: &str) {
+        expect_code(&self.sync(), 0, "");
+        let mut ssh = prerequisite::command("ssh");
+        ssh.args(["-F", "ssh_config", "-i", "user", HOST, "true"]).current_dir(self.vault.home());
+        expect_code(&ssh.output().unwrap(), code, log);
+    }
+
+    fn cli(&self, arguments: &[&str]) -> Output {
+        command(&self.vault, &["ssh", "-F", "ssh_config"])
+            .args(arguments)
+            .env("VAULT_TOKEN", &self.token)
+            .output()
+            .unwrap()
+    }
+}
+
+#[tokio::test]
+async fn command_logs_in_and_leaves_no_key() {
+    let site = Site::start().await;
+    let output = site.cli(&["-v", HOST, "expr", "6000", "+", "54321", ";", "exit", "7"]);
+    expect_code(&output, 7, "60321\n");
+    let log = String::from_utf8(output.stderr).unwrap();
+    assert!(!fs::exists(log.split_whitespace().find(|word| word.ends_with("/key")).unwrap()).unwrap());
+    expect_code(&site.cli(&["-l", "stranger", HOST]), 1, "stranger is not a valid value");
+    expect_code(&site.cli(&["other.example.test", "true"]), 255, "not a listed principal");
+
+    let setup = ["setup", "ssh", "--role", "shared", "--users", &site.user];
+    expect_code(&run(&site.vault, &setup), 0, "created role /ssh/roles/shared");
+    expect_code(&run(&site.vault, &setup), 0, "RevokedKeys");
+    expect_code(
+        &run(&site.vault, &["setup", "ssh", "--users", "root"]),
+        1,
+        "already exists with other settings",
+    );
+    let line = shell_line(&[
+        "ssh",
+        "--role",
+        "shared",
+        "-F",
+        "ssh_config",
+        HOST,
+        "echo ready; read code; exit $code",
+    ]);
+    let (code, screen) = shell_in_pty(&site.vault, &line, &[("ready", "9")]);
+    assert_eq!(code, Some(9), "{screen}");
+}
+
+#[tokio::test]
+async fn sshd_refuses_revoked_certificates_even_after_a_restore() {
+    let site = Site::start().await;
+    let (vault, file) = (&site.vault, backup(&site.vault).await);
+    let serial = site.issue(&site.token, "default", "user", &site.user).await;
+    site.expect_login(0, "Accepted publickey");
+    send(vault, ADMIN, "POST ssh/revoke", json!({"serial_number": serial}), 200).await;
+    site.expect_login(255, "revoked by file");
+
+    site.issue(&site.token, "default", "user", &site.user).await;
+    site.expect_login(0, "Accepted publickey");
+    expect_code(&run(vault, &["user", "offboard", &site.user, "--yes"]), 0, "SSH certificates revoked: 1");
+    site.expect_login(255, "revoked by file");
+    assert_eq!(restore(vault, "", file).await.status(), 204);
+    site.expect_login(255, "revoked by file");
+
+    let list = || fs::read(vault.home().join("vault-krl")).unwrap();
+    let before = list();
+    send(vault, ADMIN, "DELETE sys/mounts/ssh", Value::Null, 204).await;
+    expect_code(&site.sync(), 1, "failed to fetch krl");
+    assert_eq!(list(), before);
+}
+
+#[tokio::test]
+async fn sshd_follows_a_rotation_of_the_ca() {
+    let site = Site::start().await;
+    let vault = &site.vault;
+    site.issue(&site.token, "default", "user", &site.user).await;
+    send(vault, ADMIN, "POST ssh/issuer/default", json!({"issuer_name": "old"}), 200).await;
+    let file = backup(vault).await;
+    send(vault, ADMIN, "POST ssh/issuers/import/new", json!({"key_type": "rsa", "key_bits": 2_048}), 200)
+        .await;
+    send(vault, ADMIN, "POST ssh/config/issuers", json!({"default": "new"}), 200).await;
+    site.expect_login(0, "CA ED25519");
+    send(vault, ADMIN, "DELETE ssh/issuer/old", Value::Null, 204).await;
+    assert_eq!(restore(vault, "", file).await.status(), 204);
+    site.expect_login(255, "Permission denied");
+    expect_code(&site.cli(&[HOST, "true"]), 0, "CA RSA");
+}

@@ -1,0 +1,130 @@
+//! The SSH secrets engine: signs OpenSSH user and host certificates with Vault's API, and serves a revocation list.
+//!
+//! `terms.rs` decides what a role allows, and `store.rs` explains what a restore keeps.
+
+mod certificate;
+mod issued;
+mod issuer;
+mod issuers;
+mod options;
+mod private_key;
+mod public_key;
+mod revocation;
+mod role;
+mod routes;
+mod sign;
+mod store;
+mod terms;
+mod wire;
+
+use async_trait::async_trait;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{
+    Authority, Engine, EngineError, Exposure, Host, IssuedCertificate, Request, Resource, Response, Route,
+    Table, Transaction,
+};
+
+pub use private_key::PrivateKey;
+pub use public_key::PublicKey;
+pub use routes::ROUTES;
+
+pub const DESCRIPTION: (&str, &str) = ("SSH", "Signs and revokes SSH certificates for users and hosts.");
+const FEATURE_LEVEL: u32 = 14;
+const NAME_BYTES_MAX: usize = 128;
+
+pub struct Ssh;
+
+#[async_trait]
+impl Engine for Ssh {
+    fn kind(&self) -> &'static str {
+        "ssh"
+    }
+
+    fn description(&self) -> (&'static str, &'static str) {
+        DESCRIPTION
+    }
+
+    fn feature_level(&self) -> u32 {
+        FEATURE_LEVEL
+    }
+
+    fn routes(&self) -> &'static [Route] {
+        ROUTES
+    }
+
+    fn tables(&self) -> &'static [Table] {
+        store::TABLES
+    }
+
+    async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+        routes::dispatch(host, request).await
+    }
+
+    fn exposure(
+        &self,
+        host: &dyn Host,
+        _: &Resource,
+        id: &str,
+        _: Timestamp,
+    ) -> Result<Exposure, EngineError> {
+        issuer::exposure(host, id)
+    }
+
+    fn authority(&self) -> Option<&dyn Authority> {
+        Some(self)
+    }
+
+    /// Forgets an expired certificate or its revocation.
+    async fn handle_deadline(&self, host: &dyn Host, table: &Table, key: &str) -> Result<(), EngineError> {
+        let table = if *table == store::REVOCATIONS { &store::REVOCATIONS } else { &store::CERTIFICATES };
+        delete_row(host, table, key).await.map(drop)
+    }
+}
+
+#[async_trait]
+impl Authority for Ssh {
+    fn certificates(&self) -> &'static Resource {
+        &routes::CERTIFICATE
+    }
+
+    fn valid_certificate(
+        &self,
+        host: &dyn Host,
+        key: &str,
+    ) -> Result<Option<IssuedCertificate>, EngineError> {
+        issued::if_valid(host, key)
+    }
+
+    async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError> {
+        revocation::revoke_all(host, keys).await
+    }
+}
+
+async fn delete_row(host: &dyn Host, table: &'static Table, key: &str) -> Result<Response, EngineError> {
+    if let Some(row) = host.get(table, key)? {
+        host.commit(Transaction::default().delete(table, key, row.revision)).await?;
+    }
+    Ok(Response::empty())
+}
+
+fn require(condition: bool, message: &str) -> Result<(), EngineError> {
+    if condition { Ok(()) } else { Err(EngineError::invalid(message)) }
+}
+
+fn check_name(name: &str) -> Result<(), EngineError> {
+    let is_word = |ch: char| ch.is_ascii_alphanumeric() || ch == '_';
+    let is_valid = name.starts_with(is_word) && name.chars().all(|ch| is_word(ch) || "-.@".contains(ch));
+    require(
+        is_valid && name.len() <= NAME_BYTES_MAX,
+        &format!("invalid name: use up to {NAME_BYTES_MAX} letters, digits, `_`, `-`, `.` and `@`"),
+    )
+}
+
+/// Returns the items of a comma-separated list.
+fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
+}
+
+fn unix_now(host: &dyn Host) -> u64 {
+    host.now().as_unix_ms() / 1_000
+}

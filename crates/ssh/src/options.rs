@@ -1,0 +1,37 @@
+//! Reads the critical options or the extensions in a role or a request.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_engine::EngineError;
+use hyperion_vault_engine::fields::Fields;
+
+use crate::{items, require};
+
+const BYTES_MAX: usize = 8_192;
+
+/// Sorted by name, as a certificate requires.
+pub(crate) type Options = BTreeMap<String, String>;
+
+/// Accepts an object, as Vault does. Forms and command lines can send lines of `NAME=VALUE` or `FLAG,FLAG` instead.
+pub(crate) fn read(fields: &Fields<'_>, field: &'static str) -> Result<Options, EngineError> {
+    let options: Options = match fields.text(field) {
+        Ok(text) => text.unwrap_or_default().lines().flat_map(parse_line).collect(),
+        Err(_) => fields.string_map(field)?.into_iter().flatten().collect(),
+    };
+    let is_name =
+        |name: &str| !name.is_empty() && name.chars().all(|ch| ch.is_ascii_graphic() && !",\"{".contains(ch));
+    require(
+        options.iter().all(|(name, value)| is_name(name) && !value.contains('\0')),
+        &format!("invalid {field}: send an object of strings, or one NAME or NAME=VALUE on each line"),
+    )?;
+    let bytes: usize = options.iter().map(|(name, value)| name.len() + value.len()).sum();
+    require(bytes <= BYTES_MAX, &format!("invalid {field}: the limit is {BYTES_MAX} bytes"))?;
+    Ok(options)
+}
+
+fn parse_line(line: &str) -> Vec<(String, String)> {
+    match line.split_once('=') {
+        Some((name, value)) => vec![(name.trim().to_owned(), value.to_owned())],
+        None => items(line).map(|name| (name.to_owned(), String::new())).collect(),
+    }
+}
