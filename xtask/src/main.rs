@@ -17,15 +17,19 @@ const USAGE: &str = "\
 cargo xtask <task>
 
   test     run all tests, or with FILTER those whose names contain it
-  lint     run rustfmt, tidy, clippy, rustdoc, ruff, mypy and cargo-deny
-  fix      format, apply clippy's suggestions, regenerate docs/settings.md and docs/openapi.json
+  lint     run rustfmt, tidy, clippy, rustdoc, ruff, mypy, actionlint, shellcheck and cargo-deny
+  fix      format, apply clippy's suggestions, regenerate the references in docs
+  docs     build the manual as a searchable site in target/book/html
   setup    install the test prerequisites and report any that remain missing
   soak     run the long and randomized tests (see --help)
   bench    benchmark the vault against machine baselines, OpenBao and HashiCorp Vault (see --help)
-  package  build the .deb, tarball, container image, Helm chart and SBOM (see --help)
+  package  build the .deb, tarball, container image, client, Helm chart and SBOM (see --help)
   pictures regenerate the screenshots in docs/images
   compat   run Vault clients against OpenBao or this vault (see --help)
-  tidy     check project rules: lengths, names, crate boundaries, dependencies, links";
+  tidy     check project rules: lengths, names, crate boundaries, dependencies, links
+
+  advisories             check the dependencies against the RustSec database
+  release TAG BUILT OUT  collect the builds of all platforms, with checksums";
 
 fn main() -> ExitCode {
     let task: Vec<String> = std::env::args().skip(1).collect();
@@ -41,6 +45,9 @@ fn main() -> ExitCode {
         ["soak", arguments @ ..] => task::soak(root, arguments),
         ["bench", arguments @ ..] => task::bench(root, arguments),
         ["package", arguments @ ..] => package::run(root, arguments),
+        ["release", tag, built, out] => package::assemble(root, tag, Path::new(built), Path::new(out)),
+        ["advisories"] => task::advisories(root),
+        ["docs"] => task::docs(root),
         ["pictures"] => task::pictures(root),
         ["compat", arguments @ ..] => task::compat(root, arguments),
         ["tidy"] => tidy::run(root),

@@ -1,9 +1,11 @@
 //! Builds the release packages: `cargo xtask package`.
 //!
-//! All packages contain the same binary. For reproducibility, files carry the commit time, and archives have sorted
-//! entries and fixed owners.
+//! All packages but the client contain the same binary. For reproducibility, files carry the commit time, and archives
+//! have sorted entries and fixed owners.
 
+mod assemble;
 mod chart;
+mod client;
 mod contents;
 mod deb;
 mod image;
@@ -23,6 +25,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use crate::terminal::print_line;
+pub(crate) use assemble::assemble;
 use program::Program;
 use release::Release;
 
@@ -39,6 +42,7 @@ struct Package {
 enum Source {
     Program(fn(&Release, &Program) -> anyhow::Result<PathBuf>),
     Sources(fn(&Release) -> anyhow::Result<PathBuf>),
+    Client,
 }
 
 const PACKAGES: &[Package] = &[
@@ -56,6 +60,17 @@ const PACKAGES: &[Package] = &[
         name: "image",
         description: "container image archive for `docker load` or `podman load`",
         source: Source::Program(image::make),
+    },
+    // Its build overwrites the full binary, so it follows the packages that contain that.
+    Package {
+        name: "client",
+        description: "archive of the client-only build, or of --binary",
+        source: Source::Client,
+    },
+    Package {
+        name: "script",
+        description: "install.sh, which installs the client",
+        source: Source::Sources(client::installer),
     },
     Package { name: "chart", description: "Helm chart", source: Source::Sources(chart::make) },
     Package {
@@ -91,10 +106,11 @@ pub(crate) fn run(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     let (mut program, mut files) = (None, Vec::new());
     for package in PACKAGES.iter().filter(is_selected) {
         files.push(match package.source {
+            Source::Client => client::make(&release, options.binary)?,
             Source::Sources(make) => make(&release)?,
             Source::Program(make) => {
                 if program.is_none() {
-                    program = Some(Program::find_or_build(&release, options.binary)?);
+                    program = Some(Program::find_or_build(&release, options.binary, &[])?);
                 }
                 make(&release, program.as_ref().context("there is no binary")?)?
             }

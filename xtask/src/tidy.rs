@@ -11,9 +11,10 @@ mod finding;
 mod forbidden;
 mod layers;
 mod length;
-mod links;
+pub(crate) mod links;
 mod manifest;
 mod names;
+mod portability;
 mod purity;
 mod secrecy;
 mod secret_json;
@@ -33,6 +34,7 @@ const RULES: &[Rule] = &[
     names::check,
     docs::check,
     examples::check,
+    portability::check,
     purity::check,
     boundaries::check,
     arrows::check,

@@ -55,13 +55,12 @@ struct Node {
 }
 
 /// Returns the linked crates, sorted by name.
-pub(super) fn parts(root: &Path) -> anyhow::Result<Vec<Part>> {
-    let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
+pub(super) fn parts(root: &Path, target: &str, features: &[&str]) -> anyhow::Result<Vec<Part>> {
     let mut tree = Command::new("cargo");
-    tree.args(["tree", "--locked", "--package", PROGRAM, "--target", &target]);
+    tree.args(["tree", "--locked", "--package", PROGRAM, "--target", target]).args(features);
     tree.args(["--edges", "normal,no-proc-macro", "--prefix", "none", "--format", "{p}"]);
     let mut metadata = Command::new("cargo");
-    metadata.args(["metadata", "--locked", "--format-version", "1", "--filter-platform", &target]);
+    metadata.args(["metadata", "--locked", "--format-version", "1", "--filter-platform", target]);
     let metadata = tool::output(metadata.current_dir(root))?;
     let lock = std::fs::read_to_string(root.join("Cargo.lock")).context("Cargo.lock")?;
     join(&tool::output(tree.current_dir(root))?, serde_json::from_str(&metadata)?, &lock)

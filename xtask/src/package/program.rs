@@ -34,12 +34,16 @@ pub(super) struct Program {
 }
 
 impl Program {
-    /// Inspects the binary at `path`, or builds one if no path is given.
-    pub(super) fn find_or_build(release: &Release, path: Option<&str>) -> anyhow::Result<Program> {
+    /// Inspects the binary at `path`, or builds one with the Cargo flags `features` if no path is given.
+    pub(super) fn find_or_build(
+        release: &Release,
+        path: Option<&str>,
+        features: &[&str],
+    ) -> anyhow::Result<Program> {
         match path {
             Some(path) => Program::inspect(std::path::absolute(path)?),
             None => {
-                let program = Program::inspect(build(release.root)?)?;
+                let program = Program::inspect(build(release.root, features)?)?;
                 let (needed, supported) = (parse_version(&program.glibc), parse_version(GLIBC));
                 anyhow::ensure!(
                     needed <= supported,
@@ -68,13 +72,17 @@ impl Program {
     }
 }
 
-fn build(root: &Path) -> anyhow::Result<PathBuf> {
+pub(super) fn target() -> String {
+    format!("{}-unknown-linux-gnu", std::env::consts::ARCH)
+}
+
+fn build(root: &Path, features: &[&str]) -> anyhow::Result<PathBuf> {
     needs::ensure_installed(needs::PACKAGE_NEEDS, root)?;
-    let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
+    let target = target();
     let mut build = Command::new("sh");
     build.args(["-c", BUILD]).arg(root.join(needs::ZIG_ENVIRONMENT)).arg(format!("{target}.{GLIBC}"));
     print_line("\nbuilding the binary");
-    tool::output(build.current_dir(root))?;
+    tool::output(build.args(features).current_dir(root))?;
     Ok(root.join("target").join(target).join("dist/hyperion-vault"))
 }
 

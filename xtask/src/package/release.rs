@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use super::parts::{Part, parts};
-use super::tool;
+use super::{program, tool};
 
 pub(super) struct Release<'a> {
     /// Workspace root.
@@ -42,7 +42,7 @@ impl Release<'_> {
     /// Returns the linked crates, running Cargo only on the first call.
     pub(super) fn parts(&self) -> anyhow::Result<&[Part]> {
         if self.parts.get().is_none() {
-            let _ = self.parts.set(parts(self.root)?);
+            let _ = self.parts.set(parts(self.root, &program::target(), &[])?);
         }
         self.parts.get().map(Vec::as_slice).context("component list is not initialized")
     }

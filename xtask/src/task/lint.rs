@@ -5,7 +5,6 @@ use std::path::Path;
 use super::summary::Summary;
 use super::{needs, one_build, python};
 use crate::step::Step;
-use crate::terminal::print_line;
 use crate::tidy;
 
 const FORMAT: Step = Step::cargo(&["fmt", "--all", "--check"]);
@@ -27,9 +26,16 @@ const DENY: Step = Step::new(
     "target/tools/cargo-deny/bin/cargo-deny",
     &["--workspace", "--locked", "--log-level=error", "check", "bans", "licenses", "sources"],
 );
-/// Advisories need access to GitHub and change without a commit, so only a user's own cargo-deny checks them.
-const HAS_OWN_DENY: Step = Step::cargo(&["deny", "--version"]);
-const ADVISORIES: Step = Step::cargo(&["deny", "--workspace", "check", "advisories"]);
+const ADVISORIES: Step = Step::new(DENY.program, &["--workspace", "--locked", "check", "advisories"]);
+const WORKFLOWS: Step =
+    Step::new("sh", &["-c", "target/tools/actionlint/bin/actionlint .github/workflows/*.yml"]);
+const SCRIPTS: Step = Step::new("shellcheck", &["deploy/install.sh", "deploy/github-action/load.sh"]);
+
+/// Separate from [`lint`], because advisories need access to GitHub and change without a commit.
+pub(crate) fn advisories(root: &Path) -> anyhow::Result<bool> {
+    needs::ensure_installed(&[needs::CARGO_DENY], root)?;
+    ADVISORIES.run(root)
+}
 
 /// Runs every check without modifying source files.
 pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
@@ -42,10 +48,7 @@ pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
     summary.run(DOC, root);
     summary.record("ruff and mypy", || python::lint(root));
     summary.run(DENY, root);
-    if HAS_OWN_DENY.succeeds(root) {
-        summary.run(ADVISORIES, root);
-    } else {
-        print_line("advisories were not checked: install cargo-deny on the PATH to enable that");
-    }
+    summary.run(WORKFLOWS, root);
+    summary.run(SCRIPTS, root);
     Ok(summary.print())
 }

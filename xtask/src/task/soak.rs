@@ -41,6 +41,11 @@ const MUTANTS: Step = Step::new("target/tools/cargo-mutants/bin/cargo-mutants", 
     ("PROPTEST_MAX_SHRINK_ITERS", "0"),
 ]);
 
+/// Uses its own target directory, because the tests run the full build in `target/debug`.
+const CLIENT: &str = "cargo build --locked --package hyperion-vault --no-default-features --target-dir target/client
+cargo xtask package --quick --binary target/client/debug/hyperion-vault --out target/client/package client script
+cargo nextest run --profile soak --package hyperion-vault --run-ignored only first_week_with_installed_client";
+
 /// The test that needs the executable of the latest release.
 const UPGRADE: &str = "upgrade";
 
@@ -212,11 +217,18 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "xtask", "--run-ignored", "only", "packages_run_on_debian_11"],
     },
     Soak {
+        name: "client",
+        description: "the client-only build, installed by the script without privileges, passes the first-week test",
+        needs: NEEDS,
+        step: Step::new("sh", &["-ec", CLIENT]),
+        args: &[],
+    },
+    Soak {
         name: "least-features",
-        description: "the workspace passes clippy without default features",
+        description: "the workspace passes clippy without trace export",
         needs: &[],
         step: CLIPPY,
-        args: &["--no-default-features", "--", "--deny", "warnings"],
+        args: &["--no-default-features", "--features=hyperion-vault/server", "--", "--deny", "warnings"],
     },
     Soak {
         name: "simulation",
@@ -260,16 +272,37 @@ const SOAKS: &[Soak] = &[
         ],
     },
     Soak {
+        name: "hashicorp",
+        description: "20,000 random operations with AWS and LDAP logins get the same responses as from HashiCorp Vault",
+        needs: &[needs::PROGRAMS, needs::VAULT_CLIENTS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
+        step: TESTS.with_env(&[("VAULT_TEST_OPERATIONS", "20000")]),
+        args: &[
+            "--package",
+            "hyperion-vault",
+            "--run-ignored",
+            "only",
+            "--no-capture",
+            "vault_clients::aws_and_ldap",
+        ],
+    },
+    Soak {
         name: "programs",
         description: "Terraform, HashiCorp's CLI and agent, and logins with a real Kubernetes API server work",
-        needs: &[needs::VAULT_CLIENTS, needs::PROGRAMS, needs::POSTGRESQL],
+        needs: &[needs::VAULT_CLIENTS, needs::PROGRAMS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
         step: TESTS,
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "terraform_agent_and_kubernetes"],
     },
     Soak {
+        name: "active-directory",
+        description: "logins, nested groups and renewals work with a Samba domain controller (needs root)",
+        needs: needs::SAMBA,
+        step: TESTS,
+        args: &["--package", "hyperion-vault", "--run-ignored", "only", "ldap::active_directory"],
+    },
+    Soak {
         name: "migration",
         description: "a team moves over from HashiCorp Vault despite a kill, generated logins keep their rights, and 10,000 secrets take less than a minute",
-        needs: &[needs::PROGRAMS],
+        needs: &[needs::SLAPD, needs::LDAP_UTILS, needs::VAULT_CLIENTS, needs::PROGRAMS],
         step: TESTS,
         args: &[
             "--release",
@@ -327,6 +360,10 @@ const SOAKS: &[Soak] = &[
 
 /// Runs the named soak tests (by default all) and writes the results to [`RESULT`].
 pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
+    if arguments == ["--list"] {
+        print_line(&serde_json::to_string(&Vec::from_iter(SOAKS.iter().map(|soak| soak.name)))?);
+        return Ok(true);
+    }
     let Some((seed, names)) = parse(arguments) else {
         print_line(&usage());
         return Ok(arguments == ["--help"]);
@@ -373,7 +410,8 @@ fn seed_from_clock() -> u64 {
 }
 
 fn usage() -> String {
-    let mut text = "cargo xtask soak [--seed NUMBER] [NAME...]\n\nTests (default: all):\n".to_owned();
+    let mut text =
+        "cargo xtask soak [--seed NUMBER] [NAME...] | --list\n\nTests (default: all):\n".to_owned();
     for soak in SOAKS {
         let _ = writeln!(text, "  {:<15} {}", soak.name, soak.description);
     }

@@ -12,6 +12,7 @@ mod fixture;
 mod harness;
 mod image;
 mod oldest_system;
+mod release;
 mod sbom;
 mod setup;
 mod tarball;

@@ -1,15 +1,27 @@
 //! The text that completes a setup on the other side. Only answers of the style `Word` are substituted.
 
-use super::questions::{Answers, Provider};
 use super::recipe::{POD_AUDIENCE, redirect_uris};
+use super::{Answers, Provider};
+
+/// Installs the client if the runner lacks it. There is no public download, so the user must name a release.
+const INSTALL: &str = r#"if ! command -v hyperion-vault; then
+  : "${HYPERION_VAULT_RELEASE:?set this CI variable to the URL of a release}"
+  curl -sSfL "$HYPERION_VAULT_RELEASE/install.sh" | sh -s -- --from "$HYPERION_VAULT_RELEASE"
+  export PATH="$HOME/.local/bin:$PATH"
+fi"#;
 
 /// Returns the instructions and the snippet.
 pub(super) fn for_answers(answers: &Answers) -> (&'static str, String) {
     let [url, path, role, folder] = ["vault_url", "path", "login_role", "folder"].map(|key| answers.get(key));
     let login = format!("hyperion-vault login --method jwt --mount {path} --role {role}");
+    let install = |indent| INSTALL.replace('\n', &format!("\n{}", " ".repeat(indent)));
     match answers.provider() {
         Provider::GitHub => (
-            "Add this job to a workflow. The runner needs hyperion-vault. Replace ./deploy with your command.",
+            "Add this job to a workflow. Unless the runner has hyperion-vault, host the output of `cargo xtask \
+             package` and set the CI variable HYPERION_VAULT_RELEASE to its URL. \
+             Replace ./deploy with your command. The job can read secrets only if the runner's address is in the \
+             server's IP allowlist, VAULT_ALLOWED_IPS. Standard GitHub-hosted runners have no fixed address, so use \
+             a self-hosted runner, one with a static address, or a VPN.",
             format!(
                 r#"jobs:
   deploy:
@@ -21,16 +33,21 @@ pub(super) fn for_answers(answers: &Answers) -> (&'static str, String) {
       - uses: actions/checkout@v4
       - env:
           VAULT_ADDR: "{url}"
+          HYPERION_VAULT_RELEASE: ${{{{ vars.HYPERION_VAULT_RELEASE }}}}
         run: |
+          {}
           curl -sSf -H "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \
             "$ACTIONS_ID_TOKEN_REQUEST_URL&audience={url}" | jq -r .value |
             {login}
           hyperion-vault run --all {folder} -- ./deploy
-"#
+"#,
+                install(10)
             ),
         ),
         Provider::GitLab => (
-            "Add this job to .gitlab-ci.yml. Its image needs hyperion-vault. Replace ./deploy with your command.",
+            "Add this job to .gitlab-ci.yml. Unless its image has hyperion-vault, host the output of `cargo xtask \
+             package` and set the CI variable HYPERION_VAULT_RELEASE to its URL. \
+             Replace ./deploy with your command.",
             format!(
                 r#"deploy:
   id_tokens:
@@ -40,14 +57,20 @@ pub(super) fn for_answers(answers: &Answers) -> (&'static str, String) {
     VAULT_ADDR: "{url}"
   script:
     - |
+      {}
       echo "$VAULT_ID_TOKEN" | {login}
       hyperion-vault run --all {folder} -- ./deploy
-"#
+"#,
+                install(6)
             ),
         ),
         Provider::Kubernetes => (
             "Add this to the pod's spec. Its image needs hyperion-vault. Replace IMAGE and ./app with your own.",
             pod(answers.get("service_account"), [url, path, role, folder]),
+        ),
+        Provider::Ldap => (
+            "The directory has found the sample user. People sign in to the web UI, or with this command.",
+            format!("hyperion-vault login --method ldap --mount {path} --username NAME\n"),
         ),
         Provider::SingleSignOn => (
             "Allow these redirect URIs at the provider. People then sign in to the web UI, or with hyperion-vault login \

@@ -1,5 +1,7 @@
 //! `secret export`: prints secrets in configuration file formats.
 
+mod github;
+
 use std::io::{self, IsTerminal};
 
 use anyhow::{Context, bail};
@@ -11,9 +13,9 @@ use hyperion_vault_formats::{OutputFormat, write};
 use super::omissions;
 use crate::collection::ReadError;
 use crate::output;
+use crate::output::report_error;
 use crate::remote::MountRemote;
-use crate::server::report_error;
-use crate::sources::{Naming, SourceArgs, Sources};
+use crate::sources::{Named, Naming, SourceArgs, Sources};
 
 /// Export a folder or map as a configuration file.
 ///
@@ -58,11 +60,17 @@ enum FormatArg {
     Properties,
     /// Kubernetes Secret manifest for `kubectl apply`
     K8sSecret,
+    /// In GitHub Actions, mask the values and set them for the later steps of the job
+    GithubEnv,
 }
 
 impl ExportArgs {
     pub(super) fn select(&self, remote: &MountRemote) -> anyhow::Result<(Sources, MountRemote)> {
-        self.sources.select(self.name.as_slice(), &[], &[], remote, "a name or --layer")
+        self.sources.select(
+            &Named { all: self.name.as_slice(), ..Named::default() },
+            remote,
+            "a name or --layer",
+        )
     }
 }
 
@@ -80,7 +88,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sour
         ));
     }
     let naming = match args.format {
-        FormatArg::Env | FormatArg::DockerEnv => Naming::Variables,
+        FormatArg::Env | FormatArg::DockerEnv | FormatArg::GithubEnv => Naming::Variables,
         _ => Naming::Keys,
     };
     let snapshot = sources.read(client.clone(), naming).await.map_err(ReadError::hinted)?;
@@ -105,10 +113,10 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sour
     if args.sources.show_sources {
         return output::line(&values.sources_table());
     }
-    let entries = values.into_entries()?;
     let format = match args.format {
         FormatArg::Env => OutputFormat::Env,
         FormatArg::DockerEnv => OutputFormat::DockerEnv,
+        FormatArg::GithubEnv => return github::export(&values.list),
         FormatArg::Json => OutputFormat::Json,
         FormatArg::Yaml => OutputFormat::Yaml,
         FormatArg::Properties => OutputFormat::Properties,
@@ -120,7 +128,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sour
             }
         }
     };
-    let written = write(&entries, format)?;
+    let written = write(&values.into_entries()?, format)?;
     for misread in &written.misread {
         report_error(&format!("{} is read differently by {}", misread.key, misread.by.as_str()));
     }

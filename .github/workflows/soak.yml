@@ -1,0 +1,40 @@
+name: Soak
+on:
+  schedule:
+    - cron: 43 1 * * 6
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  list:
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    runs-on: ubuntu-24.04
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: |
+          names=$(cargo xtask soak --list)
+          echo "names=$names" >> "$GITHUB_OUTPUT"
+  soak:
+    needs: list
+    strategy:
+      fail-fast: false
+      max-parallel: 4
+      matrix:
+        name: ${{ fromJSON(needs.list.outputs.names) }}
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      # Fault tests create network namespaces and mount small file systems.
+      options: --privileged --init --shm-size 2g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: cargo xtask setup
+      - run: cargo xtask soak "$NAME"
+        env:
+          NAME: ${{ matrix.name }}

@@ -1,0 +1,53 @@
+//! `secret export --format github-env`: hands variables to the runner of a GitHub Actions job.
+
+use std::io::Write;
+use std::path::PathBuf;
+
+use anyhow::{Context, ensure};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_platform::{OsEntropy, private};
+use zeroize::Zeroizing;
+
+use crate::input::variable;
+use crate::output;
+use crate::project::is_restricted;
+use crate::sources::Value;
+
+/// Sets no variable unless all are valid and masked.
+pub(super) fn export(values: &[Value]) -> anyhow::Result<()> {
+    let path =
+        variable("GITHUB_ENV").context("GITHUB_ENV is not set; this format works only in GitHub Actions")?;
+    // A value that contained the delimiter could set other variables.
+    let mut random = [0; 16];
+    OsEntropy.fill(&mut random);
+    let (path, delimiter) = (PathBuf::from(path), hex::encode(random));
+    let (mut masks, mut assignments) = (Vec::new(), Vec::new());
+    for value in values {
+        let text = checked_text(value)?;
+        masks.extend(mask_commands(text));
+        assignments.extend([&value.name, "<<", &delimiter, "\n", text, "\n", &delimiter, "\n"]);
+    }
+    let mut file = private::append(&path).with_context(|| path.display().to_string())?;
+    output::secret(Zeroizing::new(masks.concat()).as_bytes())?;
+    file.write_all(Zeroizing::new(assignments.concat()).as_bytes())
+        .with_context(|| path.display().to_string())
+}
+
+fn checked_text(value: &Value) -> anyhow::Result<&str> {
+    ensure!(
+        !is_restricted(&value.name),
+        "cannot set {} for the whole job, because that variable can run code or redirect a token; use `run`",
+        value.describe()
+    );
+    let text = std::str::from_utf8(&value.bytes).ok().filter(|text| !text.contains('\0'));
+    text.with_context(|| format!("{} is not text; save it to a file with `secret get`", value.describe()))
+}
+
+/// Returns the pieces of one command for each line, because the runner masks its log line by line.
+fn mask_commands(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
+    lines.flat_map(|line| {
+        let escaped = line.split('%').flat_map(|piece| ["%25", piece]).skip(1);
+        ["::add-mask::"].into_iter().chain(escaped).chain(["\n"])
+    })
+}

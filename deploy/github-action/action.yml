@@ -1,0 +1,34 @@
+name: hyperion-vault secrets
+description: Log in with the job's identity, and set secrets as masked environment variables for the later steps.
+inputs:
+  address:
+    description: The vault's URL.
+    required: true
+  role:
+    description: The login role, as created by `hyperion-vault setup github`.
+    required: true
+  secrets:
+    description: Folders or maps, one per line. Later ones override earlier ones.
+    required: true
+  mount:
+    description: The path of the auth method.
+    default: github
+  audience:
+    description: The audience of the job's ID token. Defaults to the address.
+  release:
+    description: URL or directory of a release from which to install the client. Omit it if the runner has the client.
+  sha256:
+    description: Expected SHA-256 of the release's SHA256SUMS.
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      run: bash "$GITHUB_ACTION_PATH/load.sh"
+      env:
+        INPUT_ADDRESS: ${{ inputs.address }}
+        INPUT_ROLE: ${{ inputs.role }}
+        INPUT_SECRETS: ${{ inputs.secrets }}
+        INPUT_MOUNT: ${{ inputs.mount }}
+        INPUT_AUDIENCE: ${{ inputs.audience }}
+        INPUT_RELEASE: ${{ inputs.release }}
+        INPUT_SHA256: ${{ inputs.sha256 }}

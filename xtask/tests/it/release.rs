@@ -1,0 +1,102 @@
+//! Assembles a release, and installs the client from it. Small programs stand in for the builds.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use hyperion_vault_fixtures::prerequisite::require;
+use tempfile::TempDir;
+
+use crate::fixture::{root, run};
+
+const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+
+fn xtask(folder: &Path, arguments: &[&str]) -> Command {
+    let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
+    xtask.args(arguments).current_dir(folder).env("SOURCE_DATE_EPOCH", "1700000000");
+    xtask
+}
+
+fn install(folder: &Path, arguments: &[&str]) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["out/install.sh", "--from", "out", "--to", "my bin"]).args(arguments).current_dir(folder);
+    shell
+}
+
+#[track_caller]
+fn refusal(mut command: Command, words: &str) -> String {
+    let output = command.output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!output.status.success() && text.contains(words), "{text}");
+    text
+}
+
+fn write_script(path: &Path, body: &str) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, format!("#!/bin/sh\n{body}\n")).unwrap();
+}
+
+#[test]
+fn script_installs_only_a_verified_client() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    run(&mut xtask(folder, &["package", "--binary", "/bin/true", "--out", "out", "client", "script"]));
+    let pin = run(Command::new("sha256sum").arg(folder.join("out/SHA256SUMS")));
+    run(&mut install(folder, &["--sha256", &pin[..64]]));
+    let installed = folder.join("my bin/hyperion-vault");
+    assert!(fs::read(&installed).unwrap() == fs::read("/bin/true").unwrap());
+
+    fs::write(&installed, "the previous version").unwrap();
+    refusal(install(folder, &["--sha256", &"0".repeat(64)]), "SHA256SUMS has the checksum");
+    refusal(install(folder, &["--sha256", ""]), "--sha256 needs a value");
+    refusal(install(folder, &["--from", "absent"]), "cannot get SHA256SUMS");
+    let unused_port = hyperion_vault_fixtures::port::free_port();
+    refusal(install(folder, &["--from", &format!("http://127.0.0.1:{unused_port}")]), "pass --sha256");
+    run(Command::new("sh").args(["-c", "truncate --size=+512 out/*.tar.gz"]).current_dir(folder));
+    refusal(install(folder, &[]), ".tar.gz has the checksum");
+    fs::write(folder.join("out/SHA256SUMS"), "<html>Sign in</html>").unwrap();
+    refusal(install(folder, &[]), "has no client for");
+    assert_eq!(fs::read_to_string(&installed).unwrap(), "the previous version");
+    assert_eq!(fs::read_dir(folder.join("my bin")).unwrap().count(), 1);
+}
+
+/// Slow, because Cargo lists the crates of each platform.
+#[test]
+fn release_has_a_client_for_each_platform() {
+    let fetch = Command::new(env!("CARGO")).args(["fetch", "--locked"]).current_dir(root()).output();
+    require("the crates of other platforms, from `cargo fetch`", fetch.unwrap().status.success());
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    refusal(xtask(folder, &["release", "v0.0.0", "built", "out"]), "Cargo.toml has the version");
+    let missing = refusal(xtask(folder, &["release", TAG, "built", "out"]), "built lacks ");
+    for name in missing.split_once("lacks ").unwrap().1.lines().next().unwrap().split(", ") {
+        write_script(&folder.join("built").join(name), &format!("echo {name}"));
+    }
+    run(&mut xtask(folder, &["release", TAG, "built", "out"]));
+    let checked =
+        run(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(folder.join("out")));
+    assert_eq!(checked.lines().count() + 1, fs::read_dir(folder.join("out")).unwrap().count());
+    for (system, machine, binary) in [
+        ("Darwin", "arm64", "aarch64-apple-darwin/bin/hyperion-vault"),
+        ("Darwin", "x86_64", "x86_64-apple-darwin/bin/hyperion-vault"),
+        ("MINGW64_NT-10.0", "x86_64", "x86_64-pc-windows-msvc/bin/hyperion-vault.exe"),
+    ] {
+        write_script(&folder.join("uname"), &format!("[ $1 = -s ] && echo {system} || echo {machine}"));
+        fs::set_permissions(folder.join("uname"), fs::Permissions::from_mode(0o755)).unwrap();
+        let printed = run(install(folder, &[]).env("PATH", format!("{}:/usr/bin:/bin", folder.display())));
+        assert!(printed.starts_with(&format!("installed {binary} ")), "{printed}");
+    }
+}
+
+#[test]
+fn client_links_no_server_crates() {
+    let mut tree = Command::new(env!("CARGO"));
+    tree.args(["tree", "--locked", "--package=hyperion-vault", "--no-default-features", "--edges=normal"]);
+    let tree = run(tree.current_dir(root()));
+    assert!(tree.contains("hyperion-vault-api"), "{tree}");
+    for name in ["hyperion-vault-app", "hyperion-vault-sql", "raft", "aws-smithy", "axum", "hickory", "ldap3"]
+    {
+        assert!(!tree.contains(&format!("{name} v")) && !tree.contains(&format!(" {name}-")), "{name}");
+    }
+}
