@@ -4,7 +4,7 @@ use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::content::ContentRecord;
 use sha2::{Digest, Sha256};
 
-use crate::backup::format::{BackupWriter, Counts, FormatError, Header, read_all};
+use hyperion_vault_backup_format::{BackupWriter, Counts, FormatError, Header, read_all};
 
 const RELEASED: [&[u8]; 3] = [
     include_bytes!("../../crates/cli/tests/released/a63a323/backup.jsonl"),

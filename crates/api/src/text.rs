@@ -1,8 +1,13 @@
-//! Secret strings in requests, responses and settings.
+//! Text that the server and its clients treat alike: secret strings, maps and fixed messages.
+
+pub mod map;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use zeroize::Zeroizing;
+
+/// The message for KMS failures. It is part of the API contract and reveals no details.
+pub const KEYS_UNAVAILABLE: &str = "key management unavailable";
 
 /// A secret string that is wiped on drop. It implements neither `Debug` nor `Display`, so it cannot be logged by
 /// accident.

@@ -7,6 +7,7 @@ mod decision;
 mod directory;
 mod question;
 mod reasons;
+mod second_factors;
 mod sessions;
 mod subject;
 
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use hyperion_vault_core::policy::AdminPermit;
 
 pub use directory::{Directory, Scope};
-pub use question::{ACTIONS, FixedRoutes, Question, Questions, RouteRule};
+pub use question::{FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub use subject::{Grant, Subject, SubjectKind};
 

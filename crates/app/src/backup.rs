@@ -6,7 +6,6 @@
 mod check;
 mod directory;
 mod engines;
-pub mod format;
 mod grants;
 mod mount_keys;
 mod needed_keys;
@@ -38,6 +37,7 @@ use tokio::sync::{Mutex, Semaphore};
 
 pub use check::RequiredKmsKey;
 pub use directory::BackupDirectory;
+pub use hyperion_vault_backup_format as format;
 pub use offline::{OfflineError, back_up_offline};
 pub use plan::{Difference, Kind, Names, PLAN_NAMES_MAX, Plan};
 pub use recover::{RecoverError, RecoveryReport, Unrecoverable, recover, verify_recoverable};

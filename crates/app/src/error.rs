@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+pub use hyperion_vault_api::text::KEYS_UNAVAILABLE;
 use hyperion_vault_audit::AuditError;
 use hyperion_vault_core::permissions::PermissionsError;
 use hyperion_vault_core::policy::Denied;
@@ -21,9 +22,6 @@ const DISK_FULL: &str = "the write was not applied: a required node's disk is ne
     delete secrets";
 const AUDIT_DISK_FULL: &str =
     "request rejected: the audit log's disk is nearly full; add disk space or permanently delete secrets";
-
-/// The message for KMS failures. It is part of the API contract and reveals no details.
-pub const KEYS_UNAVAILABLE: &str = "key management unavailable";
 
 /// Why a request's token was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

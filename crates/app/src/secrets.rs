@@ -31,7 +31,7 @@ use hyperion_vault_crypto::SecretPayload;
 pub use deletion::{DeletedCursor, DeletedPage, DeletedQuery};
 pub use import::{ImportPermit, SecretImport, VersionImport};
 pub use input::{NewSecret, NewSecretValue, SecretChange};
-pub use map::{KeyChanges, MapError, SecretMap};
+pub use map::{KeyChanges, SecretMap};
 pub use move_copy::MoveCopyPermits;
 pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, batch_too_large};
 pub use rotate::{

@@ -1,7 +1,8 @@
 //! Guided setup: turns a few answers into an auth method, a login role and a native role, and returns the snippet for
 //! the other side. It never changes an existing setting, so it can be run again for the next repository or group.
 
-mod questions;
+mod answers;
+mod directory;
 mod recipe;
 mod snippet;
 
@@ -9,13 +10,14 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
-use hyperion_vault_core::auth::AuthName;
+use hyperion_vault_core::auth::{AuthKind, AuthName};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Acl, Action, Operation, PathPattern, Principal, Rule, call};
 use serde_json::Value;
 
-pub use questions::{Answers, Provider, Question, Style};
+pub use answers::Answers;
+pub use hyperion_vault_core::setup::{Provider, Question, Style};
 
 use crate::auth_settings::auth_name;
 use crate::error::AppError;
@@ -44,6 +46,8 @@ struct Run<'a> {
     setup: &'a Setup,
     caller: &'a Principal,
     path: AuthName,
+    /// What a directory has said about the sample user.
+    sample: String,
     created: Vec<String>,
 }
 
@@ -62,7 +66,7 @@ impl Setup {
         let (recipe, path) = (Recipe::new(answers)?, auth_name(answers.get("path"))?);
         audit.set_name(&format!("{path}/{}", answers.get("login_role")));
         let role = self.missing_role(caller, answers)?;
-        let mut run = Run { setup: self, caller, path, created: Vec::new() };
+        let mut run = Run { setup: self, caller, path, sample: String::new(), created: Vec::new() };
         let is_new = run.enable(answers.provider(), audit).await?;
         if let Err(error) = run.configure(&recipe, answers, audit).await {
             if is_new {
@@ -81,7 +85,7 @@ impl Setup {
             ));
         }
         let (instructions, snippet) = snippet::for_answers(answers);
-        Ok(SetupResult { created: run.created, instructions, snippet })
+        Ok(SetupResult { created: run.created, instructions, snippet: run.sample + &snippet })
     }
 
     /// Returns the native role to create, or `None` if it exists.
@@ -149,15 +153,21 @@ impl Run<'_> {
         }
         let name =
             recipe.config.get("default_role").and_then(Value::as_str).unwrap_or(answers.get("login_role"));
-        self.create("login role", Entry { pattern: "role/{}", name, ..config }, &recipe.role, audit).await?;
-        let Some(group) = &recipe.group else { return Ok(()) };
-        self.create(
-            "group mapping",
-            Entry { pattern: "group/{*}", name: answers.get("group"), ..config },
-            group,
-            audit,
-        )
-        .await
+        if let Some(role) = &recipe.role {
+            self.create("login role", Entry { pattern: "role/{}", name, ..config }, role, audit).await?;
+        }
+        if answers.is_given("sample_user") {
+            let check = Entry { pattern: "check/{}", name: answers.get("sample_user"), ..config };
+            let found = logins.read(check, Mode::Api, audit).await.map_err(|error| {
+                // The answers are the likely cause, so repeating the request would not help.
+                AppError::Invalid(format!("cannot look up the sample user: {error}"))
+            })?;
+            self.sample = directory::sample_report(&found.unwrap_or_default(), answers);
+        }
+        let route = logins.declaration(mounted.method()).route_for(AuthKind::Group);
+        let Some((group, route)) = recipe.group.as_ref().zip(route) else { return Ok(()) };
+        let mapping = Entry { pattern: route.pattern, name: answers.get("group"), ..config };
+        self.create("group mapping", mapping, group, audit).await
     }
 
     /// Creates a setting, unless an equal one exists.

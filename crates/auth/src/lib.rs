@@ -20,11 +20,12 @@ pub mod unknown_fields;
 
 pub use error::{AuthError, invalid};
 pub use host::{Host, Target};
+pub use hyperion_vault_core::oauth::OAuthError;
 pub use hyperion_vault_engine::Verb;
 pub use login::{Alias, Credential, PresentedCertificates, Verified};
 pub use method::{Declaration, Method};
 pub use request::{Request, Response, SettingInput, name, required};
 pub use route::{Purpose, Route};
 pub use secret_ids::{INVALID_SECRET_ID, IssuedSecretId, SecretIdInput, SecretIds};
-pub use sign_on::{OAuthError, SignOn, SignOnCallback};
+pub use sign_on::{SignOn, SignOnCallback};
 pub use token_input::TokenSettingsInput;

@@ -4,10 +4,11 @@ pub(crate) mod access;
 mod assignments;
 mod auth;
 mod database;
-mod details;
+pub(crate) mod details;
 pub(crate) mod engines;
 mod group;
 mod lease;
+mod mfa;
 mod mount;
 mod password;
 mod path;
@@ -15,6 +16,7 @@ mod person;
 mod policy;
 mod sessions;
 mod setup;
+mod ssh;
 mod token_flags;
 mod transit;
 mod user;
@@ -27,9 +29,8 @@ use serde_json::json;
 
 use crate::confirm::confirm;
 use crate::failure::with_admin_hint;
-use crate::output::{self, Format, line, printable};
+use crate::output::{self, Format, line, printable, report_error};
 use crate::remote::{Remote, block_on};
-use crate::server::report_error;
 
 const NOTHING_TO_CHANGE: &str = "nothing to change; see --help for the options";
 
@@ -39,10 +40,12 @@ pub(crate) enum AdminCommand {
     Group(group::GroupArgs),
     Policy(policy::PolicyArgs),
     Auth(auth::AuthArgs),
+    Mfa(mfa::MfaArgs),
     Mount(mount::MountArgs),
     Transit(transit::TransitArgs),
     Database(database::DatabaseArgs),
     Lease(lease::LeaseArgs),
+    Ssh(ssh::SshArgs),
     Setup(setup::SetupArgs),
     Access(access::AccessArgs),
     Session(sessions::SessionArgs),
@@ -58,6 +61,7 @@ pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<ExitCode> {
     let result = match command {
         AdminCommand::Access(args) => return access::run(args),
         AdminCommand::Transit(args) => return transit::run(args),
+        AdminCommand::Ssh(args) => return ssh::run(args),
         AdminCommand::Lease(args) => return lease::run(args),
         AdminCommand::Database(args) => database::run(args),
         AdminCommand::Setup(args) => setup::run(args),
@@ -67,6 +71,7 @@ pub(crate) fn run(command: &AdminCommand) -> anyhow::Result<ExitCode> {
         AdminCommand::Group(args) => group::run(args),
         AdminCommand::Policy(args) => policy::run(args),
         AdminCommand::Auth(args) => auth::run(args),
+        AdminCommand::Mfa(args) => mfa::run(args),
         AdminCommand::Mount(args) => mount::run(args),
         AdminCommand::Read(args) => path::read(args),
         AdminCommand::Write(args) => path::write(args),

@@ -1,7 +1,5 @@
 //! `hyperion-vault backup`: downloads and verifies backups.
 
-mod recover;
-
 use std::fs::File;
 use std::io::{self, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -10,18 +8,17 @@ use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use hyperion_vault_api::client::{Client, Download};
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::backup::format::{FormatError, Verified, read_all};
+use hyperion_vault_backup_format::{FormatError, Verified, read_all};
 use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_platform::private;
 use tempfile::NamedTempFile;
 
-use self::recover::RecoverArgs;
 use crate::backup_file::{self, StripCarriageReturns};
 use crate::failure::with_hint;
+use crate::node::backup_recover::{self, RecoverArgs};
+use crate::node::verify_with_identity;
 use crate::output::{bytes_bar, ignore_broken_pipe};
 use crate::remote::{Remote, block_on};
-
-/// File name prefix for incomplete downloads.
-const PARTIAL_PREFIX: &str = ".hyperion-vault-";
 
 /// Write a backup of the whole vault to a file, or verify or recover one.
 ///
@@ -83,8 +80,10 @@ pub(crate) fn run(args: &BackupArgs) -> anyhow::Result<()> {
         Some(BackupCommand::Verify(VerifyArgs { file, identity })) if identity.is_empty() => {
             return ignore_broken_pipe(print_summary(file, &verify(file)?));
         }
-        Some(BackupCommand::Verify(VerifyArgs { file, identity })) => return recover::verify(file, identity),
-        Some(BackupCommand::Recover(args)) => return recover::run(args),
+        Some(BackupCommand::Verify(VerifyArgs { file, identity })) => {
+            return verify_with_identity(file, identity);
+        }
+        Some(BackupCommand::Recover(args)) => return backup_recover::run(args),
         None => {}
     }
     let client = args.remote.client()?;
@@ -122,24 +121,16 @@ async fn save(client: &Client, local: bool, file: Option<&Path>) -> anyhow::Resu
 }
 
 /// Creates a private temporary file next to `path`, which must not exist.
-fn create_partial(path: &Path) -> anyhow::Result<NamedTempFile> {
+pub(crate) fn create_partial(path: &Path) -> anyhow::Result<NamedTempFile> {
     if path.exists() {
         bail!("{} already exists", path.display());
     }
-    let partial = tempfile::Builder::new().prefix(PARTIAL_PREFIX).tempfile_in(directory_of(path));
-    partial.with_context(|| directory_of(path).display().to_string())
+    private::create_beside(path).with_context(|| path.display().to_string())
 }
 
 /// Syncs the file and renames it to `path`, without overwriting a file that was created in the meantime.
-fn persist(partial: NamedTempFile, path: &Path) -> anyhow::Result<()> {
-    partial.as_file().sync_all().with_context(|| path.display().to_string())?;
-    partial.persist_noclobber(path).with_context(|| path.display().to_string())?;
-    let synced = File::open(directory_of(path)).and_then(|directory| directory.sync_all());
-    synced.with_context(|| directory_of(path).display().to_string())
-}
-
-fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+pub(crate) fn persist(partial: NamedTempFile, path: &Path) -> anyhow::Result<()> {
+    private::persist_new(partial, path).with_context(|| path.display().to_string())
 }
 
 async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<()> {
@@ -177,7 +168,7 @@ fn print_summary(file: &Path, summary: &Summary) -> io::Result<()> {
     )
 }
 
-fn print_verified(file: &Path, verified: &Verified) -> io::Result<()> {
+pub(crate) fn print_verified(file: &Path, verified: &Verified) -> io::Result<()> {
     let (header, mut out) = (&verified.header, io::stdout().lock());
     let counts = header.counts;
     writeln!(out, "{}: OK", file.display())?;

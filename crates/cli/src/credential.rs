@@ -5,14 +5,12 @@
 //! oversized credential, which systemd rejects.
 
 use std::io::{self, IsTerminal, Write};
-use std::os::fd::AsFd;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::UnixStream;
 
 use anyhow::Context;
 use clap::Args;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::Material;
+use hyperion_vault_platform::terminal::stdin_peer_name;
 use zeroize::Zeroizing;
 
 use crate::collection::read_value;
@@ -90,9 +88,7 @@ fn credential(args: &CredentialArgs) -> anyhow::Result<Zeroizing<Vec<u8>>> {
 }
 
 fn read_request() -> Option<CredentialRequest> {
-    let socket = io::stdin().as_fd().try_clone_to_owned().ok()?;
-    let address = UnixStream::from(socket).peer_addr().ok()?;
-    CredentialRequest::parse(std::str::from_utf8(address.as_abstract_name()?).ok()?)
+    CredentialRequest::parse(&stdin_peer_name()?)
 }
 
 impl CredentialRequest {

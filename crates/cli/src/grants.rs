@@ -1,8 +1,7 @@
 //! `hyperion-vault role` and `token`: access management.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -13,18 +12,16 @@ use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_server::adapters::clock::SystemClock;
+use hyperion_vault_platform::SystemClock;
 
 use crate::admin::access::show_holders;
 use crate::confirm::confirm;
 use crate::duration::parse_secs;
 use crate::failure::with_hint;
 use crate::http_status::INVALID;
-use crate::output::{self, Format, line, or_dash, secret_line, table, whole_secs};
+use crate::output::{self, Format, line, or_dash, report_error, secret_line, table, whole_secs};
 use crate::remote::{Remote, block_on};
-use crate::server::report_error;
 
-const TOKEN_FILE_MODE: u32 = 0o600;
 const ADMIN_RECOVERY_HINT: &str = "to regain admin access, restart a node with a new VAULT_BOOTSTRAP_TOKEN";
 
 /// Manage roles and their permissions
@@ -383,8 +380,7 @@ async fn issue(client: &Client, args: &CreateToken) -> anyhow::Result<()> {
 
 /// Creates a private file for a credential, and fails if it exists.
 pub(crate) fn create_token_file(path: &Path) -> anyhow::Result<File> {
-    let file = OpenOptions::new().write(true).create_new(true).mode(TOKEN_FILE_MODE).open(path);
-    file.with_context(|| path.display().to_string())
+    hyperion_vault_platform::private::create_new(path).with_context(|| path.display().to_string())
 }
 
 pub(crate) fn write_token_file(mut file: File, text: &[u8]) -> anyhow::Result<()> {

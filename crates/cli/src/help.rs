@@ -4,10 +4,10 @@ use clap::Command;
 
 /// The daily commands come first. A test fails for a command that is missing here.
 pub(crate) const GROUPS: &[(&str, &[&str])] = &[
-    ("Daily use", &["login", "secret", "run", "watch", "share", "vaults"]),
+    ("Daily use", &["login", "secret", "run", "watch", "ssh", "share", "vaults", "whoami", "logout"]),
     (
         "People and access",
-        &["setup", "user", "group", "role", "policy", "token", "session", "auth", "access"],
+        &["setup", "user", "group", "role", "policy", "token", "session", "auth", "mfa", "access"],
     ),
     ("Mounts and engines", &["mount", "database", "transit", "lease"]),
     ("Any API path", &["read", "write", "list", "delete", "path-help"]),
@@ -27,7 +27,7 @@ pub(crate) fn grouped(command: Command) -> Command {
     for (title, names) in GROUPS {
         lines.push(format!("\n{header}{title}:{header:#}"));
         lines.extend(names.iter().filter_map(|name| {
-            let about = command.find_subcommand(name)?.get_about()?;
+            let about = command.find_subcommand(name).filter(|found| !found.is_hide_set())?.get_about()?;
             Some(format!("  {literal}{name:width$}{literal:#}  {about}"))
         }));
     }

@@ -1,15 +1,13 @@
 //! Reads files and environment variables, handling text encodings and size limits.
 
-use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 use anyhow::{Context, bail};
 use hyperion_vault_core::text_file;
+pub(crate) use hyperion_vault_platform::environment::{environment, variable};
 use zeroize::Zeroizing;
-
-use crate::server::environment;
 
 pub(crate) const TOKEN_FILE_BYTES_MAX: u64 = 4_096;
 /// `$(cat FILE)` copies a file's byte-order mark into the variable.
@@ -67,8 +65,4 @@ pub(crate) fn env_text(name: &str) -> Option<Zeroizing<String>> {
     let text = Zeroizing::new(variable(name)?.into_string().ok()?);
     let text = text.trim_start_matches(BYTE_ORDER_MARK);
     Some(Zeroizing::new(text.to_owned())).filter(|text| !text.is_empty())
-}
-
-pub(crate) fn variable(name: &str) -> Option<OsString> {
-    environment().find(|(key, _)| key == name).map(|(_, value)| value)
 }

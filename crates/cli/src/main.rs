@@ -23,39 +23,39 @@ mod input;
 mod kms;
 mod lockout;
 mod login;
+mod logout;
 mod members;
 mod migrate;
+#[cfg_attr(not(feature = "server"), path = "node_absent.rs")]
+mod node;
 mod output;
 mod project;
-mod recover_admin;
 mod remote;
 mod restore;
 mod run;
 mod saved_token;
 mod secret;
-mod server;
-mod signals;
 mod sources;
+mod token_renewer;
 mod usage;
 mod value_input;
 mod vaults;
 mod watch;
+mod whoami;
 
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-/// Audit records and responses are often freed on another thread, which takes a lock in the system allocator.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crate::node::server;
 
 /// Identifies errors about the top-level command.
 const USAGE: &str = "hyperion-vault [OPTIONS] <COMMAND>";
 
 /// A self-contained, replicated secrets vault in one binary.
 #[derive(Parser)]
-#[command(version, about, after_help = failure::EXIT_CODES)]
+#[command(bin_name = "hyperion-vault", version = node::VERSION, about, after_help = failure::EXIT_CODES)]
 struct Cli {
     #[command(flatten)]
     remote: remote::RootRemoteArgs,
@@ -74,6 +74,8 @@ enum Command {
     Run(run::RunArgs),
     Watch(watch::WatchArgs),
     Login(login::LoginArgs),
+    Logout(logout::LogoutArgs),
+    Whoami(whoami::WhoamiArgs),
     Vaults(vaults::VaultsArgs),
     Status(members::NodesArgs),
     Cluster(cluster::ClusterArgs),
@@ -96,7 +98,7 @@ fn main() -> ExitCode {
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
     run(&remote, command).unwrap_or_else(|error| {
-        server::report_error(&format!("{error:#}"));
+        node::report_error(&format!("{error:#}"));
         failure::exit_code(&error)
     })
 }
@@ -158,6 +160,8 @@ fn run(remote: &remote::RootRemoteArgs, command: Command) -> anyhow::Result<Exit
         Command::Run(args) => return run::run(&args),
         Command::Watch(args) => watch::run(&args)?,
         Command::Login(args) => login::run(&args)?,
+        Command::Logout(args) => logout::run(&args)?,
+        Command::Whoami(args) => whoami::run(&args)?,
         Command::Vaults(args) => vaults::run(&args)?,
         Command::Status(args) => {
             return Ok(if members::nodes(&args)? { ExitCode::SUCCESS } else { ExitCode::FAILURE });
@@ -185,3 +189,7 @@ mod help_tests;
 #[cfg(test)]
 #[path = "released_tests.rs"]
 mod released_tests;
+
+#[cfg(test)]
+#[cfg(feature = "server")]
+mod reference;

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use hyperion_vault_api::client::ClientConfig;
+use hyperion_vault_api::client::{Client, ClientConfig};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_migrate::{Migration, MigrationError, Options, Progress, Rename, Source};
-use hyperion_vault_server::adapters::entropy::OsEntropy;
+use hyperion_vault_platform::OsEntropy;
 use indicatif::ProgressBar;
 
 use crate::failure::{with_hint, with_source_hint};
@@ -109,6 +109,7 @@ pub(crate) fn run(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
         progress: &bar,
         entropy: &OsEntropy,
     };
+    crate::token_renewer::renew_until_exit(&args.remote)?;
     let result = block_on(async { migration.run().await.map_err(explain) });
     bar.0.finish_and_clear();
     let report = result?;
@@ -130,6 +131,14 @@ fn source(args: &MigrateArgs) -> anyhow::Result<Source> {
         identity: pem(&args.from_client_cert)?,
         try_for: SOURCE_RETRY_TIMEOUT,
     };
+    let copy = ClientConfig {
+        addresses: config.addresses.clone(),
+        token: config.token.as_ref().map(|token| SecretText::new(token.expose().to_owned().into())),
+        authorities: config.authorities.clone(),
+        identity: config.identity.clone(),
+        try_for: config.try_for,
+    };
+    crate::token_renewer::renew_with(move || Ok(Client::new(copy)?))?;
     Source::new(config, args.from_namespace.as_deref()).context("the source")
 }
 

@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal, Write};
 
 use anyhow::Context;
 use comfy_table::{ColumnConstraint, ContentArrangement, Table};
+use hyperion_vault_platform::terminal;
 use indicatif::{ProgressBar, ProgressStyle};
-use rustix::termios::tcgetwinsize;
 use serde::Serialize;
 
 use crate::input::variable;
@@ -102,7 +102,7 @@ pub(crate) fn table<const N: usize>(
     rows.into_iter().for_each(|row| {
         table.add_row(row.map(|cell| printable(&cell)));
     });
-    if let Some(width) = terminal_width() {
+    if let Some(width) = terminal::width() {
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
         // Never wrap names, so that they can be copied.
         if let Some(names) = table.column_mut(0) {
@@ -129,11 +129,10 @@ pub(crate) fn coloured(text: &str, colour: Colour) -> String {
     if is_plain { text.to_owned() } else { format!("\u{1b}[{}m{text}\u{1b}[0m", colour as u8) }
 }
 
-/// Returns `None` if stdout is not a terminal or its width is unknown.
-fn terminal_width() -> Option<u16> {
-    let out = io::stdout();
-    let size = out.is_terminal().then(|| tcgetwinsize(&out).ok()).flatten()?;
-    Some(size.ws_col).filter(|columns| *columns > 0)
+/// Prints an error or warning to standard error.
+pub(crate) fn report_error(message: &str) {
+    // If standard error is closed, there is nowhere to report that.
+    let _ = io::stderr().write_all(format!("hyperion-vault: {message}\n").as_bytes());
 }
 
 /// Escapes control characters to prevent terminal escape injection.

@@ -17,9 +17,8 @@ use tokio_util::io::ReaderStream;
 use crate::backup_file;
 use crate::confirm::confirm;
 use crate::failure::with_hint;
-use crate::output::{bytes_bar, ignore_broken_pipe, printable};
+use crate::output::{bytes_bar, ignore_broken_pipe, printable, report_error};
 use crate::remote::{MountRemote, block_on};
-use crate::server::report_error;
 
 const CONFIRMATION_WORD: &str = "restore";
 /// Maximum number of names printed for each kind of change.
@@ -43,7 +42,7 @@ pub(crate) struct RestoreArgs {
     /// Restore only secrets with this prefix, such as shop/ or /payroll/; leave roles and tokens unchanged
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
-    /// Reactivate tokens that were revoked after the backup
+    /// Reactivate tokens that were revoked after the backup, and roll back second factors
     #[arg(long)]
     revive_tokens: bool,
     /// Restore values even if their master key is unavailable
@@ -64,6 +63,7 @@ pub(crate) struct RestoreArgs {
 
 pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
+    crate::token_renewer::renew_until_exit(&args.remote.connection)?;
     let RestoreArgs { revive_tokens, unreadable, other_cluster, .. } = *args;
     let file = UploadedFile::open(&args.file)?;
     block_on(async {

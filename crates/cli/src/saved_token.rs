@@ -1,13 +1,11 @@
 //! Tokens saved by `login`. Each is only sent to the addresses saved with it.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_platform::{dirs, private};
 use zeroize::Zeroizing;
 
 use crate::input;
@@ -16,6 +14,8 @@ use crate::input;
 pub(crate) const DEFAULT: &str = "default";
 /// The subdirectory for named vaults.
 const NAMED_DIR: &str = "vaults";
+/// The fourth line of the file, after the token, the addresses and the CA file.
+const ISSUED_MARK: &str = "issued";
 const NAME_BYTES_MAX: usize = 64;
 /// The default port for each scheme.
 const DEFAULT_PORTS: [(&str, &str); 2] = [("http://", ":80"), ("https://", ":443")];
@@ -26,6 +26,8 @@ pub(crate) struct SavedToken {
     pub(crate) addresses: Option<Vec<String>>,
     /// The CA file that was used at login.
     pub(crate) ca_file: Option<PathBuf>,
+    /// Whether `login --method` obtained the token. A pasted one may be in use elsewhere.
+    pub(crate) is_issued: bool,
 }
 
 impl SavedToken {
@@ -41,7 +43,13 @@ impl SavedToken {
         let token = SecretText::new(Zeroizing::new(token.to_owned()));
         let addresses = lines.next().filter(|line| !line.is_empty());
         let ca_file = lines.next().filter(|line| !line.is_empty());
-        Ok(Some(SavedToken { token, addresses: addresses.map(split), ca_file: ca_file.map(PathBuf::from) }))
+        let is_issued = lines.next() == Some(ISSUED_MARK);
+        Ok(Some(SavedToken {
+            token,
+            is_issued,
+            addresses: addresses.map(split),
+            ca_file: ca_file.map(PathBuf::from),
+        }))
     }
 }
 
@@ -54,48 +62,37 @@ pub(crate) fn save(
     token: &SecretText,
     addresses: &[String],
     ca_file: Option<&Path>,
+    is_issued: bool,
 ) -> anyhow::Result<()> {
-    let ca_file = ca_file.map(|file| file.as_os_str().as_bytes()).unwrap_or_default();
+    let ca_file = ca_file.map(|file| file.as_os_str().as_encoded_bytes()).unwrap_or_default();
     let addresses = addresses.join(",");
     if let Some(directory) = path.parent() {
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-        created.with_context(|| directory.display().to_string())?;
+        private::create_dir_all(directory).with_context(|| directory.display().to_string())?;
     }
-    let write_file = || -> io::Result<()> {
-        let partial = path.with_extension("new");
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-        // A single file ensures that a token is never paired with another vault's addresses.
-        let lines = [token.expose().trim().as_bytes(), addresses.as_bytes(), ca_file];
-        for line in lines.into_iter().filter(|line| !line.is_empty()) {
-            file.write_all(line)?;
-            file.write_all(b"\n")?;
-        }
-        file.sync_all()?;
-        fs::rename(partial, path)
-    };
-    write_file().with_context(|| path.display().to_string())
+    // A single file ensures that a token is never paired with another vault's addresses.
+    let mark = if is_issued { ISSUED_MARK } else { "" };
+    let lines = [token.expose().trim().as_bytes(), addresses.as_bytes(), ca_file, mark.as_bytes()];
+    let parts: Vec<&[u8]> = lines
+        .into_iter()
+        .filter(|line| is_issued || !line.is_empty())
+        .flat_map(|line| [line, b"\n"])
+        .collect();
+    private::replace(path, &Zeroizing::new(parts.concat())).with_context(|| path.display().to_string())
 }
 
 /// Returns the token file for a named vault, or for the default vault.
 pub(crate) fn file_path(vault: Option<&str>) -> Option<PathBuf> {
-    let folder = folder()?;
+    let folder = dirs::config()?;
     Some(match vault.filter(|name| *name != DEFAULT) {
         Some(name) => folder.join(NAMED_DIR).join(name),
         None => folder.join("token"),
     })
 }
 
-fn folder() -> Option<PathBuf> {
-    let config = input::variable("XDG_CONFIG_HOME").map(PathBuf::from);
-    let config = config.or_else(|| Some(PathBuf::from(input::variable("HOME")?).join(".config")))?;
-    Some(config.join("hyperion-vault"))
-}
-
 /// Lists the vaults that have a saved token.
 pub(crate) fn names() -> Vec<String> {
     let default = file_path(None).filter(|path| path.exists()).map(|_| DEFAULT.to_owned());
-    let files = folder().and_then(|folder| fs::read_dir(folder.join(NAMED_DIR)).ok());
+    let files = dirs::config().and_then(|folder| fs::read_dir(folder.join(NAMED_DIR)).ok());
     let named = files.into_iter().flatten().flatten();
     let named = named.filter_map(|file| parse_name(file.file_name().to_str()?).ok());
     let mut named: Vec<_> = named.collect();

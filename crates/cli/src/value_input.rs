@@ -2,18 +2,14 @@
 //! listings and shell history.
 
 use std::fs::File;
-use std::io::{self, BufRead, IsTerminal, Read};
-use std::os::fd::AsFd;
+use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
 use anyhow::{Context, bail};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::{limits, text_file};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::Signal;
+use hyperion_vault_platform::terminal;
 use zeroize::Zeroizing;
-
-use crate::signals;
 
 /// The server's limit plus a trailing CRLF.
 const VALUE_BYTES_MAX: usize = limits::VALUE_BYTES_MAX + 2;
@@ -73,13 +69,7 @@ pub(crate) fn expect_none() -> anyhow::Result<()> {
 
 /// Whether standard input is a pipe or file with data.
 pub(crate) fn has_piped_input() -> anyhow::Result<bool> {
-    let input = io::stdin();
-    if input.is_terminal() {
-        return Ok(false);
-    }
-    let mut polled = [PollFd::new(input.as_fd(), PollFlags::POLLIN)];
-    let is_ready = poll(&mut polled, PollTimeout::from(STDIN_TIMEOUT_MS)).context("standard input")? > 0;
-    Ok(is_ready && !input.lock().fill_buf().context("standard input")?.is_empty())
+    Ok(!io::stdin().is_terminal() && terminal::stdin_has_data(STDIN_TIMEOUT_MS).context("standard input")?)
 }
 
 fn prompt(label: &str, twice: bool) -> anyhow::Result<Zeroizing<String>> {
@@ -95,7 +85,7 @@ fn prompt(label: &str, twice: bool) -> anyhow::Result<Zeroizing<String>> {
 
 /// Defers SIGINT until echo is restored, because not every shell restores it.
 fn read_hidden(prompt: &str) -> anyhow::Result<Zeroizing<String>> {
-    let entry = signals::with_blocked(Signal::SIGINT, || rpassword::prompt_password(prompt));
+    let entry = terminal::deferring_interrupt(|| rpassword::prompt_password(prompt));
     let entry = entry.map(Zeroizing::new).context("failed to read from the terminal")?;
     // Pasted text may also start with a byte-order mark.
     text_file::decode(entry.as_bytes()).context("terminal input")

@@ -40,7 +40,7 @@ pub use capability::{Capability, CapabilitySet};
 pub use document::{DEFAULT_POLICY, Policy, PolicyError, PolicyFault, ROOT_POLICY};
 pub use explain::{Attempt, Decision, MatchedRule};
 pub use limits::{POLICY_BYTES_MAX, POLICY_PATH_BYTES_MAX, POLICY_PATHS_MAX};
-pub use operation::{ADMIN_PATH, Operation};
+pub use operation::{ACTIONS, ADMIN_PATH, Operation};
 pub use parameters::{ParameterRules, ParameterValue, SubmittedValue};
 pub use password::{PasswordPolicy, PasswordPolicyError};
 pub use path_pattern::{FullPatternError, PathPattern};

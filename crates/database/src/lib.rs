@@ -9,7 +9,6 @@ mod calls;
 mod check;
 mod connection;
 mod dynamic;
-mod fields;
 mod input;
 mod role;
 mod rotation;
@@ -26,6 +25,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_database_schema::{DESCRIPTION, ROUTES};
 use hyperion_vault_engine::{
     AccountUse, Engine, EngineError, Exposure, Host, Lease, LeaseLimits, Outside, Request, Resource,
     Response, Route, Table,
@@ -68,11 +68,11 @@ impl Engine for Database {
     }
 
     fn description(&self) -> (&'static str, &'static str) {
-        ("Database", "Creates and rotates accounts in PostgreSQL, MySQL and MariaDB.")
+        DESCRIPTION
     }
 
     fn routes(&self) -> &'static [Route] {
-        routes::ROUTES
+        ROUTES
     }
 
     fn tables(&self) -> &'static [Table] {

@@ -1,4 +1,4 @@
-//! The tables, and the storage of records that contain a password.
+//! The storage of records that contain a password.
 //!
 //! A restore must not replace a working password with an older one, whether the newer one is in the cluster or in the
 //! backup. Such a record is therefore stored under a key that includes the age of its password. A restore keeps the rows
@@ -6,32 +6,14 @@
 //! serializes its writes and carries its deadline.
 
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_engine::{EngineError, Host, OnRestore, PAGE_ROWS_MAX, Revision, Table, Transaction};
+pub(crate) use hyperion_vault_database_schema::tables::{
+    CLAIMS, CONNECTION_VERSIONS, CONNECTIONS, RESERVATIONS, ROLES, STATIC_ROLE_VERSIONS, STATIC_ROLES, TABLES,
+};
+use hyperion_vault_engine::{EngineError, Host, PAGE_ROWS_MAX, Revision, Table, Transaction};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::rotation::Credential;
-
-pub(crate) const CONNECTIONS: Table =
-    Table { id: 0, name: "connections", on_restore: OnRestore::Keep, is_external: true };
-pub(crate) const CONNECTION_VERSIONS: Table =
-    Table { id: 1, name: "connection_versions", on_restore: OnRestore::Keep, is_external: false };
-pub(crate) const ROLES: Table =
-    Table { id: 2, name: "roles", on_restore: OnRestore::Replace, is_external: false };
-pub(crate) const STATIC_ROLES: Table =
-    Table { id: 3, name: "static_roles", on_restore: OnRestore::Keep, is_external: true };
-pub(crate) const STATIC_ROLE_VERSIONS: Table =
-    Table { id: 4, name: "static_role_versions", on_restore: OnRestore::Keep, is_external: false };
-/// See [`crate::static_role::claims`].
-pub(crate) const CLAIMS: Table =
-    Table { id: 5, name: "claims", on_restore: OnRestore::Keep, is_external: false };
-
-/// See [`crate::username::reservation`].
-pub(crate) const RESERVATIONS: Table =
-    Table { id: 6, name: "username_reservations", on_restore: OnRestore::Replace, is_external: false };
-
-pub(crate) const TABLES: &[Table] =
-    &[CONNECTIONS, CONNECTION_VERSIONS, ROLES, STATIC_ROLES, STATIC_ROLE_VERSIONS, CLAIMS, RESERVATIONS];
 
 /// Limits the old versions that one write removes. Each restore adds at most one.
 const REMOVED_VERSIONS_MAX: usize = 64;

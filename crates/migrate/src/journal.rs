@@ -6,9 +6,8 @@
 //! No fingerprint depends on a secret value. A secret's is derived from its metadata, and a role ID's is keyed.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -110,7 +109,7 @@ impl Journal {
         let mut journal = Journal { path: path.to_owned(), file: None, entries: BTreeMap::new() };
         let opened = match is_read_only {
             true => File::open(path),
-            false => OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path),
+            false => hyperion_vault_platform::private::append(path),
         };
         let file = match opened {
             Err(error) if is_read_only && error.kind() == io::ErrorKind::NotFound => return Ok(journal),

@@ -1,12 +1,14 @@
 //! Production implementations of the ports of `core`, `app` and `kms`.
 
+pub mod aws;
 pub mod cgroup;
+pub mod challenges;
 pub mod clock;
 pub mod consensus;
-pub mod entropy;
 pub mod executor;
 pub mod identity_provider;
 pub mod kms_metrics;
+pub mod ldap;
 pub mod membership;
 pub mod migration_source;
 pub mod peers;

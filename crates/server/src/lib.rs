@@ -6,7 +6,6 @@ pub mod adapters;
 pub mod auth_methods;
 pub mod config;
 pub mod dev;
-pub mod hardening;
 pub mod log_filter;
 pub mod recovery;
 pub mod server;

@@ -146,7 +146,7 @@ impl Server {
     /// # Errors
     /// Fails if a component cannot start. Nothing is left running.
     pub fn start(settings: Settings, on_fault: OnFault) -> BoxFuture<'static, Result<Server, StartError>> {
-        let entropy: Arc<dyn Entropy> = Arc::new(crate::adapters::entropy::OsEntropy);
+        let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
         Server::start_with_engines(settings, engines::registered(&entropy), on_fault)
     }
 
@@ -165,8 +165,8 @@ impl Server {
         engines: Vec<Arc<dyn Engine>>,
         on_fault: OnFault,
     ) -> Result<Server, StartError> {
-        let clock: Arc<dyn Clock> = Arc::new(crate::adapters::clock::SystemClock);
-        let entropy: Arc<dyn Entropy> = Arc::new(crate::adapters::entropy::OsEntropy);
+        let clock: Arc<dyn Clock> = Arc::new(hyperion_vault_platform::SystemClock);
+        let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
         let tls = settings.tls.clone().map(ReloadableTls::open).transpose()?.map(Arc::new);
         let ephemeral_master_key = !settings.keys.is_persistent();
         let node_config = node::node_config(&settings, Arc::clone(&clock), &*entropy)?;

@@ -18,6 +18,12 @@ use hyperion_vault_engine::{
     CLOCK_SKEW_MAX, Engine, EngineError, Exposure, Host, Request, Resource, Response, Route, Table,
 };
 
+pub use crate::routes::ROUTES;
+
+pub const DESCRIPTION: (&str, &str) =
+    ("TOTP", "Generates and validates the one-time codes of two-factor logins.");
+
+pub use barcode::{draw as qr_png, modules as qr_modules};
 pub use generator::Generator;
 
 const FEATURE_LEVEL: u32 = 14;
@@ -31,7 +37,7 @@ impl Engine for Totp {
     }
 
     fn description(&self) -> (&'static str, &'static str) {
-        ("TOTP", "Generates and validates the one-time codes of two-factor logins.")
+        DESCRIPTION
     }
 
     fn feature_level(&self) -> u32 {
@@ -39,7 +45,7 @@ impl Engine for Totp {
     }
 
     fn routes(&self) -> &'static [Route] {
-        routes::ROUTES
+        ROUTES
     }
 
     fn tables(&self) -> &'static [Table] {

@@ -56,7 +56,7 @@ const WRITE: &[Field] = &[
     EXPORTED,
 ];
 
-pub(crate) const ROUTES: &[Route] = &[
+pub const ROUTES: &[Route] = &[
     Route::new(Verb::Read, "code/{}", "totp.code_generate", Inspect)
         .titled("Show the code", "Returns the current code.")
         .on(&KEY)

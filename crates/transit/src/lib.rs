@@ -25,6 +25,11 @@ use hyperion_vault_engine::{Engine, EngineError, Exposure, Host, Request, Resour
 
 use crate::cache::KeyCache;
 
+pub use crate::routes::ROUTES;
+
+pub const DESCRIPTION: (&str, &str) =
+    ("Transit", "Encrypts and signs data with keys that stay in the vault.");
+
 #[derive(Default)]
 pub struct Transit {
     cache: KeyCache,
@@ -44,11 +49,11 @@ impl Engine for Transit {
     }
 
     fn description(&self) -> (&'static str, &'static str) {
-        ("Transit", "Encrypts and signs data with keys that stay in the vault.")
+        DESCRIPTION
     }
 
     fn routes(&self) -> &'static [Route] {
-        routes::ROUTES
+        ROUTES
     }
 
     fn tables(&self) -> &'static [Table] {

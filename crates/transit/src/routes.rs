@@ -77,7 +77,7 @@ const RESTORE: Route = on_key(Write, "restore", "transit.key_restore", Change)
     .without_data()
     .receiving(&ROTATE);
 
-pub(crate) const ROUTES: &[Route] = &[
+pub const ROUTES: &[Route] = &[
     on_key(Write, "encrypt/{}", "transit.encrypt", Compute)
         .titled("Encrypt", "Encrypts data. The vault stores neither the data nor the result.")
         .with_access(Access::Upsert(&KEYS))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{CUBBYHOLE_MOUNT, KvVersion, Mount, MountId};
-use hyperion_vault_core::policy::{Attempt, Capability, Operation, Requirement};
+use hyperion_vault_core::policy::{ACTIONS, Attempt, Capability, Operation, Requirement};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::{Verb, resolve};
@@ -14,22 +14,6 @@ use crate::error::AppError;
 use crate::kv_mounts::{KvMounts, Resolved};
 use crate::logins::Logins;
 use crate::replica::Replica;
-
-/// The operations that can be checked, by their names in the API, the CLI and the web UI.
-pub const ACTIONS: [(&str, Operation); 12] = [
-    ("read", Operation::Read),
-    ("list", Operation::List),
-    ("create", Operation::Create),
-    ("update", Operation::Update),
-    ("patch", Operation::Patch),
-    ("rotate", Operation::Rotate),
-    ("delete", Operation::DeleteRecoverably),
-    ("undelete", Operation::Restore),
-    ("destroy", Operation::DestroyVersions),
-    ("purge", Operation::Delete),
-    ("read-metadata", Operation::ReadMetadata),
-    ("update-metadata", Operation::UpdateMetadata),
-];
 
 const TOKENLESS_READ: &str = "any client at an allowed address can read every secret in secret/ without a token (VAULT_READ_AUTH=none)";
 const PUBLIC_ROUTE: &str = "this path needs no token";

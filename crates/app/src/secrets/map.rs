@@ -4,45 +4,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use hyperion_vault_api::text::map::{MapError, validate};
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_crypto::Plaintext;
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
 use crate::error::AppError;
-
-/// A map validation error. Never includes the input, which is secret.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum MapError {
-    #[error("must be a JSON object")]
-    NotAnObject,
-    #[error("must be at most {VALUE_BYTES_MAX} bytes")]
-    TooLong,
-    #[error("contains a duplicate key")]
-    DuplicateKey,
-    #[error("is malformed JSON, is nested too deeply, or contains an invalid number or escape")]
-    Malformed,
-}
 
 /// A validated JSON object.
 pub struct SecretMap(Plaintext);
 
 impl SecretMap {
     pub fn parse(text: &str) -> Result<SecretMap, MapError> {
-        let text = text.trim_ascii();
-        if text.len() > VALUE_BYTES_MAX {
-            return Err(MapError::TooLong);
-        }
-        if !is_object(text) {
-            return Err(MapError::NotAnObject);
-        }
-        match serde_json::from_str::<Checked>(text) {
-            Ok(Checked) => Ok(SecretMap(Plaintext::from(text.as_bytes()))),
-            // Duplicate keys are the only non-syntax error.
-            Err(error) if error.is_data() => Err(MapError::DuplicateKey),
-            Err(_) => Err(MapError::Malformed),
-        }
+        validate(text).map(|text| SecretMap(Plaintext::from(text.as_bytes())))
     }
 
     #[must_use]
@@ -191,68 +167,6 @@ impl<'de> Visitor<'de> for EntriesVisitor {
             entries.push((Zeroizing::new(key), map.next_value()?));
         }
         Ok(Entries(entries))
-    }
-}
-
-/// Deserializes only from JSON with valid strings and numbers and no duplicate keys.
-struct Checked;
-
-impl<'de> Deserialize<'de> for Checked {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Checked, D::Error> {
-        deserializer.deserialize_any(CheckedVisitor)
-    }
-}
-
-struct CheckedVisitor;
-
-impl<'de> Visitor<'de> for CheckedVisitor {
-    type Value = Checked;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<Checked, E> {
-        Ok(Checked)
-    }
-
-    fn visit_bool<E: Error>(self, _: bool) -> Result<Checked, E> {
-        Ok(Checked)
-    }
-
-    fn visit_i64<E: Error>(self, _: i64) -> Result<Checked, E> {
-        Ok(Checked)
-    }
-
-    fn visit_u64<E: Error>(self, _: u64) -> Result<Checked, E> {
-        Ok(Checked)
-    }
-
-    fn visit_f64<E: Error>(self, _: f64) -> Result<Checked, E> {
-        Ok(Checked)
-    }
-
-    fn visit_str<E: Error>(self, _: &str) -> Result<Checked, E> {
-        Ok(Checked)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Checked, A::Error> {
-        while items.next_element::<Checked>()?.is_some() {}
-        Ok(Checked)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Checked, A::Error> {
-        let mut keys = Vec::new();
-        while let Some(key) = map.next_key::<String>()? {
-            keys.push(Zeroizing::new(key));
-            map.next_value::<Checked>()?;
-        }
-        keys.sort_unstable_by(|one, other| one.as_str().cmp(other.as_str()));
-        let is_duplicate = |pair: &[Zeroizing<String>]| matches!(pair, [one, other] if **one == **other);
-        if keys.windows(2).any(is_duplicate) {
-            return Err(A::Error::custom("duplicate key"));
-        }
-        Ok(Checked)
     }
 }
 

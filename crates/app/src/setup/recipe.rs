@@ -4,7 +4,7 @@ use hyperion_vault_auth::form::Submission;
 use hyperion_vault_core::time::Seconds;
 use serde_json::{Value, json};
 
-use super::questions::{Answers, Provider};
+use super::{Answers, Provider};
 use crate::error::AppError;
 
 /// The audience of a pod's projected token.
@@ -21,13 +21,16 @@ pub(super) struct Recipe {
     pub config: Submission,
     /// The fields in which an existing configuration must agree, and what a difference means.
     pub provider_fields: (&'static [&'static str], &'static str),
-    pub role: Submission,
+    /// A directory has no login roles.
+    pub role: Option<Submission>,
     pub group: Option<Submission>,
 }
 
 impl Recipe {
     pub(super) fn new(answers: &Answers) -> Result<Recipe, AppError> {
-        if !["https://", "http://"].iter().any(|scheme| answers.get("vault_url").starts_with(scheme)) {
+        if answers.is_given("vault_url")
+            && !["https://", "http://"].iter().any(|scheme| answers.get("vault_url").starts_with(scheme))
+        {
             return Err(AppError::Invalid(
                 "the vault address must begin with https:// or http://".to_owned(),
             ));
@@ -46,6 +49,7 @@ impl Recipe {
                 ("ref_protected", one("true")),
             ],
             Provider::Kubernetes => return Ok(kubernetes(answers)),
+            Provider::Ldap => return Ok(super::directory::recipe(answers)),
             Provider::SingleSignOn => return single_sign_on(answers),
         };
         let role = granting(Submission::default(), answers)
@@ -62,7 +66,7 @@ pub(super) fn redirect_uris(answers: &Answers) -> Vec<String> {
     vec![format!("{}/ui/signed-in", answers.get("vault_url")), CLI_REDIRECT_URI.to_owned()]
 }
 
-fn granting(fields: Submission, answers: &Answers) -> Submission {
+pub(super) fn granting(fields: Submission, answers: &Answers) -> Submission {
     fields.with("token_roles", vec![answers.get("role")])
 }
 
@@ -75,7 +79,7 @@ fn jwt(answers: &Answers, role: Submission) -> Recipe {
     Recipe {
         config,
         provider_fields: (&["oidc_discovery_url", "oidc_client_id"], "another issuer or client"),
-        role,
+        role: Some(role),
         group: None,
     }
 }
@@ -89,7 +93,12 @@ fn kubernetes(answers: &Answers) -> Recipe {
         .with("bound_service_account_names", vec![answers.get("service_account")])
         .with("bound_service_account_namespaces", vec![answers.get("namespace")])
         .with("audience", POD_AUDIENCE);
-    Recipe { config, provider_fields: (&["kubernetes_host"], "another API server"), role, group: None }
+    Recipe {
+        config,
+        provider_fields: (&["kubernetes_host"], "another API server"),
+        role: Some(role),
+        group: None,
+    }
 }
 
 /// Grants the role through a group mapping, or to everyone with a claim.

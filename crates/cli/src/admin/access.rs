@@ -6,13 +6,12 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use hyperion_vault_api::access::{AccessFinding, SubjectInfo, SubjectList};
 use hyperion_vault_api::client::{Client, ClientError};
-use hyperion_vault_app::access_review::ACTIONS;
+use hyperion_vault_core::policy::ACTIONS;
 
 use super::warn;
 use crate::failure::{DENIED, with_hint};
-use crate::output::{self, Format, or_dash, printable, table};
+use crate::output::{self, Format, or_dash, printable, report_error, table};
 use crate::remote::{MountRemote, block_on};
-use crate::server::report_error;
 
 const PARTIAL: &str = "the vault has too many entities or tokens to examine all of them";
 

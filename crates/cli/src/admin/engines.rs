@@ -1,12 +1,8 @@
 //! `hyperion-vault path-help`, and what other commands learn from the declarations of the engines in this binary.
 
-use std::sync::Arc;
-
 use anyhow::{Context, ensure};
 use clap::Args;
-use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_engine::{Disclosure, Engine, Field, FieldKind, Prominence, Route, Verb};
-use hyperion_vault_server::adapters::entropy::OsEntropy;
+use hyperion_vault_engine::{Disclosure, Field, FieldKind, Prominence, Route, Verb};
 
 use super::administer;
 use super::details::aligned;
@@ -27,13 +23,18 @@ pub(crate) struct PathHelpArgs {
     remote: Remote,
 }
 
-fn registered() -> Vec<Arc<dyn Engine>> {
-    hyperion_vault_server::engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>))
-}
+/// The type, summary and routes of each engine. A test compares them with those of the server.
+pub(crate) const ENGINES: &[(&str, &str, &[Route])] = &[
+    ("transit", hyperion_vault_transit::DESCRIPTION.1, hyperion_vault_transit::ROUTES),
+    ("totp", hyperion_vault_totp::DESCRIPTION.1, hyperion_vault_totp::ROUTES),
+    ("pki", hyperion_vault_pki::DESCRIPTION.1, hyperion_vault_pki::ROUTES),
+    ("ssh", hyperion_vault_ssh::DESCRIPTION.1, hyperion_vault_ssh::ROUTES),
+    ("database", hyperion_vault_database_schema::DESCRIPTION.1, hyperion_vault_database_schema::ROUTES),
+];
 
 /// Returns no routes for an unknown type.
 pub(crate) fn routes_of(kind: &str) -> &'static [Route] {
-    registered().iter().find(|engine| engine.kind() == kind).map(|engine| engine.routes()).unwrap_or_default()
+    ENGINES.iter().find(|(known, ..)| *known == kind).map(|(.., routes)| *routes).unwrap_or_default()
 }
 
 /// Starts a sentence about what is lost with a mount, as in `Its keys`.
@@ -52,7 +53,7 @@ pub(super) fn contents(kind: &str) -> String {
 
 pub(super) fn help(args: &PathHelpArgs) -> anyhow::Result<()> {
     let Some(path) = &args.path else {
-        let types = registered().into_iter().map(|engine| (engine.kind().to_owned(), engine.description().1));
+        let types = ENGINES.iter().map(|(kind, summary, _)| ((*kind).to_owned(), *summary));
         return line(&aligned(&Vec::from_iter(types)));
     };
     let (mount, routes) = find_mount(path, &args.remote)?;

@@ -8,7 +8,7 @@ use hyperion_vault_admin::{Body, Resource};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::generate_from_alphabet;
-use hyperion_vault_server::adapters::entropy::OsEntropy;
+use hyperion_vault_platform::OsEntropy;
 use zeroize::Zeroizing;
 
 use super::{report, say};

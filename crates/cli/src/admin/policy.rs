@@ -16,9 +16,8 @@ use super::{Confirmation, administer, report, say};
 use crate::editor::{Editor, wait_for_enter};
 use crate::failure::with_admin_hint;
 use crate::input::{display_name, read_bytes};
-use crate::output::{self, Format, line, table};
+use crate::output::{self, Format, line, report_error, table};
 use crate::remote::Remote;
-use crate::server::report_error;
 use crate::value_input::has_piped_input;
 
 /// UTF-16 input can be twice as large as the policy, plus a byte-order mark.

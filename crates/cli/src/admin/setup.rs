@@ -1,5 +1,8 @@
 //! `hyperion-vault setup`: guided setup of a login. Its flags and prompts are generated from the server's questions.
 
+mod pki;
+mod ssh;
+
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::Path;
@@ -8,27 +11,34 @@ use anyhow::{Context, bail};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use hyperion_vault_api::access::SetupRequest;
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_app::setup::{Provider, Question, Style};
+use hyperion_vault_core::setup::{Provider, Question, Style};
 use zeroize::Zeroizing;
 
 use crate::failure::with_hint;
 use crate::input::read_text;
-use crate::output::{self, Format, printable};
+use crate::output::{self, Format, printable, report_error};
 use crate::remote::{Remote, block_on};
-use crate::server::report_error;
 use crate::value_input::{self, InputMode};
 
 const PEM_BYTES_MAX: u64 = 256 * 1024;
 
-/// Set up a login for CI jobs, pods or people, and print the snippet to paste
+/// Set up a login or a certificate authority, and print the snippet to paste
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault setup github --repository org/shop --role shop")]
 pub(crate) struct SetupArgs {
     #[command(subcommand)]
-    flags: Flags,
+    subject: Subject,
     #[command(flatten)]
     remote: Remote,
+}
+
+#[derive(Subcommand)]
+enum Subject {
+    #[command(flatten)]
+    Login(Flags),
+    Pki(pki::PkiSetupArgs),
+    Ssh(ssh::SshSetupArgs),
 }
 
 /// The chosen provider and the values of its flags.
@@ -62,6 +72,7 @@ fn command(provider: Provider) -> Command {
         Provider::GitHub => "--repository org/shop",
         Provider::GitLab => "--project org/shop",
         Provider::Kubernetes => "--namespace prod --service-account shop",
+        Provider::Ldap => "--url ldaps://dc1.example.com --sample-user ada --group ops",
         Provider::SingleSignOn => "--issuer https://issuer.example --client-id vault --group ops",
     };
     Format::augment_args(Command::new(provider.name()).args(arguments))
@@ -100,7 +111,15 @@ impl FromArgMatches for Flags {
     }
 }
 
-pub(super) fn run(SetupArgs { flags, remote }: &SetupArgs) -> anyhow::Result<()> {
+pub(super) fn run(SetupArgs { subject, remote }: &SetupArgs) -> anyhow::Result<()> {
+    match subject {
+        Subject::Login(flags) => set_up_login(flags, remote),
+        Subject::Pki(args) => pki::run(args, remote),
+        Subject::Ssh(args) => ssh::run(args, remote),
+    }
+}
+
+fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
     let (client, own_address) = (remote.client()?, remote.addresses().into_iter().next().unwrap_or_default());
     let mut answers = BTreeMap::new();
     for question in flags.provider.questions() {

@@ -10,9 +10,8 @@ use super::password::PasswordSource;
 use super::person::{self, PersonCommand};
 use super::token_flags::{GrantEdits, NewGrants};
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, report, warn};
-use crate::output::{self, Format, printable};
+use crate::output::{self, Format, printable, report_error};
 use crate::remote::Remote;
-use crate::server::report_error;
 
 /// Manage users who log in with a password, and disable or offboard anyone
 #[derive(Args)]

@@ -1,13 +1,15 @@
 //! Builds the editor's command line so that it keeps no copy of the file in history, undo, swap or backup files.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use hyperion_vault_platform::process::{DEFAULT_EDITOR, shell_with_arguments};
+
 use crate::input::variable;
 use crate::remote::CREDENTIAL_VARIABLES;
 
-const EDITOR_DEFAULT: &str = "vi";
 /// Neovim accepts `viminfo` as an alias of `shada`.
 const VIM_SETTINGS: &str = "set viminfo= noswapfile noundofile nobackup nowritebackup patchmode=";
 /// `-c` runs after the vimrc, which could override a `--cmd`.
@@ -22,11 +24,10 @@ const EMACS_ARGS: &[&str] = &[
 /// Uses a shell, because the editor setting may include arguments, as in `code --wait`.
 pub(super) fn command(path: &Path) -> Command {
     let set = ["VISUAL", "EDITOR"].into_iter().find_map(|name| variable(name).filter(|set| !set.is_empty()));
-    let mut script = set.unwrap_or_else(|| EDITOR_DEFAULT.into());
+    let script = set.unwrap_or_else(|| DEFAULT_EDITOR.into());
     let arguments = privacy_arguments(&script.to_string_lossy());
-    script.push(" \"$@\"");
-    let mut command = Command::new("sh");
-    command.arg("-c").arg(script).arg("sh").args(arguments.unwrap_or_default()).arg(path);
+    let appended = arguments.unwrap_or_default().iter().map(OsStr::new).chain([path.as_os_str()]);
+    let mut command = shell_with_arguments(&script, &Vec::from_iter(appended));
     if arguments.is_none() {
         // The program may be a script that starts Vim, which then runs this instead of its vimrc.
         command.env("VIMINIT", format!("set nocompatible | {VIM_SETTINGS}"));

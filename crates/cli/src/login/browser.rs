@@ -4,10 +4,10 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use hyperion_vault_api::client::{Client, GivenToken, SignOn};
-use hyperion_vault_app::logins::OAuthError;
+use hyperion_vault_api::client::{Client, LoginStep, SignOn};
+use hyperion_vault_core::oauth::OAuthError;
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_server::adapters::entropy::OsEntropy;
+use hyperion_vault_platform::OsEntropy;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -30,7 +30,7 @@ pub(super) async fn log_in(
     mount: &str,
     role: Option<&str>,
     port: u16,
-) -> anyhow::Result<GivenToken> {
+) -> anyhow::Result<LoginStep> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await;
     let listener = listener
         .with_context(|| format!("cannot listen on port {port} for the OIDC callback; see --port"))?;
@@ -42,12 +42,13 @@ pub(super) async fn log_in(
     let address = client.begin_sign_on(&sign_on).await.map_err(|error| with_login_hint(error, mount))?;
     line(&format!("Sign in with your browser: {address}"))?;
     let (callback_query, browser) = wait_for_callback(&listener, &address).await?;
-    let issued = match client.finish_sign_on(&sign_on, &callback_query).await {
+    let issued = match client.continue_sign_on(&sign_on, &callback_query).await {
         Ok(issued) => Ok(issued),
         Err(error) => Err(with_login_hint(error, mount)),
     };
     let notice = match &issued {
-        Ok(_) => "You are logged in. Close this page and go back to the terminal.",
+        Ok(LoginStep::SecondFactor(_)) => "Close this page and enter your MFA code in the terminal.",
+        Ok(LoginStep::Token(_)) => "You are logged in. Close this page and go back to the terminal.",
         Err(_) => "Login failed. See the terminal for details.",
     };
     respond(browser, "200 OK", notice).await;

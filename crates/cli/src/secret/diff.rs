@@ -12,8 +12,7 @@ use super::omissions;
 use crate::collection::{Collection, ReadError};
 use crate::failure::with_hint;
 use crate::field::all_fields;
-use crate::output::{Colour, coloured, ignore_broken_pipe, line, printable, secret_line};
-use crate::server::report_error;
+use crate::output::{Colour, coloured, ignore_broken_pipe, line, printable, report_error, secret_line};
 
 const VERSIONS_MAX: usize = 2;
 

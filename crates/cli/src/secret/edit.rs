@@ -14,8 +14,7 @@ use super::history::with_undelete_hint;
 use crate::editor::{Editor, wait_for_enter};
 use crate::failure::with_hint;
 use crate::http_status::PRECONDITION_FAILED;
-use crate::output::line;
-use crate::server::report_error;
+use crate::output::{line, report_error};
 use crate::value_input::is_multiline;
 
 const USERNAME: &str = "username";

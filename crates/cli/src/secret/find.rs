@@ -12,8 +12,7 @@ use super::{count, describe, secrets_table};
 use crate::bulk::{self, BulkError};
 use crate::failure::with_hint;
 use crate::http_status::{DENIED, NOT_FOUND};
-use crate::output::{self, Format, or_dash, table};
-use crate::server::report_error;
+use crate::output::{self, Format, or_dash, report_error, table};
 
 /// Search secret names and, with --keys, the keys of maps. Values are not searched.
 #[derive(Args)]

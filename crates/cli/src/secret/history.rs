@@ -12,8 +12,7 @@ use super::precondition::Precondition;
 use super::{count, deletions, print_changed};
 use crate::failure::with_hint;
 use crate::http_status::{CONFLICT, NOT_FOUND};
-use crate::output::{self, Format, line, or_dash, table, whole_secs};
-use crate::server::report_error;
+use crate::output::{self, Format, line, or_dash, report_error, table, whole_secs};
 
 /// Show a secret's version history, with authors and times.
 #[derive(Args)]

@@ -6,7 +6,7 @@ use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::history::DescribedSecret;
 
 use crate::collection::Collection;
-use crate::server::report_error;
+use crate::output::report_error;
 
 /// Prints a warning for each secret that was not `done`, such as "exported". Returns whether the collection is complete.
 pub(crate) async fn warn(client: &Client, collection: &Collection, done: &str) -> bool {

@@ -21,8 +21,7 @@ use crate::duration::parse_secs;
 use crate::failure::{use_flag_names, with_hint};
 use crate::http_status::{CONFLICT, INVALID};
 use crate::input::{read_bytes, read_text};
-use crate::output::Format;
-use crate::server::report_error;
+use crate::output::{Format, report_error};
 use crate::value_input;
 
 const TARGET_FILE_BYTES_MAX: u64 = 1 << 16;

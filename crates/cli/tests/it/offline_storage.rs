@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_platform::SystemClock;
 use hyperion_vault_raft::{DataDir, Node, NodeConfig};
-use hyperion_vault_server::adapters::clock::SystemClock;
 
 use crate::vault::Vault;
 

@@ -216,6 +216,22 @@ impl Acl {
     }
 }
 
+/// The operations that an access review can check, by their names in the API, the CLI and the web UI.
+pub const ACTIONS: [(&str, Operation); 12] = [
+    ("read", Operation::Read),
+    ("list", Operation::List),
+    ("create", Operation::Create),
+    ("update", Operation::Update),
+    ("patch", Operation::Patch),
+    ("rotate", Operation::Rotate),
+    ("delete", Operation::DeleteRecoverably),
+    ("undelete", Operation::Restore),
+    ("destroy", Operation::DestroyVersions),
+    ("purge", Operation::Delete),
+    ("read-metadata", Operation::ReadMetadata),
+    ("update-metadata", Operation::UpdateMetadata),
+];
+
 impl Operation {
     /// This operation's bit in a permit.
     pub(super) const fn bit(self) -> u32 {

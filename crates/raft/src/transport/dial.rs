@@ -7,7 +7,6 @@ use futures::future::{BoxFuture, FutureExt, Shared};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -16,7 +15,7 @@ use tonic::body::Body;
 
 use super::limits::{
     BULK_PING_TIMEOUT, CONNECT_TIMEOUT, CONNECTION_WINDOW_BYTES, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX,
-    PING_INTERVAL, PING_TIMEOUT, REDIAL_PAUSE, STREAM_WINDOW_BYTES, UNSENT_BYTES_MAX,
+    PING_INTERVAL, PING_TIMEOUT, REDIAL_PAUSE, STREAM_WINDOW_BYTES,
 };
 use crate::network::TrafficClass;
 use crate::tls::{NodeTls, TransportSecurity};
@@ -109,7 +108,8 @@ async fn dial(
     let stream = with_timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?;
     // Requests are small, so Nagle's algorithm would only delay them.
     stream.set_nodelay(true)?;
-    SockRef::from(&stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(&stream).set_tcp_notsent_lowat(super::limits::UNSENT_BYTES_MAX)?;
     match security {
         TransportSecurity::Plain => open(stream, class).await,
         TransportSecurity::Tls(tls) => {

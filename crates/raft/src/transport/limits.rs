@@ -78,6 +78,7 @@ pub(super) const RESETS_PENDING_MAX: usize = 128;
 pub(super) const STREAM_WINDOW_BYTES: u32 = 2 * 1024 * 1024;
 pub(super) const CONNECTION_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
 /// `TCP_NOTSENT_LOWAT`. A larger kernel queue would delay each call behind the others on its connection.
+#[cfg(target_os = "linux")]
 pub(super) const UNSENT_BYTES_MAX: u32 = 128 * 1024;
 /// Maximum total header size per call.
 pub(super) const HEADER_BYTES_MAX: u32 = 16 * 1024;

@@ -25,11 +25,11 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use super::Components;
-use crate::adapters::entropy::OsEntropy;
 use crate::adapters::kms_metrics::KmsMetrics;
 use crate::adapters::peers::RaftPeers;
 use crate::config::{self, Provider, Settings};
 use crate::recovery::{RecoveryError, request_admin_recovery};
+use hyperion_vault_platform::OsEntropy;
 
 /// Cache capacity. Each entry uses 32 bytes plus about 200 bytes of overhead.
 const CACHED_DATA_KEYS_MAX: u64 = 100_000;

@@ -76,7 +76,7 @@ mod tests {
     use hyperion_vault_fixtures::clock::MockClock;
 
     use super::*;
-    use crate::adapters::entropy::OsEntropy;
+    use hyperion_vault_platform::OsEntropy;
 
     /// Builds the configuration for `vars` in local KMS mode.
     fn config(vars: &[(&str, &str)]) -> NodeConfig {

@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use async_trait::async_trait;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::{
-    Access, Effect, Engine, EngineError, Host, MediaType, NewLease, OnRestore, Request, Response, Route,
-    Table, Transaction, Verb,
+    Access, Effect, Engine, EngineError, Header, Host, MediaType, NewLease, OnRestore, Request, Response,
+    Route, Status, Table, Transaction, Verb,
 };
 use hyperion_vault_fixtures::wait::until;
-use hyperion_vault_server::adapters::entropy::OsEntropy;
+use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_server::config::{Settings, read_secret_file};
 use hyperion_vault_server::dev::DevVault;
 use hyperion_vault_server::server::Server;
@@ -28,6 +28,8 @@ const ROUTES: &[Route] = &[
     public(Verb::Read, "ca", "toy.ca", Effect::Compute),
     public(Verb::Read, "ocsp/{*}", "toy.ocsp", Effect::Compute),
     public(Verb::Write, "ocsp", "toy.ocsp", Effect::Compute).with_raw_body(),
+    public(Verb::Read, "nonce", "toy.nonce", Effect::Compute).without_data(),
+    public(Verb::Write, "order", "toy.order", Effect::Change).with_raw_body().creating(),
     public(Verb::Read, "key", "toy.key", Effect::Inspect).disclosing(),
     public(Verb::Write, "lease", "toy.lease", Effect::Change),
 ];
@@ -65,6 +67,13 @@ impl Engine for Toy {
             "ca" | "key" => return Ok(Response::raw(MediaType::Certificate, NOT_UTF_8.to_vec())),
             "ocsp/{*}" => return Ok(Response::raw(MediaType::OcspResponse, name.into())),
             "ocsp" => return Ok(Response::raw(MediaType::OcspResponse, request.raw_body.to_vec())),
+            "nonce" => return Ok(Response::empty().with_header(Header::ReplayNonce, "n")),
+            "order" if request.raw_body.is_empty() => return Err(EngineError::invalid("empty order")),
+            "order" => {
+                host.commit(empty.put(&CODES, "order", None, &(), None)?).await?;
+                let response = Response::raw(MediaType::Json, b"{}".to_vec()).with_status(Status::Created);
+                return Ok(response.with_header(Header::Link, "<a>").with_header(Header::Link, "<b>"));
+            }
             "terms" => {
                 let caller = host.caller().map(|caller| caller.token.as_str());
                 return Response::json(
@@ -190,4 +199,25 @@ async fn an_engine_knows_its_caller_and_the_ttl_of_its_mount() {
     let terms: Value = expect(vault.admin("GET toy/terms"), 200).await.json().await.unwrap();
     assert_eq!(terms["data"]["ttl"], 3_600);
     assert_eq!(vault.stop("toy.terms").await, [format!("{} 200", terms["data"]["caller"].as_str().unwrap())]);
+}
+
+#[tokio::test]
+async fn a_protocol_has_its_own_statuses_and_headers_and_causes_no_lockout() {
+    let vault = Vault::start().await;
+    for (line, status) in [("HEAD toy/nonce", 200), ("GET toy/nonce", 204)] {
+        assert_eq!(expect(vault.anonymous(line), status).await.headers()["replay-nonce"], "n");
+    }
+    expect(vault.admin("HEAD toy/terms"), 405).await;
+    for _ in 0..3 {
+        expect(vault.anonymous("POST toy/order"), 400).await;
+    }
+    for status in [400, 400, 429] {
+        expect(vault.anonymous("POST toy/verify").body(r#"{"code":"wrong"}"#), status).await;
+    }
+    let created = expect(vault.anonymous("POST toy/order").body("order"), 201).await;
+    assert_eq!(Vec::from_iter(created.headers().get_all("link")), ["<a>", "<b>"]);
+    assert_eq!(
+        vault.stop("toy.order").await,
+        [400, 400, 400, 201].map(|status| format!("anonymous {status}"))
+    );
 }

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use hyperion_vault_fixtures::runner::run_alone;
-use hyperion_vault_server::hardening::harden_process;
+use hyperion_vault_platform::hardening::harden_process;
 use rustix::process::{DumpableBehavior, dumpable_behavior};
 
 const CHILD: &str = "hardening::child_that_hardens_itself";

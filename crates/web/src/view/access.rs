@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use askama::Template;
-use hyperion_vault_app::access_review::ACTIONS;
+use hyperion_vault_core::policy::ACTIONS;
 
 use super::frame::{self, Framed, Section};
 use super::{Frame, Link, Panel, Table};

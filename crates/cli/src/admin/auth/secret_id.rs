@@ -14,8 +14,7 @@ use crate::admin::path::parse_pair;
 use crate::admin::{Confirmation, say};
 use crate::duration::{format_secs, parse_secs};
 use crate::grants::{create_token_file, write_token_file};
-use crate::output::{self, Format, line, secret_line, table, whole_secs};
-use crate::server::report_error;
+use crate::output::{self, Format, line, report_error, secret_line, table, whole_secs};
 
 /// Starts the expiry time of a secret ID that never expires.
 const NEVER: &str = "0001-";

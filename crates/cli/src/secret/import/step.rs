@@ -7,7 +7,7 @@ use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
 use hyperion_vault_api::secrets::Format;
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_app::secrets::SecretMap;
+use hyperion_vault_api::text::map;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 use zeroize::Zeroizing;
@@ -229,7 +229,7 @@ fn check_limits(name: &str, material: &Material) -> anyhow::Result<()> {
     ensure!(bytes <= VALUE_BYTES_MAX, "{name} would have {bytes} bytes, but the limit is {VALUE_BYTES_MAX}");
     match material {
         Material::Map(json) => {
-            SecretMap::parse(json.expose()).map(drop).map_err(|error| anyhow!("{name} {error}"))
+            map::validate(json.expose()).map(drop).map_err(|error| anyhow!("{name} {error}"))
         }
         Material::Text(text) if escaped_bytes(text.expose()) > ESCAPED_BYTES_MAX => {
             bail!(

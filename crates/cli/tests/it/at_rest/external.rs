@@ -5,7 +5,7 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::openbao::{OpenBao, ROOT_TOKEN};
 use hyperion_vault_fixtures::postgres_server::{SUPERUSER_PASSWORD, Server};
-use hyperion_vault_server::adapters::clock::SystemClock;
+use hyperion_vault_platform::SystemClock;
 
 use super::*;
 

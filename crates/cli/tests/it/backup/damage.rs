@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use super::{backup, content, put, refusal, restore};
 use crate::vault::Vault;
 
-/// Length of the checksum suffix on the last line. See `backup/format.rs`.
+/// Length of the checksum suffix on the last line. See the `backup-format` crate.
 const CHECKSUM_BYTES: usize = ",\"sha256\":\"\"}\n".len() + 64;
 
 async fn populated_vault() -> Vault {

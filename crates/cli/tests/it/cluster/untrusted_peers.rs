@@ -21,9 +21,9 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::CreateRole;
 use hyperion_vault_crypto::MasterKey;
 use hyperion_vault_fixtures::clock::MockClock;
+use hyperion_vault_platform::SystemClock;
 use hyperion_vault_raft::Boot;
 use hyperion_vault_raft::tls::ClusterSecret;
-use hyperion_vault_server::adapters::clock::SystemClock;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 

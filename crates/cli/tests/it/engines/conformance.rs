@@ -12,7 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_engine::Engine;
-use hyperion_vault_server::adapters::entropy::OsEntropy;
+use hyperion_vault_platform::OsEntropy;
 use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ use crate::vault::{ADMIN, Vault};
 /// The name of every resource that a sample creates.
 const NAME: &str = "sample";
 
-/// A mount with typical contents, including each kind of lease or deadline, due within an hour.
+/// A mount with typical contents, including each kind of lease or deadline, due within 25 hours.
 struct Sample {
     engine: Arc<dyn Engine>,
     mount: String,
@@ -38,6 +38,8 @@ struct Sample {
 enum Observation {
     /// A path below the mount, and a field of its data.
     Field(String, &'static str),
+    /// The status of reading a path below the mount.
+    Status(String),
     /// A query on the PostgreSQL server.
     Query(String),
 }
@@ -56,6 +58,8 @@ async fn samples(vault: &Vault, postgres: &Server, suffix: &str) -> Vec<Sample> 
             "transit" => transit(vault, engine, mount).await,
             "database" => database(vault, postgres, engine, mount).await,
             "totp" => totp(vault, engine, mount).await,
+            "pki" => pki(vault, engine, mount).await,
+            "ssh" => ssh(vault, engine, mount).await,
             other => panic!("the {other} engine has no conformance sample"),
         });
     }
@@ -89,6 +93,34 @@ async fn totp(vault: &Vault, engine: Arc<dyn Engine>, mount: String) -> Sample {
         secrets: vec![SEED.to_owned(), "1234567890".repeat(2)],
         on_expiry: Vec::new(),
     }
+}
+
+async fn pki(vault: &Vault, engine: Arc<dyn Engine>, mount: String) -> Sample {
+    let root = json!({"common_name": "Root", "key_type": "ed25519", "issuer_name": NAME, "key_name": NAME, "private_key_format": "pkcs8"});
+    let root = call(vault, "POST", &format!("{mount}/root/generate/exported"), root).await;
+    let secrets = vec![root["data"]["private_key"].as_str().unwrap().lines().nth(1).unwrap().to_owned()];
+    call(vault, "POST", &format!("{mount}/config/crl"), json!({"expiry": "1h"})).await;
+    call(vault, "POST", &format!("{mount}/roles/{NAME}"), json!({"key_type": "ec"})).await;
+    let on_expiry = vec![
+        Observation::Field("cert/crl".to_owned(), "certificate"),
+        Observation::Field("tidy-status".to_owned(), "time_finished"),
+    ];
+    let probe = ("POST", format!("issue/{NAME}"), json!({"common_name": "localhost"}));
+    Sample { engine, mount, probe, secrets, on_expiry }
+}
+
+async fn ssh(vault: &Vault, engine: Arc<dyn Engine>, mount: String) -> Sample {
+    call(vault, "POST", &format!("{mount}/config/ca"), json!({"key_type": "ed25519"})).await;
+    let role = json!({"key_type": "ca", "allow_user_certificates": true, "allowed_users": "*", "default_extensions": "permit-pty"});
+    call(vault, "POST", &format!("{mount}/roles/{NAME}"), role).await;
+    let body = json!({"key_type": "ed25519", "valid_principals": "deploy"});
+    let issued = call(vault, "POST", &format!("{mount}/issue/{NAME}"), body.clone()).await["data"].take();
+    let on_expiry = vec![Observation::Status(format!("cert/{}", issued["serial_number"].as_str().unwrap()))];
+    // The start of every Ed25519 key in PKCS #8, and the line of the issued key that has its seed.
+    let secrets = ["MC4CAQAwBQYDK2VwBCIE", issued["private_key"].as_str().unwrap().lines().nth(4).unwrap()]
+        .map(str::to_owned)
+        .into();
+    Sample { engine, mount, probe: ("POST", format!("issue/{NAME}"), body), secrets, on_expiry }
 }
 
 async fn database(vault: &Vault, postgres: &Server, engine: Arc<dyn Engine>, mount: String) -> Sample {

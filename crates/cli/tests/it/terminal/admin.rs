@@ -1,16 +1,20 @@
 //! The administration commands. Each test covers one topic on one server, to save starting more.
 
 mod auth;
+mod ci_jobs;
 mod concurrent;
 mod database;
 mod first_week;
 mod full_paths;
 mod honest_results;
+mod ldap;
 mod least_privilege;
+mod mfa;
 mod mounts;
 mod paths;
 mod people;
 mod permissions;
+mod pki_setup;
 mod policies;
 mod totp;
 mod transit;

@@ -1,5 +1,6 @@
 //! `/ui/setup?provider=`: guided setup of a login, ending with the snippet to paste.
 
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::setup::{Answers, Provider, Question, SetupResult, Style};
 use hyperion_vault_pipeline::Call;
 use zeroize::Zeroizing;
@@ -22,7 +23,7 @@ pub(crate) fn link(provider: Provider) -> Link {
 fn page(ui: &WebUi, user: &User, call: &Call) -> Result<(Provider, AdminPage), HandlerError> {
     user.admin()?;
     let [provider] = call.query(["provider"])?;
-    let provider = Provider::parse(&provider.unwrap_or_default())?;
+    let provider = Provider::parse(&provider.unwrap_or_default()).map_err(AppError::NotFound)?;
     let own_url = format!("{}://{}", if ui.is_secure(&call.headers) { "https" } else { "http" }, call.host());
     let input = |question: &Question| {
         let kind = match question.style {

@@ -8,13 +8,40 @@ use tempfile::TempDir;
 use super::{Cli, command, start};
 use crate::jwt_issuer::JwtIssuer;
 use crate::rotation::{FIRST, server};
+use crate::terminal::installed;
+use crate::validators::root;
+use crate::vault::Vault;
 use crate::web_ui::issuer::Issuer;
 use crate::web_ui::login::signed_in;
 
 #[tokio::test]
 async fn first_week() {
-    let (vault, database) = (start(), server());
+    work_through_week(start(), TempDir::new().unwrap()).await;
+}
+
+#[tokio::test]
+#[ignore = "needs the client-only build: cargo xtask soak client"]
+async fn first_week_with_installed_client() {
+    let (vault, home) = (start(), TempDir::new().unwrap());
+    installed::install(&vault, &root().join("target/client/package"));
+    installed::give_to_user(home.path());
     let admin = Cli::admin(&vault);
+    admin.expect("--version", 0, "(client only)");
+    assert!(!admin.ok("--help").contains("\n  server "));
+    for line in
+        ["server --dev", "kms check", "audit verify", "cluster check --data-dir data", "backup verify a -i b"]
+    {
+        admin.expect(line, 1, "is not in the client-only build");
+    }
+    admin.expect("backup laptop/vault.jsonl", 0, "OK");
+    admin.expect("path-help database", 0, "static-creds");
+    admin.piped("secret put probe", "value", 0, "");
+    assert_ne!(admin.ok("run --env PROBE=probe -- id -u").trim(), "0");
+    work_through_week(vault, home).await;
+}
+
+async fn work_through_week(vault: Vault, home: TempDir) {
+    let (admin, database) = (Cli::admin(&vault), server());
 
     // A rotating database password.
     admin.save(
@@ -31,7 +58,7 @@ async fn first_week() {
     admin.piped("secret put billing/key", "k", 0, "");
 
     // Single sign-on.
-    let (port, home) = (free_port().to_string(), TempDir::new().unwrap());
+    let port = free_port().to_string();
     let provider = Issuer::start(&[format!("http://localhost:{port}/oidc/callback")]);
     let setup = format!(
         "setup sso --issuer {} --client-id vault --role shop --user-claim sub --scopes groups",
@@ -66,6 +93,8 @@ async fn first_week() {
         0,
         "id-token: write",
     );
+    let again = admin.json(&format!("setup github --repository org/shop --role shop --issuer {issuer}"));
+    assert!(again["instructions"].as_str().unwrap().contains("IP allowlist, VAULT_ALLOWED_IPS"), "{again}");
     let job = admin.log_in("auth/github/login role=shop jwt", &github.github_token(&issuer, &address));
     job.ok("run --all shop -- true");
     let session = admin.json("session list github/")[0]["accessor"].take();

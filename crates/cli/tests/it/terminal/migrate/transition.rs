@@ -9,12 +9,13 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::openbao::OpenBao;
 use hyperion_vault_fixtures::tools;
-use hyperion_vault_server::adapters::clock::SystemClock;
+use hyperion_vault_platform::SystemClock;
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 
 use super::Servers;
 use super::source::{READ_ONLY, Source};
+use crate::authenticator::{answer, code};
 use crate::backup::{backup, restore};
 use crate::engines::{send, token_with, wait_until};
 use crate::terminal::run;
@@ -383,4 +384,30 @@ async fn a_namespace_moves_with_its_identities() {
             super::paths(&servers.migrate(&[namespace], 1), "rights").contains(&"auth/userpass/users/ada")
         );
     }
+}
+
+#[tokio::test]
+async fn mfa_moves_and_a_password_follows_its_new_factor() {
+    let servers = Servers::with_logins(OpenBao::program(), &["ada"], "0").await;
+    let source = &servers.source;
+    let entity =
+        source.post("auth/userpass/login/ada", json!({"password": PASSWORD})).await["auth"]["entity_id"]
+            .take();
+    let method =
+        source.post("identity/mfa/method/totp", json!({"issuer": "test", "method_name": "app"})).await;
+    let rule = json!({
+        "mfa_method_ids": [method["data"]["method_id"]], "identity_entity_ids": [entity], "auth_method_types": ["approle"],
+        "auth_method_accessors": [source.read("sys/auth").await["userpass/"]["accessor"]],
+    });
+    source.post("identity/mfa/login-enforcement/all", rule).await;
+    assert!(servers.migrate(&["--dry-run"], 0).to_string().contains("mfa enroll"));
+    servers.begin().await;
+    servers.migrate(&[], 0);
+    let method = json!({"issuer": "test", "method_name": "app", "enable_self_enrollment": true});
+    servers.post("identity/mfa/method/totp", method, 200).await;
+    assert!(servers.as_user("ada", PASSWORD, 400).await.to_string().contains("requires MFA"));
+    let key = String::from_utf8(run(&servers.vault, &["mfa", "enroll", "ada"]).stdout).unwrap();
+    servers.as_user("ada", "wrong", 400).await;
+    let login = servers.as_user("ada", PASSWORD, 200).await;
+    servers.post("sys/mfa/validate", answer(&login, code(key.lines().nth(1).unwrap(), 0)), 200).await;
 }

@@ -3,11 +3,10 @@
 use std::fs::File;
 use std::io::{IsTerminal, stdin, stdout};
 
-use nix::sys::signal;
 use rustix::process::{Pid, Signal, getpgrp, kill_current_process_group, kill_process_group};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
-use crate::signals;
+use super::streams::from_background;
 
 pub(super) struct Terminal {
     device: File,
@@ -47,7 +46,7 @@ impl Terminal {
 
     /// Blocks SIGTTOU, which would stop a background process that calls `tcsetpgrp`.
     fn set_foreground(&self, group: Pid) -> bool {
-        signals::with_blocked(signal::Signal::SIGTTOU, || tcsetpgrp(&self.device, group)).is_ok()
+        from_background(|| tcsetpgrp(&self.device, group)).is_ok()
     }
 
     /// Suspends this process along with the child until the shell resumes it. A child that only stopped for terminal

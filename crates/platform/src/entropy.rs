@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::ports::Entropy;
 
-/// The operating system's cryptographically secure generator: `getrandom(2)`.
+/// The operating system's cryptographically secure generator.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct OsEntropy;
 

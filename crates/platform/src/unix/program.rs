@@ -13,15 +13,16 @@ use tokio::process::{Child, Command};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::time::sleep;
 
-use super::terminal::Terminal;
+use super::job_control::Terminal;
+use super::system::children;
 
 /// Signals sent to the whole group. Others go only to the child, because they could kill descendants that do not handle
 /// them.
-pub(super) const TERMINATION_SIGNALS: [Signal; 4] = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::KILL];
+pub const TERMINATION_SIGNALS: [Signal; 4] = [Signal::TERM, Signal::INT, Signal::QUIT, Signal::KILL];
 /// Interval between checks for remaining processes in the group.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(super) struct Program {
+pub struct Program {
     child: Child,
     /// The child's PID, which is also its process group ID.
     id: Pid,
@@ -32,7 +33,7 @@ pub(super) struct Program {
 }
 
 impl Program {
-    pub(super) fn spawn(command: &mut Command) -> io::Result<Program> {
+    pub fn spawn(command: &mut Command) -> io::Result<Program> {
         let sigchld = unix::signal(SignalKind::child())?;
         let child = command.process_group(0).spawn()?;
         let id = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
@@ -45,7 +46,7 @@ impl Program {
     }
 
     /// Waits for the child to exit. Cancel-safe.
-    pub(super) async fn ended(&mut self) -> io::Result<ExitStatus> {
+    pub async fn ended(&mut self) -> io::Result<ExitStatus> {
         loop {
             tokio::select! {
                 biased;
@@ -61,12 +62,12 @@ impl Program {
         }
     }
 
-    pub(super) fn had_terminal(&self) -> bool {
+    pub fn had_terminal(&self) -> bool {
         self.had_terminal
     }
 
     /// Waits for the child and the rest of its process group to exit.
-    pub(super) async fn wait_for_group(&mut self) -> io::Result<ExitStatus> {
+    pub async fn wait_for_group(&mut self) -> io::Result<ExitStatus> {
         let status = self.ended().await?;
         while self.group_is_alive() {
             sleep(POLL_INTERVAL).await;
@@ -75,7 +76,7 @@ impl Program {
     }
 
     /// Checks without blocking whether the child has exited.
-    pub(super) fn has_exited(&mut self) -> io::Result<bool> {
+    pub fn has_exited(&mut self) -> io::Result<bool> {
         Ok(self.child.try_wait()?.is_some())
     }
 
@@ -86,7 +87,7 @@ impl Program {
     }
 
     /// Sends a signal. It is not an error if the child has already exited.
-    pub(super) fn signal(&self, number: Signal) -> io::Result<()> {
+    pub fn signal(&self, number: Signal) -> io::Result<()> {
         let sent = match TERMINATION_SIGNALS.contains(&number) {
             true => kill_process_group(self.id, number),
             false if self.child.id().is_some() => kill_process(self.id, number),
@@ -113,12 +114,4 @@ impl Program {
             terminal.stop_with(self.id);
         }
     }
-}
-
-/// Lists child processes, including zombies (proc(5)). Empty if /proc is unavailable.
-fn children() -> Vec<Pid> {
-    let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
-    let lists = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("children")).ok());
-    let lists: String = lists.collect();
-    lists.split_whitespace().filter_map(|id| Pid::from_raw(id.parse().ok()?)).collect()
 }

@@ -1,11 +1,6 @@
 //! The questions of each setup. The web UI's forms and the CLI's flags and prompts are generated from them.
 
-use std::collections::BTreeMap;
-
-use hyperion_vault_core::auth::AuthMethod;
-use zeroize::Zeroizing;
-
-use crate::error::AppError;
+use crate::auth::AuthMethod;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Provider {
@@ -13,6 +8,7 @@ pub enum Provider {
     GitLab,
     Kubernetes,
     SingleSignOn,
+    Ldap,
 }
 
 /// The kind of answer that a question takes.
@@ -49,11 +45,11 @@ impl Question {
 
 use Style::{Line, Pem, Secret, Word};
 
-const ROLE: Question =
+pub const ROLE: Question =
     required("role", Word, "Role", "The role to grant. It is created if it does not exist");
-const LOGIN_ROLE: Question =
+pub const LOGIN_ROLE: Question =
     required("login_role", Word, "Login role", "Needed if another login already grants the role").or("");
-const FOLDER: Question = required(
+pub const FOLDER: Question = required(
     "folder",
     Word,
     "Folder",
@@ -137,15 +133,36 @@ const SINGLE_SIGN_ON: &[Question] = &[
     PATH.or("oidc"),
 ];
 
+const LDAP: &[Question] = &[
+    required(
+        "url",
+        Line,
+        "Servers",
+        "Such as ldaps://dc1.example.com, separated by commas. ldap:// uses StartTLS",
+    ),
+    CA,
+    required("bind_dn", Line, "Service account", "The DN of an account that can read users and groups"),
+    required("bind_password", Secret, "Service account password", "It is stored encrypted and never shown"),
+    required("user_base", Line, "User base DN", "Where users are, such as ou=people,dc=example,dc=com"),
+    required("user_attribute", Word, "Username attribute", "Use sAMAccountName with Active Directory")
+        .or("uid"),
+    required("group_base", Line, "Group base DN", "Where groups are, such as ou=groups,dc=example,dc=com"),
+    required("sample_user", Line, "Sample user", "A username to look up as a test. No password is needed"),
+    required("group", Line, "Group", "Direct and indirect members of this group get the role"),
+    ROLE,
+    FOLDER,
+    Question { hint: "An existing method with the same servers is reused", ..PATH.or("ldap") },
+];
+
 impl Provider {
-    pub const ALL: [Provider; 4] =
-        [Provider::GitHub, Provider::GitLab, Provider::Kubernetes, Provider::SingleSignOn];
+    pub const ALL: [Provider; 5] =
+        [Provider::GitHub, Provider::GitLab, Provider::Kubernetes, Provider::SingleSignOn, Provider::Ldap];
 
     /// # Errors
-    /// [`AppError::NotFound`].
-    pub fn parse(name: &str) -> Result<Provider, AppError> {
+    /// Returns a message that lists the names.
+    pub fn parse(name: &str) -> Result<Provider, &'static str> {
         let found = Provider::ALL.into_iter().find(|provider| provider.name() == name);
-        found.ok_or(AppError::NotFound("no such setup; use github, gitlab, kubernetes or sso"))
+        found.ok_or("no such setup; use github, gitlab, kubernetes, ldap or sso")
     }
 
     #[must_use]
@@ -155,6 +172,7 @@ impl Provider {
             Provider::GitLab => "gitlab",
             Provider::Kubernetes => "kubernetes",
             Provider::SingleSignOn => "sso",
+            Provider::Ldap => "ldap",
         }
     }
 
@@ -165,6 +183,7 @@ impl Provider {
             Provider::GitLab => "GitLab CI",
             Provider::Kubernetes => "Kubernetes",
             Provider::SingleSignOn => "single sign-on",
+            Provider::Ldap => "LDAP or Active Directory",
         }
     }
 
@@ -175,79 +194,16 @@ impl Provider {
             Provider::GitLab => GITLAB,
             Provider::Kubernetes => KUBERNETES,
             Provider::SingleSignOn => SINGLE_SIGN_ON,
+            Provider::Ldap => LDAP,
         }
     }
 
-    pub(super) const fn method(self) -> AuthMethod {
-        if matches!(self, Provider::Kubernetes) { AuthMethod::Kubernetes } else { AuthMethod::Jwt }
-    }
-}
-
-/// Validated answers to the questions of one setup.
-pub struct Answers {
-    provider: Provider,
-    given: BTreeMap<&'static str, Zeroizing<String>>,
-}
-
-impl Answers {
-    /// An empty answer selects the default.
-    ///
-    /// # Errors
-    /// [`AppError::Invalid`] for an unknown key, a missing answer or a forbidden character.
-    pub fn parse<'a>(
-        provider: Provider,
-        answers: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> Result<Answers, AppError> {
-        let (questions, mut given) = (provider.questions(), BTreeMap::new());
-        for (key, answer) in answers {
-            let Some(question) = questions.iter().find(|question| question.key == key) else {
-                let keys: Vec<_> = questions.iter().map(|question| question.key).collect();
-                return Err(AppError::Invalid(format!(
-                    "unknown field; expected one of: {}",
-                    keys.join(", ")
-                )));
-            };
-            let answer =
-                if question.style == Word { answer.trim().trim_end_matches('/') } else { answer.trim() };
-            let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_./:".contains(character);
-            if question.style == Word && (answer.starts_with('-') || !answer.chars().all(is_plain)) {
-                let rule = "may contain only letters, digits and - _ . / : and must not start with -";
-                return Err(AppError::Invalid(format!("{} {rule}", question.label.to_lowercase())));
-            }
-            given.extend((!answer.is_empty()).then(|| (question.key, Zeroizing::new(answer.to_owned()))));
+    #[must_use]
+    pub const fn method(self) -> AuthMethod {
+        match self {
+            Provider::GitHub | Provider::GitLab | Provider::SingleSignOn => AuthMethod::Jwt,
+            Provider::Kubernetes => AuthMethod::Kubernetes,
+            Provider::Ldap => AuthMethod::named("ldap"),
         }
-        match questions
-            .iter()
-            .find(|question| question.default.is_none() && !given.contains_key(question.key))
-        {
-            Some(missing) => Err(AppError::Invalid(format!("{} is required", missing.label.to_lowercase()))),
-            None => Ok(Answers { provider, given }),
-        }
-    }
-
-    pub(super) fn provider(&self) -> Provider {
-        self.provider
-    }
-
-    pub(super) fn is_given(&self, key: &str) -> bool {
-        self.given.contains_key(key)
-    }
-
-    /// Returns an answer or its default.
-    pub(super) fn get(&self, key: &str) -> &str {
-        let default = || self.provider.questions().iter().find(|question| question.key == key)?.default;
-        match self.given.get(key) {
-            Some(answer) => answer,
-            None if key == FOLDER.key || key == LOGIN_ROLE.key => self.get(ROLE.key),
-            None => default().unwrap_or_default(),
-        }
-    }
-
-    pub(super) fn optional(&self, key: &str) -> Option<String> {
-        self.given.get(key).map(|answer| answer.to_string())
-    }
-
-    pub(super) fn secret(&self, key: &str) -> Option<Zeroizing<String>> {
-        self.given.get(key).cloned()
     }
 }

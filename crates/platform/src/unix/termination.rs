@@ -13,7 +13,7 @@ const KEYBOARD_SIGNALS: [Signal; 2] = [Signal::INT, Signal::QUIT];
 /// PID 1 cannot be terminated by a signal's default action.
 const INIT_PID: u32 = 1;
 
-pub(super) enum Termination {
+pub enum Termination {
     Exited(u8),
     Signalled {
         number: i32,
@@ -23,7 +23,7 @@ pub(super) enum Termination {
 }
 
 impl Termination {
-    pub(super) fn from_status(status: ExitStatus, had_terminal: bool) -> Termination {
+    pub fn from_status(status: ExitStatus, had_terminal: bool) -> Termination {
         match (status.code(), status.signal()) {
             (None, Some(number)) => Termination::Signalled { number, had_terminal },
             (code, _) => Termination::Exited(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1)),
@@ -31,7 +31,7 @@ impl Termination {
     }
 
     /// Re-raises SIGINT or SIGQUIT, and otherwise returns the exit code.
-    pub(super) fn propagate(&self) -> ExitCode {
+    pub fn propagate(&self) -> ExitCode {
         let (number, had_terminal) = match *self {
             Termination::Exited(code) => return ExitCode::from(code),
             Termination::Signalled { number, had_terminal } => (number, had_terminal),

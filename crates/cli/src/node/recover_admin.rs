@@ -5,13 +5,14 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
+use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::config::{Settings, read_secret_file, settings_table};
-use hyperion_vault_server::hardening::harden_process;
 use hyperion_vault_server::server::recover_admin;
 
+use super::invalid_settings;
 use crate::confirm::confirm;
+use crate::input::environment;
 use crate::remote::block_on;
-use crate::server::{environment, invalid_settings};
 
 const CONFIRMATION_WORD: &str = "recover";
 

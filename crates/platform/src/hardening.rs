@@ -1,11 +1,10 @@
-//! Protects keys and plaintext in memory by disabling core dumps, and `ptrace` and `/proc/<pid>/mem` access by other
-//! processes of the same user.
+//! Protects keys and plaintext in memory from core dumps and, on Linux, from other processes of the same user.
 //!
 //! Root can still read everything; see the threat model in `SECURITY.md`.
 
 use std::io;
 
-use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
+use crate::os;
 
 /// The operating system rejected a hardening step. This prevents startup.
 #[derive(Debug, thiserror::Error)]
@@ -21,17 +20,15 @@ pub enum HardeningError {
 /// # Errors
 /// Fails if a system call fails. The caller must then exit.
 pub fn harden_process() -> Result<(), HardeningError> {
-    let no_core = Rlimit { current: Some(0), maximum: Some(0) };
-    setrlimit(Resource::Core, no_core).map_err(|error| HardeningError::CoreLimit(error.into()))?;
+    os::disable_core_dumps().map_err(HardeningError::CoreLimit)?;
     hide_process()
 }
 
-/// Hides this process's memory and environment from other processes of the same user. Unlike the core limit, this is
-/// not inherited across `exec`.
+/// On Linux, hides this process's memory and environment from other processes of the same user. Unlike the core limit,
+/// this is not inherited across `exec`.
 ///
 /// # Errors
 /// Returns [`HardeningError::Undumpable`] if the system call fails.
 pub fn hide_process() -> Result<(), HardeningError> {
-    set_dumpable_behavior(DumpableBehavior::NotDumpable)
-        .map_err(|error| HardeningError::Undumpable(error.into()))
+    os::hide_process().map_err(HardeningError::Undumpable)
 }

@@ -19,7 +19,7 @@ const CONFIRMATION_WORD: &str = "salvage";
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster salvage --data-dir /var/lib/hyperion-vault")]
-pub(super) struct SalvageArgs {
+pub(crate) struct SalvageArgs {
     /// The node's data directory (VAULT_DATA_DIR); VAULT_DB_PATH also applies
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -28,7 +28,7 @@ pub(super) struct SalvageArgs {
     yes: bool,
 }
 
-pub(super) fn run(args: &SalvageArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: &SalvageArgs) -> anyhow::Result<()> {
     let state_file = state_file_in(&args.data_dir);
     let warning = format!(
         "The damaged secrets of the node at {} will be permanently deleted, including their intact versions.\nCopy \

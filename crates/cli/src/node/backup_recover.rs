@@ -8,18 +8,17 @@ use clap::Args;
 use hyperion_vault_app::backup::{RecoveryReport, Unrecoverable, recover, verify_recoverable};
 use hyperion_vault_core::text_file;
 use hyperion_vault_kms::{Identities, PRIVATE_KEY_PREFIX};
-use hyperion_vault_server::hardening::harden_process;
+use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::recovery::back_up_node;
 use hyperion_vault_server::server::current_provider;
 use indicatif::ProgressBar;
 
-use super::{create_partial, persist, print_verified};
+use super::{read_settings, state_file_in};
+use crate::backup::{create_partial, persist, print_verified};
 use crate::backup_file::{self, StripCarriageReturns};
-use crate::cluster::state_file_in;
 use crate::input::{display_name, read_bytes};
 use crate::output::{bytes_bar, ignore_broken_pipe, line, printable};
 use crate::remote::block_on;
-use crate::server::read_settings;
 
 const IDENTITY_FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The start of an encrypted identity file, whose remainder is not text.
@@ -32,7 +31,7 @@ const AGE_HEADER: &str = "age-encryption.org/v1";
 #[derive(Args)]
 #[command(after_help = "Example:
   VAULT_KMS_KEY_ID=alias/new hyperion-vault backup recover vault.jsonl --identity recovery.key --output new.jsonl")]
-pub(super) struct RecoverArgs {
+pub(crate) struct RecoverArgs {
     /// Backup file
     #[arg(value_name = "FILE", required_unless_present = "data_dir")]
     file: Option<PathBuf>,
@@ -50,7 +49,7 @@ pub(super) struct RecoverArgs {
     partial: bool,
 }
 
-pub(super) fn verify(file: &Path, identity_files: &[PathBuf]) -> anyhow::Result<()> {
+pub(crate) fn verify(file: &Path, identity_files: &[PathBuf]) -> anyhow::Result<()> {
     let identities = read_identities(identity_files)?;
     let (input, progress) = open(file)?;
     let report = verify_recoverable(input, &identities);
@@ -64,7 +63,7 @@ pub(super) fn verify(file: &Path, identity_files: &[PathBuf]) -> anyhow::Result<
     line(&format!("recovery  authenticated; all {versions} versions were decrypted without the KMS"))
 }
 
-pub(super) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     let identities = read_identities(&args.identity)?;
     let (settings, _) = read_settings(None).context("the new KMS is taken from the server settings")?;
     if !settings.keys.is_persistent() {

@@ -17,13 +17,13 @@ use crate::output::ignore_broken_pipe;
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault cluster check --data-dir /var/lib/hyperion-vault")]
-pub(super) struct CheckArgs {
+pub(crate) struct CheckArgs {
     /// The node's data directory (VAULT_DATA_DIR); VAULT_DB_PATH also applies
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 }
 
-pub(super) fn run(args: &CheckArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: &CheckArgs) -> anyhow::Result<()> {
     let report = check_node(&state_file_in(&args.data_dir))?;
     ignore_broken_pipe(print(&report))?;
     match (report.damage.is_empty(), report.is_complete) {

@@ -4,14 +4,14 @@ use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
-use anyhow::Context;
-use rustix::process::Signal;
-use rustix_libc_wrappers::process::SignalExt;
+pub use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
+
+use super::system::{OWN_SIGNALS, ignored_signals, real_time_signals};
 
 /// Each signal, its name, and whether it terminates by default. Excludes fault and resource limit signals, SIGTSTP and
 /// SIGPIPE, which concern this process.
-const NAMED: [(Signal, &str, bool); 17] = [
+const NAMED: [(Signal, &str, bool); 15] = [
     (Signal::TERM, "TERM", true),
     (Signal::INT, "INT", true),
     (Signal::HUP, "HUP", true),
@@ -22,8 +22,6 @@ const NAMED: [(Signal, &str, bool); 17] = [
     (Signal::VTALARM, "VTALRM", true),
     (Signal::PROF, "PROF", true),
     (Signal::IO, "IO", true),
-    (Signal::POWER, "PWR", true),
-    (Signal::STKFLT, "STKFLT", true),
     (Signal::WINCH, "WINCH", false),
     (Signal::URG, "URG", false),
     (Signal::CONT, "CONT", false),
@@ -31,32 +29,33 @@ const NAMED: [(Signal, &str, bool); 17] = [
     (Signal::TTOU, "TTOU", false),
 ];
 
-pub(super) fn named(name: &str) -> Option<Signal> {
-    NAMED.iter().find(|(_, known, _)| *known == name).map(|(number, _, _)| *number)
+fn named() -> impl Iterator<Item = (Signal, &'static str, bool)> {
+    NAMED.into_iter().chain(OWN_SIGNALS)
+}
+
+pub fn signal_named(name: &str) -> Option<Signal> {
+    named().find(|(_, known, _)| *known == name).map(|(number, _, _)| number)
 }
 
 /// Lists the signal names for error messages.
-pub(super) fn names() -> String {
-    NAMED.map(|(_, name, _)| name).join(", ")
+pub fn signal_names() -> String {
+    named().map(|(_, name, _)| name).collect::<Vec<_>>().join(", ")
 }
 
 /// A listener for each forwarded signal.
-pub(super) struct ForwardedSignals(Vec<(unix::Signal, Signal)>);
+pub struct ForwardedSignals(Vec<(unix::Signal, Signal)>);
 
 impl ForwardedSignals {
     /// Skips signals that were ignored at startup, as under `nohup`, so that the child ignores them too.
-    pub(super) fn listen() -> anyhow::Result<ForwardedSignals> {
+    pub fn listen() -> io::Result<ForwardedSignals> {
         let ignored = ignored_signals();
-        let known = NAMED.into_iter().map(|(number, _, _)| number).chain((0..).map_while(Signal::rt));
+        let known = named().map(|(number, _, _)| number).chain(real_time_signals());
         let handled = known.filter(|number| ignored >> (number.as_raw() - 1) & 1 == 0);
         let listening = handled.map(|number| Ok((signal(SignalKind::from_raw(number.as_raw()))?, number)));
-        listening
-            .collect::<io::Result<_>>()
-            .map(ForwardedSignals)
-            .context("failed to install signal handlers")
+        listening.collect::<io::Result<_>>().map(ForwardedSignals)
     }
 
-    pub(super) async fn next(&mut self) -> Signal {
+    pub async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut received =
                 self.0.iter_mut().map(|(signal, number)| signal.poll_recv(context).map(|_| *number));
@@ -66,7 +65,7 @@ impl ForwardedSignals {
     }
 
     /// Waits for a signal whose default action is termination.
-    pub(super) async fn next_terminating(&mut self) -> Signal {
+    pub async fn next_terminating(&mut self) -> Signal {
         loop {
             let number = self.next().await;
             if !NAMED.iter().any(|(known, _, ends)| *known == number && !ends) {
@@ -74,11 +73,4 @@ impl ForwardedSignals {
             }
         }
     }
-}
-
-/// Reads the `SigIgn` mask (proc(5)), where bit 0 is signal 1. Returns 0 if it is unavailable.
-fn ignored_signals() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    ignored.and_then(|bits| u64::from_str_radix(bits.trim(), 16).ok()).unwrap_or(0)
 }

@@ -1,6 +1,5 @@
 //! `hyperion-vault server`: runs a node until it receives a termination signal.
 
-use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,16 +8,14 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientConfig};
-use hyperion_vault_server::adapters::entropy::OsEntropy;
-use hyperion_vault_server::config::{
-    Log, LogFormat, SecretText, SettingError, Settings, Warning, read_secret_file,
-};
+use hyperion_vault_platform::OsEntropy;
+use hyperion_vault_platform::hardening::harden_process;
+use hyperion_vault_server::config::{Log, LogFormat, SecretText, Settings};
 use hyperion_vault_server::dev::DevVault;
-use hyperion_vault_server::hardening::harden_process;
 use hyperion_vault_server::log_filter::ConsensusLogThrottle;
 use hyperion_vault_server::server::Server;
 use hyperion_vault_telemetry::log_format::WithRequestId;
-use hyperion_vault_telemetry::output::{LogWriter, StderrThread, flush_log, write_stderr};
+use hyperion_vault_telemetry::output::{LogWriter, StderrThread, write_stderr};
 use hyperion_vault_telemetry::traces::Traces;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::{FilterExt, LevelFilter, filter_fn};
@@ -27,6 +24,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 use zeroize::Zeroizing;
 
+use super::{read_settings, report_error};
+use crate::input::environment;
 use crate::output::ignore_broken_pipe;
 
 /// Exit status after a storage failure (`EX_SOFTWARE` in sysexits.h).
@@ -97,24 +96,6 @@ fn prepare_dev(args: &ServerArgs) -> anyhow::Result<DevVault> {
     let log = log.and_then(|value| value.into_string().ok());
     DevVault::prepare(&args.data_dir, args.port, log.as_deref().unwrap_or(DEV_LOG), &OsEntropy)
         .with_context(|| format!("data directory {}", args.data_dir.display()))
-}
-
-pub(crate) fn read_settings(dev: Option<&DevVault>) -> anyhow::Result<(Settings, Vec<Warning>)> {
-    let read = match dev {
-        Some(dev) => Settings::from_env(dev.vars.iter().cloned(), read_secret_file),
-        None => Settings::from_env(environment(), read_secret_file),
-    };
-    read.map_err(|errors| invalid_settings(&errors))
-}
-
-pub(crate) fn invalid_settings(errors: &[SettingError]) -> anyhow::Error {
-    let lines: Vec<_> = errors.iter().map(ToString::to_string).collect();
-    anyhow::anyhow!("invalid settings:\n  {}", lines.join("\n  "))
-}
-
-#[expect(clippy::disallowed_methods, reason = "the only place that reads the environment")]
-pub(crate) fn environment() -> impl Iterator<Item = (OsString, OsString)> {
-    std::env::vars_os()
 }
 
 /// Sets up logging to standard error and optional trace export.
@@ -228,10 +209,4 @@ fn report_panic(panic: &std::panic::PanicHookInfo<'_>) {
     let location = panic.location().map_or_else(|| "an unknown location".to_owned(), ToString::to_string);
     // Do not block on a flush, because the process may keep running.
     write_stderr(&format!("hyperion-vault: internal error: panic at {location}"));
-}
-
-/// Prints an error or warning to standard error and flushes it.
-pub(crate) fn report_error(message: &str) {
-    write_stderr(&format!("hyperion-vault: {message}"));
-    flush_log();
 }

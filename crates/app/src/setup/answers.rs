@@ -1,0 +1,78 @@
+//! Validates the answers to a setup's questions.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_core::setup::Style::Word;
+use hyperion_vault_core::setup::{FOLDER, LOGIN_ROLE, Provider, ROLE};
+use zeroize::Zeroizing;
+
+use crate::error::AppError;
+
+/// Validated answers to the questions of one setup.
+pub struct Answers {
+    provider: Provider,
+    given: BTreeMap<&'static str, Zeroizing<String>>,
+}
+
+impl Answers {
+    /// An empty answer selects the default.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] for an unknown key, a missing answer or a forbidden character.
+    pub fn parse<'a>(
+        provider: Provider,
+        answers: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<Answers, AppError> {
+        let (questions, mut given) = (provider.questions(), BTreeMap::new());
+        for (key, answer) in answers {
+            let Some(question) = questions.iter().find(|question| question.key == key) else {
+                let keys: Vec<_> = questions.iter().map(|question| question.key).collect();
+                return Err(AppError::Invalid(format!(
+                    "unknown field; expected one of: {}",
+                    keys.join(", ")
+                )));
+            };
+            let answer =
+                if question.style == Word { answer.trim().trim_end_matches('/') } else { answer.trim() };
+            let is_plain = |character: char| character.is_ascii_alphanumeric() || "-_./:".contains(character);
+            if question.style == Word && (answer.starts_with('-') || !answer.chars().all(is_plain)) {
+                let rule = "may contain only letters, digits and - _ . / : and must not start with -";
+                return Err(AppError::Invalid(format!("{} {rule}", question.label.to_lowercase())));
+            }
+            given.extend((!answer.is_empty()).then(|| (question.key, Zeroizing::new(answer.to_owned()))));
+        }
+        match questions
+            .iter()
+            .find(|question| question.default.is_none() && !given.contains_key(question.key))
+        {
+            Some(missing) => Err(AppError::Invalid(format!("{} is required", missing.label.to_lowercase()))),
+            None => Ok(Answers { provider, given }),
+        }
+    }
+
+    pub(super) fn provider(&self) -> Provider {
+        self.provider
+    }
+
+    pub(super) fn is_given(&self, key: &str) -> bool {
+        self.given.contains_key(key)
+    }
+
+    /// Returns an answer or its default.
+    pub(super) fn get(&self, key: &str) -> &str {
+        let default = || self.provider.questions().iter().find(|question| question.key == key)?.default;
+        match self.given.get(key) {
+            Some(answer) => answer,
+            None if key == FOLDER.key || key == LOGIN_ROLE.key => self.get(ROLE.key),
+            None => default().unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn optional(&self, key: &str) -> Option<String> {
+        self.given.get(key).map(|answer| answer.to_string())
+    }
+
+    pub(super) fn secret(&self, key: &str) -> Option<Zeroizing<String>> {
+        self.given.get(key).cloned()
+    }
+}

@@ -1,0 +1,66 @@
+//! `hyperion-vault cluster recover`: continues with one node after quorum is lost.
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::Args;
+use hyperion_vault_platform::OsEntropy;
+use hyperion_vault_server::recovery::{Recovery, recover_node};
+
+use super::state_file_in;
+use crate::confirm::confirm;
+use crate::output::ignore_broken_pipe;
+
+const CONFIRMATION_WORD: &str = "recover";
+
+/// Turn this node into a single-node cluster after quorum is permanently lost.
+///
+/// Stop this node first. Its entire log is kept, so choose the most up-to-date surviving node. Writes that never
+/// reached it are lost. The other nodes must rejoin with empty data directories.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault cluster recover --data-dir /var/lib/hyperion-vault")]
+pub(crate) struct RecoverArgs {
+    /// The node's data directory (VAULT_DATA_DIR); VAULT_DB_PATH also applies
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
+    let state_file = state_file_in(&args.data_dir);
+    let warning = format!(
+        "The node at {} will become a single-node cluster.\nWrites that never reached it will be lost, and \
+         the other members must rejoin with empty data directories.\nContinue only if quorum is permanently \
+         lost.",
+        state_file.display()
+    );
+    confirm(args.yes, &warning, CONFIRMATION_WORD)?;
+    let recovery = recover_node(&state_file, &OsEntropy).context("nothing was changed")?;
+    ignore_broken_pipe(report(&recovery))
+}
+
+fn report(recovery: &Recovery) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    let node_id = recovery.node_id;
+    writeln!(
+        out,
+        "node {node_id} is now a single-node cluster; its log is kept up to entry {}",
+        recovery.last_log_index
+    )?;
+    let former: Vec<_> = recovery.former_members.iter().filter(|id| **id != node_id).collect();
+    if let [first, rest @ ..] = former.as_slice() {
+        let others = rest.iter().fold(first.to_string(), |text, id| format!("{text}, {id}"));
+        writeln!(out, "1. start node {node_id} as before")?;
+        writeln!(out, "2. stop the former members ({others}) and move their data directories aside")?;
+        writeln!(out, "3. start them with empty data directories, and add each:")?;
+        writeln!(out, "   hyperion-vault cluster add ID HOST:PORT")?;
+        writeln!(out, "   hyperion-vault cluster promote ID")?;
+    } else {
+        writeln!(out, "it was already the only member; start it as usual")?;
+    }
+    out.flush()
+}

@@ -1,0 +1,47 @@
+//! Replaces `node.rs` in the client-only build. Its commands are hidden, accept any arguments and explain their absence.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use clap::Args;
+
+pub(crate) use crate::output::report_error;
+
+pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (client only)");
+const ADVICE: &str = "is not in the client-only build; use the full build of hyperion-vault, as on a node";
+
+/// Not in the client-only build
+#[derive(Args)]
+#[command(hide = true)]
+pub(crate) struct IgnoredArgs {
+    #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
+    ignored: Vec<OsString>,
+}
+
+pub(crate) fn refuse<T>(_: &IgnoredArgs) -> anyhow::Result<T> {
+    bail!("this command {ADVICE}")
+}
+
+pub(crate) fn verify_with_identity(_: &Path, _: &[PathBuf]) -> anyhow::Result<()> {
+    bail!("--identity {ADVICE}")
+}
+
+macro_rules! absent {
+    ($($module:ident::$arguments:ident),*) => {
+        $(pub(crate) mod $module {
+            pub(crate) use super::{IgnoredArgs as $arguments, refuse as run};
+        })*
+    };
+}
+
+absent!(
+    audit_verify::VerifyArgs,
+    backup_recover::RecoverArgs,
+    check::CheckArgs,
+    kms_check::CheckArgs,
+    recover::RecoverArgs,
+    recover_admin::RecoverAdminArgs,
+    salvage::SalvageArgs,
+    server::ServerArgs
+);

@@ -1,0 +1,150 @@
+//! The composite action and the generated snippets, on a runner that starts without the client.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::process::{Command, Output};
+use std::{fs, thread};
+
+use hyperion_vault_fixtures::prerequisite::require_program;
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{Cli, expect_code, start};
+use crate::jwt_issuer::JwtIssuer;
+use crate::validators::{root, validator};
+
+/// Makes a release whose client starts the binary `$0`, which is too large to compress for each test.
+const PREPARE: &str = r#"printf '#!/bin/sh\necho "deployed with $KEY"' > deploy && chmod +x deploy
+name=hyperion-vault-client-1.0.0-$(uname -m)-linux
+mkdir -p temp "release/$name" && cd release && cp "$1" .
+printf '#!/bin/sh\nexec "%s" "$@"' "$0" > "$name/hyperion-vault"
+tar -czf "$name.tar.gz" "$name" && sha256sum "$name.tar.gz" > SHA256SUMS"#;
+
+struct Runner {
+    home: TempDir,
+    token_url: String,
+}
+
+impl Runner {
+    /// Serves ID tokens for the requested audience, as GitHub does.
+    fn start(github: JwtIssuer, issuer: String) -> Runner {
+        ["curl", "jq"].into_iter().for_each(require_program);
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let token_url = format!("http://{}/token?api-version=2.0", listener.local_addr().unwrap());
+        let serve = move || {
+            for mut stream in listener.incoming().flatten() {
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+                assert!(head.iter().any(|line| line == "Authorization: Bearer of-the-job"));
+                let audience = head[0].split(' ').nth(1).unwrap().split_once("&audience=").unwrap().1;
+                let token = github.github_token(&issuer, &percent_decode_str(audience).decode_utf8_lossy());
+                write!(stream, "HTTP/1.0 200 OK\r\n\r\n{}", json!({"value": token})).unwrap();
+            }
+        };
+        thread::Builder::new().spawn(serve).unwrap();
+        let runner = Runner { home: TempDir::new().unwrap(), token_url };
+        let mut prepare = runner.step(&json!(PREPARE), &json!({}));
+        prepare.arg(env!("CARGO_BIN_EXE_hyperion-vault")).arg(root().join("deploy/install.sh"));
+        expect_code(&prepare.output().unwrap(), 0, "");
+        runner
+    }
+
+    fn step(&self, script: &Value, variables: &Value) -> Command {
+        let (mut bash, home) = (Command::new("bash"), self.home.path());
+        bash.args(["-ec", script.as_str().unwrap()]).current_dir(home).env_clear();
+        bash.env("PATH", "/usr/bin:/bin").env("HOME", home).env("RUNNER_TEMP", home.join("temp"));
+        bash.env("GITHUB_ENV", home.join("env")).env("GITHUB_PATH", home.join("path"));
+        bash.env("GITHUB_ACTION_PATH", root().join("deploy/github-action"));
+        bash.env("ACTIONS_ID_TOKEN_REQUEST_URL", &self.token_url)
+            .env("ACTIONS_ID_TOKEN_REQUEST_TOKEN", "of-the-job");
+        bash.envs(variables.as_object().unwrap().iter().map(|(name, value)| (name, value.as_str().unwrap())));
+        bash
+    }
+
+    /// Returns the action's output and what it wrote to `GITHUB_ENV`.
+    fn use_action(&self, inputs: &Value) -> (Output, String) {
+        let action = yaml(&fs::read_to_string(root().join("deploy/github-action/action.yml")).unwrap());
+        let mut step = action["runs"]["steps"][0].clone();
+        for value in step["env"].as_object_mut().unwrap().values_mut() {
+            let name = value.as_str().unwrap().strip_prefix("${{ inputs.").unwrap().trim_end_matches(" }}");
+            let default = action["inputs"].get(name).unwrap()["default"].as_str();
+            *value = json!(inputs[name].as_str().or(default).unwrap_or_default());
+        }
+        let file = self.home.path().join("env");
+        fs::write(&file, "").unwrap();
+        let output = self.step(&step["run"], &step["env"]).env("VAULT_TOKEN", "of-another-step").output();
+        (output.unwrap(), fs::read_to_string(file).unwrap())
+    }
+}
+
+fn yaml(text: &str) -> Value {
+    let convert = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
+    let output = validator("python").args(["-c", convert, text]).output().unwrap();
+    expect_code(&output, 0, "");
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+#[test]
+fn action_sets_masked_variables_and_leaves_no_token() {
+    let (vault, github) = (start(), JwtIssuer::generate());
+    let (admin, issuer) = (Cli::admin(&vault), github.serve());
+    admin.ok(&format!("setup github --repository org/shop --role shop --issuer {issuer}"));
+    let value = "100%0A\r\n  EOF\n\nOTHER=x\r::error::y\n";
+    for (name, value) in [("base/key", "default"), ("prod/key", value), ("unsafe/bash-env", "script")] {
+        admin.piped(&format!("secret put shop/{name}"), value, 0, "");
+    }
+    let runner = Runner::start(github, issuer);
+    let address = format!("http://{}", vault.address());
+    let inputs = json!({"address": address, "role": "shop", "secrets": "shop/base\n /secret/shop/prod\n", "release": "release"});
+    let (output, variables) = runner.use_action(&inputs);
+    expect_code(&output, 0, "installed hyperion-vault");
+    let delimiter = variables.lines().last().unwrap();
+    assert_eq!(variables, format!("KEY<<{delimiter}\n{value}\n{delimiter}\n"));
+    let log = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let (commands, shown): (Vec<_>, Vec<_>) =
+        log.split(['\r', '\n']).partition(|line| line.starts_with("::"));
+    assert_eq!(
+        commands,
+        ["100%250A", "EOF", "OTHER=x", "::error::y"].map(|line| format!("::add-mask::{line}"))
+    );
+    assert!(["OTHER=x", "hvs.", "eyJ"].iter().all(|secret| !shown.concat().contains(secret)), "{log}");
+
+    for (input, value, words) in [
+        ("secrets", "shop/base\nshop/unsafe", "cannot set BASH_ENV"),
+        ("secrets", "shop/base\nbilling", "billing"),
+        ("secrets", "\n", "are required"),
+        ("audience", "another", "aud"),
+        ("sha256", "00", "has the checksum"),
+    ] {
+        let mut inputs = inputs.clone();
+        inputs[input] = json!(value);
+        let (output, variables) = runner.use_action(&inputs);
+        let log = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(!output.status.success() && log.contains(words) && variables.is_empty(), "{input}: {log}");
+    }
+    assert_eq!(admin.json("session list github/"), json!([]));
+    assert_eq!(fs::read_dir(runner.home.path().join("temp")).unwrap().count(), 1, "only the client remains");
+}
+
+#[test]
+fn generated_snippets_install_the_client_and_run() {
+    let (vault, provider) = (start(), JwtIssuer::generate());
+    let (admin, issuer) = (Cli::admin(&vault), provider.serve());
+    admin.piped("secret put shop/key", "the key", 0, "");
+    let [github, gitlab] = ["github --repository", "gitlab --project"]
+        .map(|setup| yaml(&admin.ok(&format!("setup {setup} org/shop --role shop --issuer {issuer}"))));
+    let (github, gitlab) = (&github["jobs"]["deploy"]["steps"][1], &gitlab["deploy"]);
+    let id_token = provider.sign(json!({
+        "iss": issuer, "aud": gitlab["id_tokens"]["VAULT_ID_TOKEN"]["aud"], "sub": "job", "project_path": "org/shop",
+        "ref": "main", "ref_type": "branch", "ref_protected": "true",
+    }));
+    let runner = Runner::start(provider, issuer);
+    let release = format!("file://{}/release", runner.home.path().display());
+    for mut step in
+        [runner.step(&github["run"], &github["env"]), runner.step(&gitlab["script"][0], &gitlab["variables"])]
+    {
+        let output = step.env("VAULT_ID_TOKEN", &id_token).env("HYPERION_VAULT_RELEASE", &release).output();
+        expect_code(&output.unwrap(), 0, "deployed with the key");
+    }
+}

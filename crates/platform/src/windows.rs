@@ -1,0 +1,30 @@
+//! Windows.
+
+pub(crate) mod command;
+pub(crate) mod files;
+pub(crate) mod program;
+pub(crate) mod signals;
+pub(crate) mod streams;
+pub(crate) mod termination;
+
+use std::io;
+use std::path::PathBuf;
+
+/// Crash dumps are a setting of the system.
+pub(crate) fn disable_core_dumps() -> io::Result<()> {
+    Ok(())
+}
+
+pub(crate) fn hide_process() -> io::Result<()> {
+    Ok(())
+}
+
+pub(crate) fn memory_dir(chosen: Option<PathBuf>) -> io::Result<PathBuf> {
+    let advice = "Windows has no memory file system; set XDG_RUNTIME_DIR to a RAM disk or a folder on an encrypted disk";
+    chosen.ok_or_else(|| io::Error::other(advice))
+}
+
+#[must_use]
+pub fn stdin_peer_name() -> Option<String> {
+    None
+}

@@ -1,0 +1,33 @@
+//! The standard streams and the console.
+
+use std::io::{self, BufRead};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use signal_hook::consts::SIGINT;
+
+pub(crate) const INTERRUPTIONS: [i32; 1] = [SIGINT];
+
+#[must_use]
+pub fn width() -> Option<u16> {
+    terminal_size::terminal_size_of(io::stdout()).map(|(width, _)| width.0)
+}
+
+/// A pipe cannot be polled, so a thread fills the buffer of standard input.
+pub fn stdin_has_data(timeout_ms: u16) -> io::Result<bool> {
+    let (sender, receiver) = mpsc::sync_channel(1);
+    let peek = move || sender.send(io::stdin().lock().fill_buf().map(|bytes| !bytes.is_empty()));
+    thread::Builder::new().name("standard-input".to_owned()).spawn(peek)?;
+    receiver.recv_timeout(Duration::from_millis(timeout_ms.into())).unwrap_or(Ok(false))
+}
+
+/// A console has no background processes.
+pub fn from_background<T>(work: impl FnOnce() -> T) -> T {
+    work()
+}
+
+/// The shells of Windows restore the console's mode themselves.
+pub fn deferring_interrupt<T>(work: impl FnOnce() -> T) -> T {
+    work()
+}
