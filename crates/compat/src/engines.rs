@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::http::{HeaderName, HeaderValue, Method};
 use hyperion_vault_app::engines::{EngineCall, EngineMount, EngineReply, Engines};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_engine::Route;
+use hyperion_vault_engine::{Response, Route, Status};
 use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
@@ -56,22 +57,47 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     let (client, verb, path) = (call.client, matched.verb, call.parameter.as_str());
     let request = EngineCall { caller: caller.as_ref(), client, mount: &mount, verb, path, body: &body };
     let result = api.engines.host.call(request, &mut call.audit).await;
-    if caller.is_none() && !matches!(verb, Verb::Read | Verb::List) {
+    if route.may_be_guess() {
         let is_rejected =
             matches!(result, Err(AppError::Invalid(_) | AppError::NotFound(_) | AppError::Denied { .. }));
         call.record_guess(!is_rejected)?;
     }
     let EngineReply { response, lease } = result?;
-    let reply = match (response.data, response.media_type) {
-        (Some(body), Some(media_type)) => Reply::new(200, Content::Raw(media_type, body)),
-        (Some(data), None) => Reply::data(data).with_status(response.failure_code.unwrap_or(200)),
-        (None, _) => Reply::no_content(),
-    };
-    let reply = reply.with_warnings(response.warnings);
+    // A route that only returns headers answers `HEAD` with 200, as RFC 8555 asks for nonces.
+    let reply = reply(response, call.method == Method::HEAD && !route.returns_data)?;
     Ok(match lease {
         Some(lease) => reply.with_lease(lease),
         None => reply,
     })
+}
+
+fn reply(response: Response, is_headers_only: bool) -> HandlerResult {
+    let mut reply = match (response.data, response.media_type) {
+        (Some(body), Some(media_type)) => {
+            Reply::new(status_code(response.status), Content::Raw(media_type, body))
+        }
+        (Some(data), None) => Reply::data(data).with_status(response.failure_code.unwrap_or(200)),
+        (None, _) if is_headers_only => Reply::new(200, Content::Bare(Zeroizing::default())),
+        (None, _) => Reply::no_content(),
+    };
+    for (header, value) in response.headers {
+        let value = HeaderValue::try_from(value).map_err(AppError::internal)?;
+        reply.headers.push((HeaderName::from_static(header.as_str()), value));
+    }
+    Ok(reply.with_warnings(response.warnings))
+}
+
+fn status_code(status: Status) -> u16 {
+    match status {
+        Status::Ok => 200,
+        Status::Created => 201,
+        Status::Invalid => 400,
+        Status::Forbidden => 403,
+        Status::NotFound => 404,
+        Status::Conflict => 409,
+        Status::RateLimited => 429,
+        Status::Unavailable => 503,
+    }
 }
 
 /// Returns the caller, which is `None` on a public route, and the body or the query string as a JSON object.

@@ -1,6 +1,6 @@
 //! The result of a handler, before it is wrapped or converted to an HTTP response.
 
-use axum::http::{HeaderValue, StatusCode};
+use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_app::engines::LeaseGrant;
 use hyperion_vault_core::service_token::Accessor;
@@ -21,6 +21,7 @@ pub(crate) type Json = Zeroizing<Vec<u8>>;
 pub(crate) struct Reply {
     pub status: u16,
     pub content: Content,
+    pub headers: Vec<(HeaderName, HeaderValue)>,
     pub warnings: Vec<String>,
     /// How long a client may use the data before reading it again.
     pub lease_duration: Seconds,
@@ -40,7 +41,7 @@ pub(crate) enum Content {
     Auth { json: Json, accessor: Option<Accessor> },
     /// A wrapped response in its stored form.
     Unwrapped(Json),
-    /// An engine's complete body that is not JSON.
+    /// An engine's complete body.
     Raw(MediaType, Zeroizing<Vec<u8>>),
 }
 
@@ -49,6 +50,7 @@ impl Reply {
         Reply {
             status,
             content,
+            headers: Vec::new(),
             warnings: Vec::new(),
             lease_duration: Seconds::ZERO,
             lease_id: String::new(),
@@ -116,6 +118,14 @@ impl Reply {
     }
 
     pub(crate) fn into_response(self, request_id: &str) -> Response {
+        let mut response = self.status_and_body(request_id);
+        for (name, value) in self.headers {
+            response.headers_mut().append(name, value);
+        }
+        response
+    }
+
+    fn status_and_body(&self, request_id: &str) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let envelope = Envelope {
             request_id,

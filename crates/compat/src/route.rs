@@ -130,6 +130,12 @@ const fn open(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
     with_access(verb, pattern, operation, Access::Open)
 }
 
+/// Continues a login. Its request ID cannot be guessed, and codes have their own limit.
+const fn login_step(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
+    let route = open(verb, pattern, operation).route;
+    Row { verb, route: Route { admission: Admission::Credentials, freshness: Freshness::Latest, ..route } }
+}
+
 const fn probe(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
     with_access(verb, pattern, operation, Access::Probe)
 }
@@ -151,10 +157,14 @@ pub(crate) fn engine_row(kind: &'static str, declared: &engine::Route) -> Row {
         endpoint: Endpoint { engine: Some(kind), ..route.endpoint },
         name: declared.action,
         action: Action::engine(declared.action),
-        success: if declared.returns_data { 200 } else { 204 },
-        admission: match (access, verb) {
-            (Access::Open, Read | List) => Admission::Credentials,
-            (Access::Open, Write | Patch | Delete) => Admission::Guess,
+        success: match (declared.creates, declared.returns_data) {
+            (true, _) => 201,
+            (false, true) => 200,
+            (false, false) => 204,
+        },
+        admission: match access {
+            Access::Open if declared.may_be_guess() => Admission::Guess,
+            Access::Open => Admission::Credentials,
             _ => route.admission,
         },
         freshness: match declared.effect {
@@ -313,6 +323,24 @@ pub static ROWS: &[Row] = &[
     row(Write, "/v1/identity/lookup/group", O::LookUpIdentity),
     row(Write, "/v1/identity/entity/batch-delete", O::DeleteEntities),
     row(Write, "/v1/identity/entity/merge", O::MergeEntities),
+    row(List, "/v1/identity/mfa/method", O::ListMfaMethods),
+    row(List, "/v1/identity/mfa/method/totp", O::ListMfaMethods),
+    row(Write, "/v1/identity/mfa/method/totp", O::CreateMfaMethod),
+    row(Read, "/v1/identity/mfa/method/{}", O::ReadMfaMethod),
+    row(Write, "/v1/identity/mfa/method/totp/generate", O::GenerateOwnFactor),
+    row(Write, "/v1/identity/mfa/method/totp/admin-generate", O::GenerateFactor),
+    row(Write, "/v1/identity/mfa/method/totp/admin-destroy", O::DestroyFactor),
+    login_step(Write, "/v1/identity/mfa/method/totp/self-enroll", O::SelfEnroll),
+    row(Read, "/v1/identity/mfa/method/totp/{}", O::ReadMfaMethod),
+    row(Write, "/v1/identity/mfa/method/totp/{}", O::WriteMfaMethod),
+    row(Delete, "/v1/identity/mfa/method/totp/{}", O::DeleteMfaMethod),
+    row(List, "/v1/identity/mfa/login-enforcement", O::ListMfaEnforcements),
+    row(Read, "/v1/identity/mfa/login-enforcement/{}", O::ReadMfaEnforcement),
+    row(Write, "/v1/identity/mfa/login-enforcement/{}", O::WriteMfaEnforcement),
+    row(Delete, "/v1/identity/mfa/login-enforcement/{}", O::DeleteMfaEnforcement),
+    handler(Read, "/v1/identity/mfa/self", O::ReadOwnFactors),
+    handler(Write, "/v1/identity/mfa/self/replace", O::ReplaceOwnFactor),
+    login_step(Write, "/v1/sys/mfa/validate", O::ValidateMfa),
     row(Write, "/v1/sys/wrapping/wrap", O::Wrap),
     open(Write, "/v1/sys/wrapping/unwrap", O::Unwrap),
     open(Write, "/v1/sys/wrapping/lookup", O::LookUpWrapping),
@@ -360,7 +388,7 @@ pub fn resolve(method: &str, is_list: bool, path: &str, mounted: &Mounted) -> (&
     let (rows, listed_path) = match mounted {
         Mounted::Kv(mount) => rows_for(mount, trimmed),
         Mounted::Engine(mount, routes) => {
-            return resolve_in_engine(verb.filter(|_| method != "HEAD"), trimmed, mount, routes);
+            return resolve_in_engine(verb, method == "HEAD", trimmed, mount, routes);
         }
         _ => (ROWS, trimmed.into()),
     };
@@ -379,14 +407,16 @@ pub fn resolve(method: &str, is_list: bool, path: &str, mounted: &Mounted) -> (&
 
 fn resolve_in_engine(
     verb: Option<Verb>,
+    is_head: bool,
     path: &str,
     mount: &Mount,
     routes: &'static [(engine::Route, Row)],
 ) -> (&'static Row, String) {
     let rest = path.get(API_PREFIX.len() + mount.path().len() + 1..).unwrap_or_default();
     let matches = |declared: &engine::Route| declared.parameters(rest).is_some();
-    if let Some((_, row)) =
+    if let Some((declared, row)) =
         routes.iter().find(|(declared, _)| Some(declared.verb) == verb && matches(declared))
+        && (!is_head || declared.access == engine::Access::Public)
     {
         return (row, rest.to_owned());
     }

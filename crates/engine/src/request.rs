@@ -1,5 +1,7 @@
 //! The request that an engine handles, and its response.
 
+use std::net::IpAddr;
+
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -19,6 +21,8 @@ pub struct Request<'a> {
     /// The display name of the caller's token. Users choose it, so it can contain any character. Empty on
     /// public routes and those with [`Effect::Compute`](crate::Effect::Compute).
     pub display_name: &'a str,
+    /// The address of the client. `None` if the host asks on its own behalf.
+    pub client: Option<IpAddr>,
 }
 
 impl Request<'_> {
@@ -29,14 +33,18 @@ impl Request<'_> {
     }
 }
 
-/// The types of a response that is not JSON. A browser runs none of them, which matters on the origin of the web UI.
+/// The types of a response without Vault's envelope. A browser runs none of them, which matters on the web UI's origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MediaType {
+    Binary,
     Certificate,
     Crl,
+    Json,
     OcspResponse,
     OpenMetrics,
+    Pem,
     PemChain,
+    Problem,
     Text,
 }
 
@@ -44,6 +52,10 @@ impl MediaType {
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
+            MediaType::Binary => "application/octet-stream",
+            MediaType::Json => "application/json",
+            MediaType::Pem => "application/x-pem-file",
+            MediaType::Problem => "application/problem+json",
             MediaType::Certificate => "application/pkix-cert",
             MediaType::Crl => "application/pkix-crl",
             MediaType::OcspResponse => "application/ocsp-response",
@@ -54,12 +66,50 @@ impl MediaType {
     }
 }
 
+/// The outcome of a request in a protocol that has its own responses, such as ACME.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Status {
+    #[default]
+    Ok,
+    Created,
+    Invalid,
+    Forbidden,
+    NotFound,
+    Conflict,
+    RateLimited,
+    Unavailable,
+}
+
+/// The headers that an engine may set. None of them affects a browser's session with the web UI.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Header {
+    Link,
+    Location,
+    ReplayNonce,
+    RetryAfter,
+}
+
+impl Header {
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Header::Link => "link",
+            Header::Location => "location",
+            Header::ReplayNonce => "replay-nonce",
+            Header::RetryAfter => "retry-after",
+        }
+    }
+}
+
 #[derive(Default)]
 pub struct Response {
     /// The JSON object for the `data` field of the response, or `None` if there is no content.
     pub data: Option<Zeroizing<Vec<u8>>>,
     /// If set, `data` is the whole body instead, which has no place for warnings or a lease.
     pub media_type: Option<MediaType>,
+    /// Applies only together with `media_type`.
+    pub status: Status,
+    pub headers: Vec<(Header, String)>,
     pub warnings: Vec<String>,
     /// Set if items of a batch failed: the status code that Vault's API prescribes, which a client may choose.
     pub failure_code: Option<u16>,
@@ -87,6 +137,17 @@ impl Response {
             keys: &'a [String],
         }
         if keys.is_empty() { Err(EngineError::NotFound) } else { Response::json(&Listing { keys }) }
+    }
+
+    #[must_use]
+    pub fn with_status(self, status: Status) -> Response {
+        Response { status, ..self }
+    }
+
+    #[must_use]
+    pub fn with_header(mut self, header: Header, value: impl Into<String>) -> Response {
+        self.headers.push((header, value.into()));
+        self
     }
 
     #[must_use]

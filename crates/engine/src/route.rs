@@ -27,8 +27,8 @@ pub enum Access {
     /// `update` if the table has a row whose key is the first path parameter, otherwise `create`. The host checks this
     /// again if a transaction writes that row.
     Upsert(&'static Table),
-    /// Needs no token, and ignores one. The host refuses such a route if it is disclosing or begins a lease. A rejected
-    /// request counts towards the lockout of its address, unless it is a read or a listing.
+    /// Needs no token, and ignores one. The host refuses such a route if it is disclosing or begins a lease. A public
+    /// read also answers `HEAD`. See [`Route::may_be_guess`] for lockouts.
     Public,
 }
 
@@ -74,7 +74,7 @@ pub struct Route {
     path_fields: &'static [Field],
     pub fields: &'static [Field],
     /// The fields of the response that people look for. If any are declared, a screen shows only these. The first
-    /// three of an item's description are the columns of its list.
+    /// three of an item's description are the columns of its list, unless the listing declares those of its `key_info`.
     pub outputs: &'static [Field],
     /// Routes that share an action must agree on a lasting disclosure, because audit records name only the action.
     pub disclosure: Option<Disclosure>,
@@ -94,6 +94,8 @@ pub struct Route {
     pub returns_data: bool,
     /// Whether the body of a write is passed on as [`Request::raw_body`](crate::Request::raw_body), not parsed as JSON.
     pub takes_raw_body: bool,
+    /// Whether a change succeeds with [`Status::Created`](crate::Status::Created).
+    pub creates: bool,
 }
 
 impl Route {
@@ -121,6 +123,7 @@ impl Route {
             only_removes: matches!(verb, Verb::Delete),
             returns_data,
             takes_raw_body: false,
+            creates: false,
         }
     }
 
@@ -218,6 +221,18 @@ impl Route {
     #[must_use]
     pub const fn with_raw_body(self) -> Route {
         Route { takes_raw_body: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn creating(self) -> Route {
+        Route { creates: true, ..self }
+    }
+
+    /// Whether a rejected request counts towards the lockout of its address. Raw bodies are the messages of protocols
+    /// such as OCSP and ACME, which contain nothing to guess and in which errors are routine.
+    #[must_use]
+    pub fn may_be_guess(&self) -> bool {
+        self.access == Access::Public && !matches!(self.verb, Verb::Read | Verb::List) && !self.takes_raw_body
     }
 
     /// Declares [`Disclosure::Supplied`]. The route needs a resource.

@@ -46,7 +46,7 @@ pub struct Call {
     pub(crate) mount: Mount,
     /// The value of `?mount=`, once it was taken from the query.
     mount_parameter: Option<String>,
-    pub(crate) method: Method,
+    pub method: Method,
     pub(crate) guard: Arc<Guard>,
     pub(crate) token: Option<PresentedToken>,
     /// The token and its permissions, if this request counted against its use limit.

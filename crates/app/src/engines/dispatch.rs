@@ -93,6 +93,7 @@ impl Engines {
             fields: &fields,
             raw_body,
             display_name: &display_name,
+            client: Some(call.client),
         };
         let handled = self.handle(&host, &request).await;
         let (mut response, lease) = match host.take_begun_lease() {
@@ -123,7 +124,11 @@ impl Engines {
         let host = MountHost::open(self, mount, Some(&authorized), audit).await?;
         let (fields, raw_body) = route.parse_body(&[]).map_err(AppError::internal)?;
         let parameters = &authorized.parameters;
-        self.handle(&host, &Request { route, parameters, fields: &fields, raw_body, display_name: "" }).await
+        self.handle(
+            &host,
+            &Request { route, parameters, fields: &fields, raw_body, display_name: "", client: None },
+        )
+        .await
     }
 
     /// Returns whether a write to `path` would find an existing item. It is false unless `caller` may send that write.

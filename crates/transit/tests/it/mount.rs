@@ -54,8 +54,14 @@ impl Mount {
         };
         let (route, parameters) = resolve(self.engine.routes(), verb, path).expect(line);
         let fields = Fields::parse(body.as_bytes()).unwrap();
-        let request =
-            Request { route, parameters: &parameters, fields: &fields, raw_body: &[], display_name: "" };
+        let request = Request {
+            route,
+            parameters: &parameters,
+            fields: &fields,
+            raw_body: &[],
+            display_name: "",
+            client: None,
+        };
         let response = self.engine.handle(host, &request).await?;
         check_declared(route, &fields).map(|()| response)
     }
