@@ -55,7 +55,24 @@ pub enum Pane {
         target: String,
         show: String,
     },
+    Search(Search),
     Form(RouteForm),
+}
+
+/// Opens `target` with the query parameters `show`, `search` and `order`.
+pub struct Search {
+    pub target: String,
+    pub show: String,
+    pub text: String,
+    pub hint: &'static str,
+    pub order: &'static str,
+    pub orders: &'static [&'static str],
+}
+
+impl Search {
+    fn has(&self, order: &str) -> bool {
+        self.order == order
+    }
 }
 
 #[derive(Default)]

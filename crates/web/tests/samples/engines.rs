@@ -1,4 +1,6 @@
-use hyperion_vault_web::view::{Control, ControlKind, DisplayValue, EnginePage, Grid, Pane, RouteForm};
+use hyperion_vault_web::view::{
+    Control, ControlKind, DisplayValue, EnginePage, Grid, Pane, RouteForm, Search,
+};
 
 use super::admin::{link, table};
 use super::{Sample, Text, frame, plain, sample};
@@ -12,10 +14,18 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
     let output = |value| Pane::Value(text("Result"), DisplayValue::Open(plain(text, value)));
     let tabs = Pane::Tabs(vec![(true, link(text, "Keys", ADDRESS)), (false, link(text, "Leases", ADDRESS))]);
     let lookup = Pane::Lookup { label: text("Key name"), target: text(ADDRESS), show: text("keys") };
+    let search = Pane::Search(Search {
+        target: text(ADDRESS),
+        show: text("keys"),
+        text: text("orders"),
+        hint: "Part of a name.",
+        order: "name",
+        orders: &["expiry", "name"],
+    });
     let mount = EnginePage {
         primary: Some(link(text, "New key", ADDRESS)),
         settings: Vec::new(),
-        ..page(text, vec![tabs, Pane::List(grid(text)), lookup])
+        ..page(text, vec![tabs, search, Pane::List(grid(text)), lookup])
     };
     let encrypted = vec![
         Pane::Warning(text("Key orders did not exist and was created.")),

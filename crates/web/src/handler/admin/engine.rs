@@ -114,7 +114,7 @@ struct Collection {
 impl Collection {
     /// The value of `?show=`.
     fn code(self) -> String {
-        self.resource.plural.replace(' ', "-")
+        self.resource.plural.to_lowercase().replace(' ', "-")
     }
 }
 
@@ -134,6 +134,9 @@ struct Screen<'a> {
     version: String,
     /// The first row of a table that is paged by position.
     from: String,
+    /// This and `order` apply if the listing has a field of the same name.
+    search: String,
+    order: String,
 }
 
 impl<'a> Screen<'a> {
@@ -141,11 +144,24 @@ impl<'a> Screen<'a> {
         let mount = ui.engines.select(&user.principal, &call.parameter)?;
         call.audit.set_mount(Some(&mount.path));
         let engine = ui.engines.of_kind(mount.kind).ok_or(NO_SUCH_PAGE)?;
-        let [show, name, action, after, version, from] =
-            call.query(["show", "name", "do", "after", "version", "from"])?.map(Option::unwrap_or_default);
+        let [show, name, action, after, version, from, search, order] = call
+            .query(["show", "name", "do", "after", "version", "from", "search", "order"])?
+            .map(Option::unwrap_or_default);
         let name = parse_name(&name)?.to_owned();
-        let mut screen =
-            Screen { ui, user, mount, engine, collection: None, name, action, after, version, from };
+        let mut screen = Screen {
+            ui,
+            user,
+            mount,
+            engine,
+            collection: None,
+            name,
+            action,
+            after,
+            version,
+            from,
+            search,
+            order,
+        };
         let all = screen.collections();
         screen.collection = match show.as_str() {
             "" => all.iter().find(|each| screen.is_useful(**each)).or(all.first()).copied(),
@@ -171,13 +187,26 @@ impl<'a> Screen<'a> {
         format!("{}/{}", self.mount.path, route.pattern.split('{').next().unwrap_or_default())
     }
 
-    /// Returns the route that describes or creates an item: the one directly below the listing.
+    /// Returns the route that describes or creates an item: the one directly below the listing. A description may also
+    /// be below the singular, as `issuer/{}` is for `issuers`.
     fn item_route(&self, verb: Verb) -> Option<&'static Route> {
-        let folder = self.collection?.listing.pattern;
-        self.engine
-            .routes()
-            .iter()
-            .find(|route| route.verb == verb && route.pattern.strip_suffix("/{}") == Some(folder))
+        let listing = self.collection?.listing.pattern;
+        let singular = listing.split('/').next()?.strip_suffix('s').filter(|_| verb == Verb::Read);
+        let mut routes =
+            self.engine.routes().iter().filter(|route| route.verb == verb && !route.only_removes);
+        routes.find(|route| {
+            route
+                .pattern
+                .strip_suffix("/{}")
+                .is_some_and(|folder| folder == listing || Some(folder) == singular)
+        })
+    }
+
+    /// Whether the page is that of a certificate, and `route` revokes it by the serial number in its first field.
+    fn revokes_item(&self, route: &Route) -> bool {
+        let shown = self.collection.filter(|_| !self.name.is_empty()).zip(self.engine.authority());
+        route.pattern == "revoke"
+            && shown.is_some_and(|(shown, authority)| shown.resource == authority.certificates())
     }
 
     /// Returns the routes that have a form on the page of the item, or of the mount if no item is named.
@@ -185,6 +214,7 @@ impl<'a> Screen<'a> {
         let mut found: Vec<&'static Route> = Vec::new();
         for route in self.engine.routes() {
             let belongs = match self.collection.filter(|_| !self.name.is_empty()) {
+                Some(_) if self.revokes_item(route) => true,
                 Some(collection) => is_about(route, collection) && Some(route) != self.item_route(Verb::Read),
                 None => {
                     route.verb != Verb::List

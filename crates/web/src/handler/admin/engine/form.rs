@@ -18,6 +18,8 @@ pub(super) struct RouteInputs<'a> {
     pub route: &'static Route,
     /// The item of the page. If it is empty, the form asks for any name that the route needs.
     pub name: &'a str,
+    /// If set, the body has only this field, with the name as its value.
+    pub name_field: Option<&'static Field>,
     /// Whether an omitted field keeps its stored value.
     pub is_edit: bool,
     pub settings: Option<&'a Data>,
@@ -46,6 +48,7 @@ impl RouteInputs<'_> {
         self.route
             .fields
             .iter()
+            .filter(|_| self.name_field.is_none())
             .filter(|field| field.kind != FieldKind::Json && field.prominence != Prominence::ApiOnly)
     }
 
@@ -129,7 +132,8 @@ impl RouteInputs<'_> {
         };
         let values: Vec<_> =
             self.body_fields().filter(is_sent).map(|field| (field.name, encode(form, field))).collect();
-        let object: BTreeMap<_, _> = values.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        let mut object: BTreeMap<_, _> = values.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        object.extend(self.name_field.map(|field| (field.name, self.name)));
         secret_json::to_vec(&object).map_err(AppError::internal)
     }
 }

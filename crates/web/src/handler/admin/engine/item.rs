@@ -51,7 +51,14 @@ impl Screen<'_> {
     }
 
     fn inputs<'r>(&'r self, route: &'static Route, settings: Option<&'r Data>) -> RouteInputs<'r> {
-        RouteInputs { route, name: &self.name, is_edit: route.edits && !self.is_creating(), settings }
+        let name_field = route.fields.first().filter(|_| self.revokes_item(route));
+        RouteInputs {
+            route,
+            name: &self.name,
+            name_field,
+            is_edit: route.edits && !self.is_creating(),
+            settings,
+        }
     }
 }
 

@@ -7,10 +7,10 @@ use hyperion_vault_pipeline::Call;
 use serde_json::{Value, json};
 
 use super::output::{Data, is_short};
-use super::{Collection, NEW, Screen, leases};
+use super::{Collection, NEW, Screen, form, leases};
 use crate::failure::HandlerResult;
 use crate::handler::admin::PAGE_ROWS;
-use crate::view::{EnginePage, Grid, Link, LinkStyle, Pane, Row};
+use crate::view::{EnginePage, Grid, Link, LinkStyle, Pane, Row, Search};
 
 const SETTING_COLUMNS_MAX: usize = 3;
 
@@ -25,7 +25,9 @@ pub(super) async fn show(screen: &Screen<'_>, call: &mut Call) -> HandlerResult 
     page.panes.push(tabs(screen, &heading(plural)));
     let is_complete = if screen.allows(collection.listing, "") {
         let grid = grid(screen, collection, &page, call).await?;
-        let is_complete = grid.links.is_empty() && screen.after.is_empty();
+        let search = search(screen, collection);
+        let is_complete = search.is_some() || (grid.links.is_empty() && screen.after.is_empty());
+        page.panes.extend(search.map(Pane::Search));
         page.panes.push(Pane::List(grid));
         is_complete
     } else {
@@ -55,21 +57,78 @@ pub(super) fn tabs(screen: &Screen<'_>, current: &str) -> Pane {
     Pane::Tabs(links.chain(leases::link(screen)).map(|link| (link.text == current, link)).collect())
 }
 
+/// Returns the search form, if the listing has the fields for one.
+fn search(screen: &Screen<'_>, collection: Collection) -> Option<Search> {
+    let field = |name: &str| collection.listing.fields.iter().find(|field| field.name == name);
+    let orders = form::choices(field("order")?);
+    Some(Search {
+        target: screen.address_in("", &[]),
+        show: collection.code(),
+        text: screen.search.clone(),
+        hint: field("search")?.help,
+        order: orders.iter().find(|order| **order == screen.order).or(orders.first()).copied()?,
+        orders,
+    })
+}
+
 async fn grid(
     screen: &Screen<'_>,
     collection: Collection,
     page: &EnginePage,
     call: &mut Call,
 ) -> Result<Grid, AppError> {
-    let mut names = names(screen, collection, call).await?;
+    let (listing, plural) = (list(screen, collection, call).await?, collection.resource.plural);
+    let keys = listing.get("keys").and_then(Value::as_array).into_iter().flatten();
+    let mut names: Vec<&str> = keys.filter_map(Value::as_str).collect();
     let has_more = names.len() > PAGE_ROWS;
     names.truncate(PAGE_ROWS);
+    let (columns, rows) = match collection.listing.outputs {
+        [] => inspected_rows(screen, &names, page, call).await,
+        columns => {
+            let rows =
+                names.iter().map(|name| described_row(screen, name, &listing.about(name), columns, page));
+            (columns.iter().map(Field::label).collect(), rows.collect())
+        }
+    };
+    let next = names
+        .last()
+        .filter(|_| has_more)
+        .map(|last| screen.address(&[("search", &screen.search), ("order", &screen.order), ("after", last)]));
+    Ok(Grid {
+        title: heading(plural),
+        columns,
+        rows,
+        empty: if screen.search.is_empty() {
+            format!("There are no {plural}.")
+        } else {
+            format!("No {plural} match.")
+        },
+        links: Vec::from_iter(next.map(|next| Link::new("Next page", next).styled(LinkStyle::MoreRows))),
+    })
+}
+
+/// The first column stands for the item, whose name is only an ID.
+fn described_row(screen: &Screen<'_>, name: &str, item: &Data, columns: &[Field], page: &EnginePage) -> Row {
+    let mut texts = columns.iter().map(|field| item.text(field, page.frame.now).unwrap_or_default());
+    let title = texts.next().filter(|text| !text.trim().is_empty()).unwrap_or_else(|| name.to_owned());
+    let mut row = Row::new(Link::new(title, screen.address(&[("name", name)])), []);
+    row.cells.extend(texts.map(|text| vec![Link::plain(text)]));
+    row
+}
+
+/// Reads the settings of each item, for a listing that has only names. Also returns the columns.
+async fn inspected_rows(
+    screen: &Screen<'_>,
+    names: &[&str],
+    page: &EnginePage,
+    call: &mut Call,
+) -> (Vec<String>, Vec<Row>) {
     let read = screen.item_route(Verb::Read);
     let outputs = read.map(|route| route.outputs).unwrap_or_default();
     let columns: Vec<&Field> =
         outputs.iter().filter(|field| is_short(field)).take(SETTING_COLUMNS_MAX).collect();
     let mut rows = Vec::new();
-    for name in &names {
+    for &name in names {
         let settings = match read {
             Some(route) => screen.inspect(route, name, call).await,
             None => Ok(None),
@@ -85,31 +144,19 @@ async fn grid(
         }
         rows.push(row);
     }
-    let next = names.last().filter(|_| has_more);
-    Ok(Grid {
-        title: heading(collection.resource.plural),
-        columns: [&Field::NAME].into_iter().chain(columns).map(Field::label).collect(),
-        rows,
-        empty: format!("There are no {}.", collection.resource.plural),
-        links: Vec::from_iter(next.map(|last| {
-            Link::new("Next page", screen.address(&[("after", last)])).styled(LinkStyle::MoreRows)
-        })),
-    })
+    ([&Field::NAME].into_iter().chain(columns).map(Field::label).collect(), rows)
 }
 
-/// Returns one name more than fits on a page, if there is one.
-async fn names(
-    screen: &Screen<'_>,
-    collection: Collection,
-    call: &mut Call,
-) -> Result<Vec<String>, AppError> {
-    let after = Some(&screen.after).filter(|after| !after.is_empty());
-    let body = json!({"after": after, "limit": PAGE_ROWS + 1}).to_string();
-    let data = match screen.send(Verb::List, collection.listing.pattern, body.as_bytes(), call).await {
-        Ok(reply) => Data::parse(&reply.response)?,
-        Err(AppError::NotFound(_)) => return Ok(Vec::new()),
-        Err(error) => return Err(error),
+/// Lists one item more than fits on a page, if there is one.
+async fn list(screen: &Screen<'_>, collection: Collection, call: &mut Call) -> Result<Data, AppError> {
+    let (after, limit) = (Some(&screen.after).filter(|after| !after.is_empty()), PAGE_ROWS + 1);
+    let body = match search(screen, collection) {
+        Some(search) => json!({"after": after, "limit": limit, "search": search.text, "order": search.order}),
+        None => json!({"after": after, "limit": limit}),
     };
-    let keys = data.get("keys").and_then(Value::as_array).into_iter().flatten();
-    Ok(keys.filter_map(Value::as_str).map(str::to_owned).collect())
+    match screen.send(Verb::List, collection.listing.pattern, body.to_string().as_bytes(), call).await {
+        Ok(reply) => Data::parse(&reply.response),
+        Err(AppError::NotFound(_)) => Ok(Data::default()),
+        Err(error) => Err(error),
+    }
 }

@@ -21,6 +21,7 @@ const SHOWN_ONCE: &str = "Copy this now. It cannot be shown again.";
 const LEASED: &str = "It stops working when its lease or your session ends, so also when you sign out.";
 
 /// The data of a response. Its strings are zeroized on drop.
+#[derive(Default)]
 pub(super) struct Data(Value);
 
 impl Drop for Data {
@@ -46,6 +47,11 @@ impl Data {
     /// Follows a name such as `details.username`.
     pub(super) fn get(&self, name: &str) -> Option<&Value> {
         name.split('.').try_fold(&self.0, |value, key| value.get(key)).filter(|value| !value.is_null())
+    }
+
+    /// Returns what a listing says about one of its items.
+    pub(super) fn about(&self, name: &str) -> Data {
+        Data(self.get("key_info").and_then(|items| items.get(name)).cloned().unwrap_or_default())
     }
 
     /// Looks for the stored value of an input, which a response may have one level down.
