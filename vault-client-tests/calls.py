@@ -160,6 +160,9 @@ GROUPS = {
     ),
     "database": Group("engines/test_database.py"),
     "transit": Group("engines/test_transit.py"),
+    "pki": Group("engines/test_pki.py"),
+    "acme": Group("engines/test_acme.py"),
+    "aws": Group("aws"),
     "programs": Group("programs"),
     "later": Group("later"),
 }

@@ -20,7 +20,7 @@ BUILT = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parent / "target"))
 
 def main() -> int:
     arguments, for_pytest = _parser().parse_known_args()
-    groups = arguments.group or [group for group in GROUPS if group != "programs"]
+    groups = arguments.group or [group for group in GROUPS if group not in ("programs", "aws", "acme")]
     with tempfile.TemporaryDirectory(prefix="compat-") as folder:
         home = Path(folder)
         certificates = pki.make(home / "pki")
@@ -57,7 +57,7 @@ def _parser() -> argparse.ArgumentParser:
         epilog="Other options go to pytest: -k WORDS, -x, --durations 10.",
     )
     parser.add_argument("--target", required=True, choices=TARGETS, help="the reference, or this vault")
-    parser.add_argument("--group", action="append", choices=list(GROUPS), help="one group of tests (all but programs)")
+    parser.add_argument("--group", action="append", choices=list(GROUPS), help="one group (see README.md for the default)")
     program = BUILT / "debug/hyperion-vault"
     parser.add_argument("--program", type=Path, default=program, help="this vault's binary (%(default)s)")
     return parser

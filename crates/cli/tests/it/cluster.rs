@@ -5,6 +5,7 @@
 
 #![allow(clippy::print_stdout, reason = "tests print their measurements")]
 
+mod acme;
 mod agreement;
 mod audit_trails;
 mod backup;

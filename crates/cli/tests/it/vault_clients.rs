@@ -47,6 +47,11 @@ fn clients_use_wrapping_and_logins() {
 }
 
 #[test]
+fn clients_use_pki() {
+    run_groups(&["pki"]);
+}
+
+#[test]
 fn clients_use_transit_and_databases() {
     postgres_server::require_installed();
     run_groups(&["transit", "database"]);
@@ -61,9 +66,33 @@ fn terraform_agent_and_kubernetes_work() {
 /// A fixed sample of `cargo xtask soak differential`: two sequences per area.
 #[test]
 fn random_operations_get_the_same_responses_as_from_openbao() {
+    compare_with("openbao");
+}
+
+#[test]
+#[ignore = "needs HashiCorp Vault from conda-forge: run `cargo xtask soak hashicorp`"]
+fn aws_and_ldap_get_the_same_responses_as_from_hashicorp_vault() {
+    compare_with("hashicorp");
+}
+
+/// Takes about 15 seconds, because it starts moto and waits for a timeout.
+#[test]
+fn clients_log_in_with_aws_iam() {
+    tools::installed("kms-emulator");
+    run_groups(&["aws"]);
+}
+
+fn compare_with(reference: &str) {
     postgres_server::require_installed();
     let mut test = python();
-    test.args(["-m", "differential", "--program", env!("CARGO_BIN_EXE_hyperion-vault")]);
+    test.args([
+        "-m",
+        "differential",
+        "--reference",
+        reference,
+        "--program",
+        env!("CARGO_BIN_EXE_hyperion-vault"),
+    ]);
     for (option, variable) in [("--seed", "VAULT_TEST_SEED"), ("--operations", "VAULT_TEST_OPERATIONS")] {
         test.args(test_env::text(variable).map(|value| format!("{option}={value}")));
     }

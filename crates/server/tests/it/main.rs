@@ -7,6 +7,7 @@
 extern crate hyperion_vault_harness as tokio;
 
 mod backup_s3;
+mod challenges;
 mod engine_interface;
 mod hardening;
 mod request_body;

@@ -15,7 +15,7 @@ use crate::emulator::Emulator;
 use crate::kms::kms_settings;
 use crate::vault::expect;
 
-const HAPROXY: &str = "/usr/sbin/haproxy";
+pub(super) const HAPROXY: &str = "/usr/sbin/haproxy";
 
 struct HaProxy {
     _process: Child,

@@ -1,0 +1,118 @@
+//! The DNS lookups and HTTP requests of ACME challenges. The PKI engine decides where they may go.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hickory_resolver::TokioResolver;
+use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolveHosts, ResolverConfig};
+use hickory_resolver::net::NetError;
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::proto::rr::RData;
+use hyperion_vault_pki::{ChallengeNetwork, Fetched};
+use reqwest::header::LOCATION;
+use reqwest::redirect::Policy;
+use reqwest::{Client, Url};
+
+const DNS_TIMEOUT: Duration = Duration::from_secs(3);
+/// Shared between a name's addresses, so that a dead one leaves time for the next.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
+
+pub struct Challenges;
+
+/// Each lookup has a new resolver, because a cached answer would hide a record that a client has just published.
+fn resolver_at(server: Option<SocketAddr>) -> Result<TokioResolver, String> {
+    let unusable = |error: NetError| {
+        tracing::error!("failed to configure DNS for ACME challenges: {error}");
+        "the vault has no usable DNS configuration: set dns_resolver in config/acme".to_owned()
+    };
+    let mut builder = match server {
+        Some(address) => {
+            let mut server = NameServerConfig::udp_and_tcp(address.ip());
+            server.connections.iter_mut().for_each(|connection| connection.port = address.port());
+            let config = ResolverConfig::from_name_servers(vec![server]);
+            let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+            builder.options_mut().use_hosts_file = ResolveHosts::Never;
+            builder
+        }
+        None => TokioResolver::builder_tokio().map_err(unusable)?,
+    };
+    let options = builder.options_mut();
+    (options.timeout, options.ip_strategy) = (DNS_TIMEOUT, LookupIpStrategy::Ipv4AndIpv6);
+    builder.build().map_err(unusable)
+}
+
+fn lookup_failure(error: &NetError) -> String {
+    if error.is_no_records_found() {
+        "DNS has no such record"
+    } else {
+        "the DNS server failed or did not answer"
+    }
+    .to_owned()
+}
+
+fn request_failure(error: &reqwest::Error) -> String {
+    if error.is_connect() { "the connection failed" } else { "the server sent no valid HTTP response" }
+        .to_owned()
+}
+
+#[async_trait]
+impl ChallengeNetwork for Challenges {
+    async fn addresses(&self, name: &str, resolver: Option<SocketAddr>) -> Result<Vec<IpAddr>, String> {
+        let found = resolver_at(resolver)?
+            .lookup_ip(format!("{name}."))
+            .await
+            .map_err(|error| lookup_failure(&error))?;
+        Ok(found.iter().collect())
+    }
+
+    async fn text_records(&self, name: &str, resolver: Option<SocketAddr>) -> Result<Vec<Vec<u8>>, String> {
+        let found = resolver_at(resolver)?
+            .txt_lookup(format!("{name}."))
+            .await
+            .map_err(|error| lookup_failure(&error))?;
+        let texts = found.answers().iter().filter_map(|record| match &record.data {
+            RData::TXT(text) => Some(text.txt_data.concat()),
+            _ => None,
+        });
+        Ok(texts.collect())
+    }
+
+    async fn fetch(
+        &self,
+        url: &str,
+        addresses: &[SocketAddr],
+        body_bytes_max: usize,
+    ) -> Result<Fetched, String> {
+        let url = Url::parse(url).map_err(|error| error.to_string())?;
+        let client = Client::builder()
+            .user_agent("hyperion-vault ACME validation")
+            .no_proxy()
+            .http1_only()
+            .redirect(Policy::none())
+            .connect_timeout(CONNECT_TIMEOUT)
+            .resolve_to_addrs(url.host_str().unwrap_or_default(), addresses)
+            // A server that redirects to HTTPS may not have a valid certificate yet. The proof is in the body.
+            .tls_danger_accept_invalid_certs(true)
+            .build()
+            .map_err(|error| error.to_string())?;
+        let mut response = client.get(url).send().await.map_err(|error| request_failure(&error))?;
+        let status = response.status();
+        if status.is_redirection()
+            && let Some(Ok(location)) = response.headers().get(LOCATION).map(|value| value.to_str())
+        {
+            return Ok(Fetched::Redirect(location.to_owned()));
+        }
+        if !status.is_success() {
+            return Err(format!("the server answered with status {}", status.as_u16()));
+        }
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(|error| request_failure(&error))? {
+            if body.len() + chunk.len() > body_bytes_max {
+                return Err(format!("the response exceeds {body_bytes_max} bytes"));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(Fetched::Body(body))
+    }
+}
