@@ -11,14 +11,18 @@
 //!                 Secrets Manager's .json, or `bws secret list`. Imported as one map per PROJECT
 //! pass            pass show NAME      one secret, without a path: the password, `key: value` lines and notes
 //! 1Password       export.data from a .1pux archive, or .csv. Imported as VAULT/TITLE
+//! Chrome          .csv. Imported as SITE
+//! LastPass        .csv. Imported as FOLDER/NAME
 //! ```
 
 mod bitwarden;
 mod bitwarden_projects;
+mod chrome;
 mod collector;
 mod doppler;
 mod fields;
 mod infisical;
+mod last_pass;
 mod one_password;
 mod pass;
 mod rows;
@@ -42,6 +46,8 @@ pub enum Tool {
     Bitwarden,
     Pass,
     OnePassword,
+    Chrome,
+    LastPass,
 }
 
 #[derive(Debug, Default)]
@@ -113,6 +119,8 @@ pub fn import(tool: Tool, bytes: &[u8]) -> Result<Import, ReadError> {
         Tool::Infisical => infisical::read(&text),
         Tool::Doppler => doppler::read(&text),
         Tool::Bitwarden => bitwarden::read(&text),
+        Tool::Chrome => chrome::read(&text),
+        Tool::LastPass => last_pass::read(&text),
         Tool::Pass => pass::read(&text),
         Tool::OnePassword => one_password::read(&text),
     }

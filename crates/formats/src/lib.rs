@@ -1,4 +1,4 @@
-//! Readers and writers for secret file formats: `.env`, JSON, YAML, Java properties and Kubernetes manifests.
+//! Readers and writers for secret file formats: `.env`, JSON, YAML, TOML, INI, Java properties and Kubernetes manifests.
 //!
 //! ```text
 //! read(b"DB_PASSWORD='pa$$'", None)                 one entry, DB_PASSWORD, with its line
@@ -14,6 +14,7 @@ mod documents;
 mod entries;
 mod env;
 mod import;
+mod ini;
 mod json;
 mod kubernetes;
 pub mod limits;
@@ -21,6 +22,7 @@ mod properties;
 mod read;
 mod read_error;
 mod text;
+mod toml_file;
 mod tree;
 mod variable;
 mod warning;

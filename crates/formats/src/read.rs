@@ -11,7 +11,7 @@ use crate::limits::FILE_BYTES_MAX;
 use crate::read_error::{ReadError, ReadErrorCause};
 use crate::text::{decode_latin_1, normalize_newlines};
 use crate::warning::Warning;
-use crate::{documents, env, json, properties, yaml};
+use crate::{documents, env, ini, json, properties, toml_file, yaml};
 
 const UTF_8_BOM: &[u8] = b"\xef\xbb\xbf";
 
@@ -22,6 +22,8 @@ pub enum InputFormat {
     Json,
     Yaml,
     Properties,
+    Toml,
+    Ini,
 }
 
 impl InputFormat {
@@ -32,15 +34,34 @@ impl InputFormat {
         match name.rsplit('.').next() {
             Some("json") => Some(InputFormat::Json),
             Some("yaml" | "yml") => Some(InputFormat::Yaml),
+            Some("toml") => Some(InputFormat::Toml),
+            Some("ini" | "cnf") => Some(InputFormat::Ini),
             Some("properties") => Some(InputFormat::Properties),
             _ if name.starts_with(".env") || name.ends_with(".env") => Some(InputFormat::Env),
             _ => None,
         }
     }
 
+    /// The first line of a TOML or INI file looks like another format, so the whole text decides.
+    fn detect(text: &str) -> Option<InputFormat> {
+        let format = InputFormat::from_first_line(text)?;
+        let has_section = || text.lines().any(|line| ini::section_name(line).is_some());
+        let may_be_other = match format {
+            InputFormat::Json => !text.trim_start().starts_with('{') && json::read(text).is_err(),
+            InputFormat::Env => env::read(text, None).is_err(),
+            InputFormat::Properties => has_section() || text.contains(" = \"") || text.contains(" = '"),
+            InputFormat::Yaml | InputFormat::Toml | InputFormat::Ini => false,
+        };
+        Some(match may_be_other {
+            true if toml_file::read(text).is_ok() => InputFormat::Toml,
+            true if has_section() => InputFormat::Ini,
+            _ => format,
+        })
+    }
+
     /// Detects the format from the first non-blank, non-comment line. A dotted key implies Java properties, since
     /// variable names have no dots.
-    fn detect(text: &str) -> Option<InputFormat> {
+    fn from_first_line(text: &str) -> Option<InputFormat> {
         let is_content = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';', '!']);
         let Some(line) = text.lines().map(str::trim).find(is_content) else { return Some(InputFormat::Env) };
         if line.starts_with(['{', '[']) {
@@ -164,6 +185,8 @@ pub(crate) fn parse(text: &str, options: &ReadOptions) -> Result<File, ReadError
         InputFormat::Env => return single(env::read(text, options.dialect)?),
         _ if options.dialect.is_some() => return Err(ReadErrorCause::DialectWithoutEnv.into()),
         InputFormat::Json => return documents::combine(vec![(1, json::read(text)?)], options),
+        InputFormat::Toml => documents::combine(vec![(1, toml_file::read(text)?)], options)?,
+        InputFormat::Ini => documents::combine(vec![(1, ini::read(text)?)], options)?,
         InputFormat::Yaml => documents::combine(yaml::read_documents(text)?, options)?,
         InputFormat::Properties => documents::combine_flat(properties::read_documents(text)?, options)?,
     };

@@ -52,6 +52,12 @@ pub enum ReadErrorCause {
     Json(String),
     #[error("invalid YAML: {0}")]
     Yaml(String),
+    #[error("invalid TOML: {0}")]
+    Toml(String),
+    #[error("expected [section] or key = value")]
+    NoIniAssignment,
+    #[error("the row has more cells than the header; quote values that contain the separator")]
+    SurplusCells,
     #[error("invalid CSV")]
     Csv,
     #[error("CSV has spaces after its separators, which would become part of the values; remove them")]

@@ -1,4 +1,4 @@
-//! A parsed JSON or YAML document with line numbers for its keys.
+//! A parsed document with line numbers for its keys.
 
 use std::fmt::Display;
 

@@ -22,6 +22,10 @@ pub enum Warning {
     Latin1,
     /// A value in Infisical's dotenv format, whose quotes are not escaped.
     AmbiguousEnd,
+    IniQuotes,
+    IniComment,
+    IniCommentMark,
+    IniContinued,
 }
 
 impl Warning {
@@ -43,6 +47,12 @@ impl Warning {
             Warning::Repeated => "repeats an earlier key; the last value is used",
             Warning::Nested => "is nested, so programs receive it as one JSON value",
             Warning::Latin1 => "was read as Latin-1, because the file is not UTF-8",
+            Warning::IniQuotes => "is stored without its quotes, which Python's configparser keeps",
+            Warning::IniComment => {
+                "is stored without its trailing comment, which Python's configparser keeps"
+            }
+            Warning::IniCommentMark => "contains a ; or #, which starts a comment in some programs",
+            Warning::IniContinued => "includes the indented lines that follow it",
             Warning::AmbiguousEnd => {
                 "spans lines that may be other variables; Infisical's JSON export is unambiguous"
             }

@@ -21,7 +21,7 @@ use crate::failure::with_hint;
 use crate::input::{display_name, read_bytes};
 use crate::output::{count_bar, line, printable, table};
 
-/// Import secrets from .env, JSON, YAML or Java properties files, or from another tool's export.
+/// Import secrets from .env, JSON, YAML, TOML, INI or Java properties files, or from another tool's export.
 ///
 /// Shows a preview without values and asks for confirmation. The file becomes one map, or one secret per entry with
 /// --each. Variables such as $HOME are not expanded. An existing map is replaced, so keys missing from the file are
@@ -50,7 +50,7 @@ pub(super) struct ImportArgs {
     /// Mark the secrets so that `run` and `export` do not uppercase a name such as TF_VAR_zone
     #[arg(long, requires = "each")]
     keep_case: bool,
-    /// Give each nested JSON or YAML value its own key, such as db.password
+    /// Give each nested value its own key, such as db.password
     #[arg(long, conflicts_with = "from")]
     flatten: bool,
     /// Documents to merge, numbered from 1 [default: all except those for a Spring profile]
@@ -82,6 +82,8 @@ enum FormatArg {
     Json,
     Yaml,
     Properties,
+    Toml,
+    Ini,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -107,6 +109,11 @@ enum ToolArg {
     /// export.data from a .1pux archive, or .csv
     #[value(name = "1password")]
     OnePassword,
+    /// The .csv of Google Password Manager
+    Chrome,
+    /// The .csv export
+    #[value(name = "lastpass")]
+    LastPass,
 }
 
 impl ImportArgs {
@@ -200,6 +207,8 @@ impl From<FormatArg> for InputFormat {
         match format {
             FormatArg::Env => InputFormat::Env,
             FormatArg::Json => InputFormat::Json,
+            FormatArg::Toml => InputFormat::Toml,
+            FormatArg::Ini => InputFormat::Ini,
             FormatArg::Yaml => InputFormat::Yaml,
             FormatArg::Properties => InputFormat::Properties,
         }
@@ -213,6 +222,8 @@ impl From<ToolArg> for Tool {
             ToolArg::Infisical => Tool::Infisical,
             ToolArg::Doppler => Tool::Doppler,
             ToolArg::Bitwarden => Tool::Bitwarden,
+            ToolArg::Chrome => Tool::Chrome,
+            ToolArg::LastPass => Tool::LastPass,
             ToolArg::Pass => Tool::Pass,
             ToolArg::OnePassword => Tool::OnePassword,
         }

@@ -30,6 +30,14 @@ impl Row {
         self.cells.get(self.header.iter().position(|name| name.trim().eq_ignore_ascii_case(column))?)
     }
 
+    /// An unquoted separator would cut a password short and shift the following cells.
+    pub(super) fn without_surplus(self) -> Result<Row, ReadError> {
+        if self.cells.len() > self.header.len() {
+            return Err(ReadError { line: self.line(), key: None, cause: ReadErrorCause::SurplusCells });
+        }
+        Ok(self)
+    }
+
     pub(super) fn line(&self) -> Option<usize> {
         self.cells.position().and_then(|position| usize::try_from(position.line()).ok())
     }

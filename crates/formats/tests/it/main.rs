@@ -10,10 +10,12 @@ mod documents;
 mod env_files;
 mod exports;
 mod limits;
+mod password_managers;
 mod programs;
 mod project_files;
 mod round_trip;
 mod saved_files;
+mod sections;
 mod variables;
 
 use hyperion_vault_formats::{Entries, InputFormat, OutputFormat, read, write};

@@ -204,11 +204,13 @@ impl Alphabet {
 
 impl Edit {
     /// Each import format with its form value and label.
-    pub const IMPORT_FORMATS: [(Option<InputFormat>, &'static str, &'static str); 5] = [
+    pub const IMPORT_FORMATS: [(Option<InputFormat>, &'static str, &'static str); 7] = [
         (None, "", "Detect automatically"),
         (Some(InputFormat::Env), "env", ".env"),
         (Some(InputFormat::Json), "json", "JSON"),
         (Some(InputFormat::Yaml), "yaml", "YAML"),
+        (Some(InputFormat::Toml), "toml", "TOML"),
+        (Some(InputFormat::Ini), "ini", "INI"),
         (Some(InputFormat::Properties), "properties", "Java properties"),
     ];
 

@@ -81,7 +81,9 @@ fn with_flag(error: ReadError) -> anyhow::Error {
             anyhow!("{error}, or pass --allow-encrypted to store the ciphertext")
         }
         ReadErrorCause::SeveralSecrets { first, .. } => anyhow!("{error}, as in --document {first}"),
-        ReadErrorCause::UnknownFormat => anyhow!("{error} with --format"),
+        ReadErrorCause::UnknownFormat => {
+            anyhow!("{error} with --format, or name the tool that exported it with --from")
+        }
         _ => error.into(),
     }
 }
