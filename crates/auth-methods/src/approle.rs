@@ -1,6 +1,6 @@
 //! The `AppRole` auth method: machines log in with a role ID and a secret ID, which are delivered separately.
 
-mod role;
+pub(crate) mod role;
 mod routes;
 mod secret_ids;
 

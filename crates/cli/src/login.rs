@@ -1,21 +1,24 @@
 //! `hyperion-vault login`: obtains and saves a token.
 
+mod automatic;
 mod browser;
 mod method;
+pub(crate) mod second_factor;
 
 use std::fs;
+use std::path::PathBuf;
 
 use anyhow::Context;
+pub(crate) use automatic::AutomaticLogin;
 use clap::Args;
 use hyperion_vault_api::text::SecretText;
 use method::{Method, MethodArgs};
 
 use crate::duration::format_secs;
 use crate::failure::{with_hint, with_login_hint};
-use crate::output::line;
+use crate::output::{line, report_error};
 use crate::remote::{Remote, block_on, is_token_set};
 use crate::saved_token::{self, parse_name};
-use crate::server::report_error;
 use crate::value_input::{self, InputMode};
 
 const EMPTY_INPUT_HINT: &str =
@@ -34,6 +37,7 @@ const EMPTY_INPUT_HINT: &str =
   hyperion-vault login --method jwt --role deploy --from id-token
   hyperion-vault login --method userpass --username ada
   hyperion-vault login --method oidc
+  hyperion-vault login --method aws --role shop
   hyperion-vault login --as staging --address https://staging.example:8200
   hyperion-vault login --forget")]
 pub(crate) struct LoginArgs {
@@ -43,6 +47,9 @@ pub(crate) struct LoginArgs {
     /// Save the login under this name, for use with --vault
     #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
     alias: Option<String>,
+    /// Read the MFA code or a recovery code from a file [default: a prompt]
+    #[arg(long, value_name = "FILE", requires = "method")]
+    code_file: Option<PathBuf>,
     #[command(flatten)]
     method: MethodArgs,
     #[command(flatten)]
@@ -64,7 +71,13 @@ pub(crate) fn run(args: &LoginArgs) -> anyhow::Result<()> {
     // Save an absolute path, because later commands may run in another directory.
     let ca_file =
         remote.ca_file().map(|file| file.canonicalize().with_context(|| file.display().to_string()));
-    saved_token::save(&path, &token, &remote.addresses(), ca_file.transpose()?.as_deref())?;
+    saved_token::save(
+        &path,
+        &token,
+        &remote.addresses(),
+        ca_file.transpose()?.as_deref(),
+        args.method.method.is_some(),
+    )?;
     line(&format!("token saved to {}", path.display()))?;
     if remote.vault().is_none() && is_token_set() {
         report_error("warning: VAULT_TOKEN or VAULT_TOKEN_FILE is set and overrides the saved token");
@@ -76,15 +89,20 @@ pub(crate) fn run(args: &LoginArgs) -> anyhow::Result<()> {
 fn token(args: &LoginArgs, remote: &Remote) -> anyhow::Result<SecretText> {
     if let Some(method) = args.method.method {
         let client = remote.client_with(None)?;
-        let issued = if method == Method::Oidc {
+        let step = if method == Method::Oidc {
             let (mount, role, port) = args.method.for_browser();
             block_on(browser::log_in(&client, &mount, role, port))?
+        } else if method == Method::Aws {
+            block_on(args.method.for_aws()?.begin(&client))?
         } else {
             let (mount, credentials) = args.method.credentials(method)?;
             block_on(async {
-                client.log_in(&mount, &credentials).await.map_err(|error| with_login_hint(error, &mount))
+                client.begin_login(&mount, &credentials).await.map_err(|error| with_login_hint(error, &mount))
             })?
         };
+        // The first client's connections ended with its runtime.
+        let issued =
+            block_on(second_factor::finish(&remote.client_with(None)?, step, args.code_file.as_deref()))?;
         line(&format!(
             "logged in; token TTL: {}, policies: {}",
             format_secs(issued.ttl_secs),

@@ -6,19 +6,17 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use hyperion_vault_api::client::{Client, ClientConfig, ConfigError, Credentials, Login};
+use hyperion_vault_api::client::{Client, ClientConfig, ConfigError};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
-use nix::sys::signal::Signal;
+use hyperion_vault_platform::terminal;
 use zeroize::Zeroizing;
 
-use crate::failure::with_login_hint;
 use crate::http_status::DENIED;
 use crate::input::{TOKEN_FILE_BYTES_MAX, env_text, read_pem, read_text, variable};
-use crate::output::printable;
+use crate::login::AutomaticLogin;
+use crate::output::{printable, report_error};
 use crate::saved_token::{self, SavedToken, all_known, parse_name, split};
-use crate::server::report_error;
-use crate::signals;
 
 const ADDRESS_DEFAULT: &str = "http://127.0.0.1:8200";
 /// Total retry time: short enough for interactive use, long enough for an election.
@@ -30,7 +28,7 @@ pub(crate) const PEM_BYTES_MAX: u64 = 1 << 20;
 pub(crate) const CREDENTIAL_VARIABLES: [&str; 3] = ["VAULT_TOKEN", "VAULT_TOKEN_FILE", "VAULT_JWT_FILE"];
 
 /// Connection options. The token comes from VAULT_TOKEN, VAULT_TOKEN_FILE or `login`, never from an argument. With
-/// VAULT_JWT_FILE the command logs in automatically.
+/// VAULT_JWT_FILE or VAULT_LOGIN_METHOD=aws the command logs in automatically.
 #[derive(Args, Clone)]
 pub(crate) struct Remote {
     /// Comma-separated node addresses, tried in order [default: VAULT_ADDR, the saved login, or http://127.0.0.1:8200]
@@ -87,7 +85,7 @@ fn warn_about_lookalike(path: &str) {
             "warning: {name} means /{BUILT_IN_MOUNT}{path}, in the built-in mount; for the mount of that name, write {path}"
         ));
         // The program of `run` may own the terminal.
-        signals::with_blocked(Signal::SIGTTOU, || report_error(&warning));
+        terminal::from_background(|| report_error(&warning));
     });
 }
 
@@ -118,6 +116,7 @@ impl RootRemoteArgs {
 
 impl Remote {
     /// Overrides the address.
+    #[cfg(feature = "server")]
     pub(crate) fn at(self, address: &str) -> Remote {
         Remote { address: Some(address.to_owned()), ..self }
     }
@@ -146,10 +145,7 @@ impl Remote {
 
     /// Whether the command line selects a server, or the environment supplies credentials.
     pub(crate) fn is_explicit(&self) -> bool {
-        self.vault.is_some()
-            || self.address.is_some()
-            || is_token_set()
-            || variable("VAULT_JWT_FILE").is_some()
+        self.vault.is_some() || self.address.is_some() || is_token_set() || AutomaticLogin::is_configured()
     }
 
     /// Resolves the CA file from the flag, a named login, the environment or the default login, in that order.
@@ -189,16 +185,13 @@ impl Remote {
     /// whether it logged in to get that token.
     pub(crate) async fn single_token_client(&self) -> anyhow::Result<(Client, bool)> {
         let token = self.token()?;
-        let (has_token, login) = (token.is_some(), self.fallback_login(token.is_some()));
+        let (has_token, login) = (token.is_some(), self.fallback_login(token.is_some())?);
         let client = self.build(self.addresses(), token, RETRY_TIMEOUT)?;
         let Some(login) = login else { return Ok((client, false)) };
         if has_token && !client.token_life().await.is_err_and(|error| error.status() == Some(DENIED)) {
             return Ok((client, false));
         }
-        let credentials = (login.credentials)().map_err(anyhow::Error::msg)?;
-        let given =
-            self.build(self.addresses(), None, RETRY_TIMEOUT)?.log_in(&login.mount, &credentials).await;
-        let given = given.map_err(|error| with_login_hint(error, &login.mount))?;
+        let given = login.log_in(&self.build(self.addresses(), None, RETRY_TIMEOUT)?).await?;
         Ok((self.build(self.addresses(), Some(given.token), RETRY_TIMEOUT)?, true))
     }
 
@@ -236,47 +229,27 @@ impl Remote {
         self.token_for(&self.addresses())
     }
 
-    /// Builds a client with the configured token. Falls back to a JWT login if there is none or the saved token is
+    /// Builds a client with the configured token. Falls back to an automatic login if there is none or the saved token is
     /// rejected.
     fn build_authenticated(&self, addresses: Vec<String>, try_for: Duration) -> anyhow::Result<Client> {
         let token = self.token_for(&addresses)?;
-        let (has_token, login) = (token.is_some(), self.fallback_login(token.is_some()));
+        let login = self.fallback_login(token.is_some())?;
         let client = self.build(addresses, token, try_for)?;
         Ok(match login {
-            Some(login) if has_token => client.logging_in_once_refused(login),
-            Some(login) => client.logging_in(login),
+            Some(login) => client.logging_in_with(login.source),
             None => client,
         })
     }
 
-    fn fallback_login(&self, has_token: bool) -> Option<Login> {
+    fn fallback_login(&self, has_token: bool) -> anyhow::Result<Option<AutomaticLogin>> {
         let is_explicit = self.vault.is_some() || is_token_set();
-        if has_token && is_explicit { None } else { jwt_login() }
+        if has_token && is_explicit { Ok(None) } else { AutomaticLogin::from_environment() }
     }
 }
 
 /// Whether the environment specifies a token.
 pub(crate) fn is_token_set() -> bool {
     env_text("VAULT_TOKEN").is_some() || variable("VAULT_TOKEN_FILE").is_some()
-}
-
-/// Returns the auth mount and role to use with `VAULT_JWT_FILE`.
-pub(crate) fn login_mount_and_role() -> (Option<String>, Option<String>) {
-    let text = |name| env_text(name).map(|text| text.to_string());
-    (text("VAULT_LOGIN_MOUNT"), text("VAULT_LOGIN_ROLE"))
-}
-
-/// Configures automatic login with the JWT in `VAULT_JWT_FILE`.
-fn jwt_login() -> Option<Login> {
-    let path = PathBuf::from(variable("VAULT_JWT_FILE")?);
-    let (mount, role) = login_mount_and_role();
-    let mount = mount.unwrap_or_else(|| "jwt".to_owned());
-    // Reread the file for every login, because the JWT is rotated externally.
-    let credentials = move || {
-        let token = read_token_file(&path).map_err(|error| format!("{error:#}"))?;
-        Ok(Credentials::Jwt { role: role.clone(), token })
-    };
-    Some(Login { mount, credentials: Box::new(credentials) })
 }
 
 /// Reads the TLS client certificate and key.

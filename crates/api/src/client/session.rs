@@ -1,5 +1,6 @@
 //! Automatic login and token refresh.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -8,7 +9,7 @@ use reqwest::header::HeaderValue;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::{Client, ClientError, Credentials, GivenToken, config, path};
+use super::{Client, ClientError, Credentials, GivenToken, LoginStep, config, path};
 
 /// The share of the TTL after which the client logs in again.
 const RENEW_AT_PERCENT: u64 = 66;
@@ -24,9 +25,39 @@ pub struct Login {
     pub credentials: Box<dyn Fn() -> Result<Credentials, String> + Send + Sync>,
 }
 
+/// Obtains tokens for a client. Unlike [`Login`], it can wait for its credentials.
+pub trait LoginSource: Send + Sync + 'static {
+    /// `client` has no token. The outer error says why there are no credentials.
+    fn log_in<'a>(
+        &'a self,
+        client: &'a Client,
+    ) -> BoxFuture<'a, Result<Result<LoginStep, ClientError>, String>>;
+}
+
+impl LoginSource for Login {
+    fn log_in<'a>(
+        &'a self,
+        client: &'a Client,
+    ) -> BoxFuture<'a, Result<Result<LoginStep, ClientError>, String>> {
+        Box::pin(async move {
+            let credentials = (self.credentials)()?;
+            Ok(client.begin_login(&self.mount, &credentials).await)
+        })
+    }
+}
+
+impl Client {
+    /// Uses the configured token, if any, until it is rejected. Then logs in, and again before each token expires.
+    #[must_use]
+    pub fn logging_in_with(self, source: Box<dyn LoginSource>) -> Client {
+        let session = Session::new(source, self.authorization.clone());
+        Client { session: Some(Arc::new(session)), ..self }
+    }
+}
+
 /// Caches the token from the latest login.
 pub(super) struct Session {
-    login: Login,
+    login: Box<dyn LoginSource>,
     current: Mutex<Option<CachedToken>>,
 }
 
@@ -38,7 +69,7 @@ struct CachedToken {
 
 impl Session {
     /// An initial token is used until the server rejects it.
-    pub(super) fn new(login: Login, given: Option<HeaderValue>) -> Session {
+    pub(super) fn new(login: Box<dyn LoginSource>, given: Option<HeaderValue>) -> Session {
         let expiry = Instant::now() + UNKNOWN_TTL;
         let current =
             given.map(|authorization| CachedToken { authorization, renew_at: expiry, expires_at: expiry });
@@ -55,11 +86,10 @@ impl Session {
             if let Some(current) = current.as_ref().filter(|current| Instant::now() < current.renew_at) {
                 return Ok(current.authorization.clone());
             }
-            let given = match (self.login.credentials)() {
-                Ok(credentials) => client.without_token().log_in(&self.login.mount, &credentials).await,
-                Err(message) => Err(path::invalid("failed to read login credentials:", message)),
-            };
-            match (given.and_then(|given| CachedToken::new(&given)), current.as_ref()) {
+            let given = self.login.log_in(&client.without_token()).await;
+            let given = given
+                .unwrap_or_else(|message| Err(path::invalid("failed to read login credentials:", message)));
+            match (given.and_then(|step| CachedToken::new(&step.into_token()?)), current.as_ref()) {
                 (Ok(new), _) => {
                     let authorization = new.authorization.clone();
                     *current = Some(new);

@@ -43,7 +43,7 @@ async fn set_role_id(request: &mut Request<'_>) -> Result<Response, AuthError> {
 }
 
 /// Generates a random ID in the UUID format that clients expect.
-fn random_id(host: &dyn Host) -> Result<AuthName, AuthError> {
+pub(crate) fn random_id(host: &dyn Host) -> Result<AuthName, AuthError> {
     let bytes: [u8; 16] = host.random();
     let hex = hex::encode(bytes);
     let parts = [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| hex.get(part).unwrap_or_default());

@@ -7,9 +7,9 @@ use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::Credentials;
 use hyperion_vault_api::text::SecretText;
 
+use super::automatic::{AutomaticLogin, mount_and_role};
 use super::browser;
 use crate::input::variable;
-use crate::remote::login_mount_and_role;
 use crate::value_input::{self, InputMode};
 
 /// Where Kubernetes puts the token of a pod's service account.
@@ -21,12 +21,16 @@ const EMPTY_INPUT_HINT: &str =
 pub(super) enum Method {
     /// Role ID and secret ID
     Approle,
+    /// The IAM role of this EC2 instance, ECS task, EKS pod or Lambda function, or AWS_ACCESS_KEY_ID
+    Aws,
     /// TLS client certificate from VAULT_CLIENT_CERT
     Cert,
     /// JWT from GitHub, GitLab or another trusted issuer
     Jwt,
     /// Kubernetes service account token
     Kubernetes,
+    /// Username and password in LDAP or Active Directory
+    Ldap,
     /// Single sign-on in a browser
     Oidc,
     /// Username and password
@@ -38,16 +42,18 @@ impl Method {
     fn mount(self) -> &'static str {
         match self {
             Method::Approle => "approle",
+            Method::Aws => "aws",
             Method::Cert => "cert",
             Method::Jwt => "jwt",
             Method::Kubernetes => "kubernetes",
+            Method::Ldap => "ldap",
             Method::Oidc => "oidc",
             Method::Userpass => "userpass",
         }
     }
 
-    fn takes_jwt(self) -> bool {
-        matches!(self, Method::Jwt | Method::Kubernetes)
+    fn can_be_automatic(self) -> bool {
+        matches!(self, Method::Aws | Method::Jwt | Method::Kubernetes)
     }
 }
 
@@ -56,15 +62,18 @@ pub(super) struct MethodArgs {
     /// Auth method to use instead of an existing token
     #[arg(long, value_enum)]
     pub(super) method: Option<Method>,
-    /// Mount path of the auth method [default: VAULT_LOGIN_MOUNT for jwt and kubernetes, else the method name]
+    /// Mount path of the auth method [default: VAULT_LOGIN_MOUNT for aws, jwt and kubernetes, else the method name]
     #[arg(long, value_name = "PATH", requires = "method")]
     mount: Option<String>,
-    /// Role name, or the role ID for approle [default: VAULT_LOGIN_ROLE for jwt and kubernetes]
+    /// Role name, or the role ID for approle [default: VAULT_LOGIN_ROLE for aws, jwt and kubernetes]
     #[arg(long, value_name = "NAME", requires = "method")]
     role: Option<String>,
-    /// Username for userpass
+    /// Username for userpass and ldap
     #[arg(long, value_name = "NAME", requires = "method")]
     username: Option<String>,
+    /// For aws, the auth method's iam_server_id_header_value [default: VAULT_LOGIN_AWS_SERVER_ID]
+    #[arg(long, value_name = "TEXT", requires = "method")]
+    server_id: Option<String>,
     /// Local callback port for oidc
     #[arg(long, value_name = "PORT", requires = "method", default_value_t = browser::PORT)]
     port: u16,
@@ -75,19 +84,23 @@ pub(super) struct MethodArgs {
 }
 
 impl MethodArgs {
+    pub(super) fn for_aws(&self) -> anyhow::Result<AutomaticLogin> {
+        AutomaticLogin::aws(self.mount(Method::Aws), self.role(Method::Aws), self.server_id.clone())
+    }
+
     /// Returns the mount, role and callback port for an OIDC login.
     pub(super) fn for_browser(&self) -> (String, Option<&str>, u16) {
         (self.mount(Method::Oidc), self.role.as_deref(), self.port)
     }
 
-    /// `VAULT_LOGIN_MOUNT` only applies to methods that take a JWT.
+    /// `VAULT_LOGIN_MOUNT` only applies to the methods of automatic logins.
     fn mount(&self, method: Method) -> String {
-        let from_env = if method.takes_jwt() { login_mount_and_role().0 } else { None };
+        let from_env = if method.can_be_automatic() { mount_and_role().0 } else { None };
         self.mount.clone().or(from_env).unwrap_or_else(|| method.mount().to_owned())
     }
 
     fn role(&self, method: Method) -> Option<String> {
-        let from_env = || if method.takes_jwt() { login_mount_and_role().1 } else { None };
+        let from_env = || if method.can_be_automatic() { mount_and_role().1 } else { None };
         self.role.clone().or_else(from_env)
     }
 
@@ -113,9 +126,10 @@ impl MethodArgs {
                 let file = jwt_file().or_else(pod_token);
                 Credentials::Kubernetes { role: role()?, token: self.read_credential("Token", file)? }
             }
-            Method::Oidc => bail!("OIDC login requires a browser"),
-            Method::Userpass => {
-                let username = self.username.clone().context("--username is required for userpass")?;
+            Method::Aws | Method::Oidc => bail!("this auth method has no fixed credential"),
+            Method::Ldap | Method::Userpass => {
+                let username =
+                    self.username.clone().context("--username is required for userpass and ldap")?;
                 Credentials::Password { username, password: self.read_credential("Password", None)? }
             }
         };

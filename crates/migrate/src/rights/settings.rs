@@ -76,6 +76,9 @@ pub(super) fn of_role(role: &Fields) -> Differences {
     found.extend(
         set_among(role, &REJECTED).iter().map(|name| Other(format!("the destination rejects {name}"))),
     );
+    if fields::text(role, "auth_type") == "ec2" || fields::is_set(role, "inferred_entity_type") {
+        found.insert(Other("the destination rejects checks of EC2 instances".to_owned()));
+    }
     if set_among(role, &["allowed_policies", "allowed_policies_glob"]).is_empty()
         && !set_among(role, &["disallowed_policies", "disallowed_policies_glob"]).is_empty()
     {

@@ -61,7 +61,7 @@ pub(super) struct Environment {
 }
 
 /// Variables of the CLI client. They cause no warning, because a server is often started from the same shell.
-const CLIENT_VARIABLES: [&str; 9] = [
+const CLIENT_VARIABLES: [&str; 12] = [
     "VAULT_ADDR",
     "VAULT_CACERT",
     "VAULT_CLIENT_CERT",
@@ -69,6 +69,9 @@ const CLIENT_VARIABLES: [&str; 9] = [
     "VAULT_JWT_FILE",
     "VAULT_LOGIN_MOUNT",
     "VAULT_LOGIN_ROLE",
+    "VAULT_LOGIN_METHOD",
+    "VAULT_LOGIN_AWS_REGION",
+    "VAULT_LOGIN_AWS_SERVER_ID",
     "VAULT_TOKEN",
     "VAULT_TOKEN_FILE",
 ];

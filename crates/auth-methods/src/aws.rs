@@ -1,0 +1,157 @@
+//! The AWS auth method. The client signs `sts:GetCallerIdentity`, and STS tells the server who signed it.
+
+mod arn;
+mod calls;
+mod config;
+mod role;
+mod routes;
+mod row;
+mod signed_request;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_auth::Verb::{Read, Write};
+use hyperion_vault_auth::{
+    Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
+    Verified,
+};
+use hyperion_vault_core::auth::{AuthName, AuthSetting, MethodRole};
+use hyperion_vault_core::service_token::TokenGrant;
+
+pub use calls::AwsApi;
+pub use signed_request::{StsPolicy, StsRequest};
+
+use arn::Principal;
+use calls::{Caller, Calls};
+use config::{ClientConfig, IdentityConfig};
+use role::Role;
+
+/// The token metadata that a renewal checks against the role.
+const PRINCIPAL_KEY: &str = "principal_arn";
+const UNIQUE_ID_KEY: &str = "client_user_id";
+
+pub struct AwsMethod {
+    calls: Calls,
+}
+
+#[async_trait]
+impl Method for AwsMethod {
+    fn declaration(&self) -> &'static Declaration {
+        &routes::DECLARATION
+    }
+
+    async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
+        match (request.route.verb, request.route.pattern) {
+            (Read, "role/{}") => role::read(request),
+            (Write, "role/{}") => role::write(request, &self.calls).await,
+            _ => config::manage(request).await,
+        }
+    }
+
+    async fn verify(&self, host: &dyn Host, credential: Credential<'_>) -> Result<Verified, AuthError> {
+        let Credential::Request { fields, .. } = credential else { return Err(AuthError::undeclared()) };
+        let request = StsRequest::parse(fields, &ClientConfig::load(host)?.sts_policy())?;
+        let named = fields.text("role")?.filter(|name| !name.is_empty());
+        let named = named.map(|name| select_role(host, &name)).transpose()?;
+        let caller = self.calls.caller(&request).await?;
+        let (name, stored) = named.map_or_else(|| select_role(host, caller.principal.name()), Ok)?;
+        let role: Role = row::decode(&stored.data)?;
+        self.check_bound(host, &role, &caller.principal, &caller.unique_id).await?;
+        Ok(Verified {
+            role: name,
+            token: stored.token,
+            ..identify(&IdentityConfig::load(host)?, &role, &caller)
+        })
+    }
+
+    /// Requires that the role still names the principal. STS cannot be asked again without a new signature.
+    async fn check_renewal(
+        &self,
+        host: &dyn Host,
+        role: &AuthSetting,
+        grant: &TokenGrant,
+        _: &PresentedCertificates,
+    ) -> Result<(), AuthError> {
+        let AuthSetting::MethodRole(stored) = role else { return Err(AuthError::undeclared()) };
+        let principal = grant.metadata.get(PRINCIPAL_KEY).and_then(Principal::parse);
+        let recorded = principal.zip(grant.metadata.get(UNIQUE_ID_KEY));
+        let (principal, id) = recorded.ok_or_else(|| AuthError::internal("an AWS login has no principal"))?;
+        let role: Role = row::decode(&stored.data)?;
+        self.check_bound(host, &role, &principal, id).await
+    }
+}
+
+impl AwsMethod {
+    #[must_use]
+    pub fn new(api: Arc<dyn AwsApi>) -> AwsMethod {
+        AwsMethod { calls: Calls::new(api) }
+    }
+
+    async fn check_bound(
+        &self,
+        host: &dyn Host,
+        role: &Role,
+        principal: &Principal,
+        unique_id: &str,
+    ) -> Result<(), AuthError> {
+        let pinned: Vec<_> = role.ids_of(principal).collect();
+        if pinned.iter().any(|id| id.is_none_or(|id| id == unique_id)) {
+            return Ok(());
+        }
+        // STS omits the path of a role, so IAM is asked if a wildcard depends on it.
+        let known = principal.known_prefix();
+        let has_wildcard = |arn: &str| role.prefixes().any(|prefix| arn.starts_with(prefix));
+        let needs_path = principal.is_role() && role.prefixes().any(|prefix| prefix.starts_with(&known));
+        if has_wildcard(&known)
+            || (needs_path && has_wildcard(&self.calls.full_arn(host, principal, unique_id).await?))
+        {
+            return Ok(());
+        }
+        let reason = match pinned.is_empty() {
+            true => format!("{principal} is not in the role's bound_iam_principal_arn"),
+            false => format!(
+                "{principal} was recreated since it was bound; write the role's bound_iam_principal_arn again"
+            ),
+        };
+        Err(AuthError::not_admitted("IAM principal not allowed", reason))
+    }
+}
+
+fn select_role(host: &dyn Host, name: &str) -> Result<(AuthName, MethodRole), AuthError> {
+    const UNKNOWN: &str = "no such login role; the default is the name of the IAM role or user";
+    let (name, role) = host.role::<MethodRole>(name)?.ok_or(AuthError::UnknownRole(UNKNOWN))?;
+    host.select_role(&name)?;
+    Ok((name, role))
+}
+
+fn identify(config: &IdentityConfig, role: &Role, caller: &Caller) -> Verified {
+    let Caller { arn, unique_id, principal } = caller;
+    let (canonical, with_path) = (principal.canonical(), principal.to_string());
+    let alias = match config.alias.as_str() {
+        "unique_id" => unique_id,
+        "full_arn" => arn,
+        "canonical_arn" => &canonical,
+        _ => &role.id,
+    };
+    let optional = [
+        ("account_id", principal.account()),
+        ("auth_type", "iam"),
+        ("canonical_arn", canonical.as_str()),
+        ("client_arn", arn.as_str()),
+    ];
+    let selected = optional.into_iter().filter(|(key, _)| config.metadata.iter().any(|own| own == key));
+    let always = [
+        ("role_id", role.id.as_str()),
+        (PRINCIPAL_KEY, with_path.as_str()),
+        (UNIQUE_ID_KEY, unique_id.as_str()),
+    ];
+    let session = arn.split_once(":assumed-role/").map(|(_, session)| session);
+    Verified {
+        alias: Alias { name: alias.clone(), has_metadata: true, is_person: false },
+        subject: arn.clone(),
+        display_name: Some(session.unwrap_or(principal.name()).to_owned()),
+        metadata: selected.chain(always).map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        ..Verified::default()
+    }
+}

@@ -1,0 +1,284 @@
+//! The rows below `config/`. Writes keep the fields that they omit.
+
+use hyperion_vault_auth::Verb::{Read, Write};
+use hyperion_vault_auth::inert::{self, Kind};
+use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid};
+use hyperion_vault_aws::{Region, authority};
+use hyperion_vault_core::auth::{GuardedBytes, InertFields};
+use hyperion_vault_engine::fields::Fields;
+use minicbor::{Decode, Encode};
+use serde_json::{Value, json};
+
+use super::arn::{Principal, is_account};
+use super::{StsPolicy, row};
+use crate::identity_provider::checked_url;
+
+/// `endpoint` is that of EC2. Clients retry, and their region always applies unless `sts_endpoint` is set.
+const INERT_CLIENT: &inert::Table = &[
+    ("endpoint", Kind::Text),
+    ("max_retries", Kind::Number(-1)),
+    ("use_sts_region_from_client", Kind::Flag(false)),
+];
+const INERT_IDENTITY: &inert::Table = &[("ec2_alias", Kind::Choice(&["role_id", "instance_id", "image_id"]))];
+const ALIASES: [&str; 4] = ["role_id", "unique_id", "full_arn", "canonical_arn"];
+const METADATA_DEFAULT: [&str; 2] = ["account_id", "auth_type"];
+/// The inferred fields never have a value.
+const IAM_METADATA: &[&str] = &[
+    "canonical_arn",
+    "client_arn",
+    "client_user_id",
+    "inferred_aws_region",
+    "inferred_entity_id",
+    "inferred_entity_type",
+    "inferred_hostname",
+];
+const EC2_METADATA: &[&str] = &["ami_id", "instance_id", "region"];
+
+/// An empty text is unset.
+#[derive(Default, Encode, Decode)]
+pub(super) struct ClientConfig {
+    #[n(0)]
+    pub access_key: String,
+    #[n(1)]
+    pub secret_key: Option<GuardedBytes>,
+    #[n(2)]
+    iam_endpoint: String,
+    #[n(3)]
+    sts_endpoint: String,
+    #[n(4)]
+    pub sts_region: String,
+    #[n(5)]
+    server_id: String,
+    #[n(6)]
+    allowed_headers: Vec<String>,
+    #[n(7)]
+    inert: Option<InertFields>,
+}
+
+#[derive(Encode, Decode)]
+pub(super) struct IdentityConfig {
+    #[n(0)]
+    pub alias: String,
+    #[n(1)]
+    pub metadata: Vec<String>,
+    /// Has no effect.
+    #[n(2)]
+    ec2_metadata: Vec<String>,
+    #[n(3)]
+    inert: Option<InertFields>,
+}
+
+/// The IAM role with which the server looks up the principals of another account.
+#[derive(Default, Encode, Decode)]
+pub(super) struct AccountAccess {
+    #[n(0)]
+    pub role: String,
+    #[n(1)]
+    pub external_id: String,
+}
+
+impl ClientConfig {
+    pub(super) fn load(host: &dyn Host) -> Result<ClientConfig, AuthError> {
+        Ok(row::load(host, "config/client")?.unwrap_or_default())
+    }
+
+    pub(super) fn iam_endpoint(&self) -> Option<&str> {
+        non_empty(self.iam_endpoint.trim_end_matches('/'))
+    }
+
+    pub(super) fn sts_policy(&self) -> StsPolicy<'_> {
+        StsPolicy {
+            endpoint: non_empty(self.sts_endpoint.trim_end_matches('/')),
+            server_id: non_empty(self.server_id.trim()),
+            allowed_headers: &self.allowed_headers,
+        }
+    }
+
+    fn response(self) -> Value {
+        let fields = json!({
+            "access_key": self.access_key,
+            "allowed_sts_header_values": self.allowed_headers,
+            "iam_endpoint": self.iam_endpoint,
+            "iam_server_id_header_value": self.server_id,
+            "sts_endpoint": self.sts_endpoint,
+            "sts_region": self.sts_region,
+        });
+        joined(fields, inert::values(INERT_CLIENT, self.inert.as_ref()))
+    }
+}
+
+impl Default for IdentityConfig {
+    fn default() -> IdentityConfig {
+        let metadata = Vec::from(METADATA_DEFAULT.map(str::to_owned));
+        IdentityConfig { alias: "role_id".to_owned(), ec2_metadata: metadata.clone(), metadata, inert: None }
+    }
+}
+
+impl IdentityConfig {
+    pub(super) fn load(host: &dyn Host) -> Result<IdentityConfig, AuthError> {
+        Ok(row::load(host, "config/identity")?.unwrap_or_default())
+    }
+
+    fn response(self) -> Value {
+        let fields = json!({"iam_alias": self.alias, "iam_metadata": self.metadata, "ec2_metadata": self.ec2_metadata});
+        joined(fields, inert::values(INERT_IDENTITY, self.inert.as_ref()))
+    }
+}
+
+impl AccountAccess {
+    pub(super) fn load(host: &dyn Host, account: &str) -> Result<Option<AccountAccess>, AuthError> {
+        row::load(host, &format!("config/sts/{account}"))
+    }
+
+    fn response(self) -> Value {
+        json!({"sts_role": self.role, "external_id": self.external_id})
+    }
+}
+
+pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let found = match (request.route.verb, request.route.pattern) {
+        (Write, "config/client") => return write_client(request).await,
+        (Write, "config/identity") => return write_identity(request).await,
+        (Write, "config/sts/{}") => return write_account(request).await,
+        (Read, "config/client") => row::payload(request.stored()?)?.map(ClientConfig::response),
+        (Read, "config/identity") => {
+            Some(IdentityConfig::response(row::payload(request.stored()?)?.unwrap_or_default()))
+        }
+        (Read, "config/sts/{}") => row::payload(request.stored()?)?.map(AccountAccess::response),
+        _ => return Err(AuthError::undeclared()),
+    };
+    found.as_ref().map_or(Ok(Response::NotFound), Response::json)
+}
+
+async fn write_client(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let fields = request.fields;
+    let (access_key, server_id) = (fields.text("access_key")?, fields.text("iam_server_id_header_value")?);
+    let secret_key = fields.text("secret_key")?.map(|key| GuardedBytes::new(key.into_bytes()));
+    let (iam_endpoint, sts_endpoint) = (endpoint(fields, "iam_endpoint")?, endpoint(fields, "sts_endpoint")?);
+    let sts_region = fields.text("sts_region")?;
+    if sts_region.as_deref().and_then(non_empty).is_some_and(|name| Region::parse(name).is_none()) {
+        return Err(invalid("sts_region", "must be a region such as eu-west-1"));
+    }
+    let (allowed_headers, inert) =
+        (fields.strings("allowed_sts_header_values")?, inert::read(INERT_CLIENT, fields)?);
+    let change = |old: ClientConfig| {
+        let kept_secret = old.secret_key.filter(|_| access_key.as_deref() != Some(""));
+        Ok(ClientConfig {
+            access_key: access_key.clone().unwrap_or(old.access_key),
+            secret_key: secret_key.clone().or(kept_secret).filter(|key| !key.as_bytes().is_empty()),
+            iam_endpoint: iam_endpoint.clone().unwrap_or(old.iam_endpoint),
+            sts_endpoint: sts_endpoint.clone().unwrap_or(old.sts_endpoint),
+            sts_region: sts_region.clone().unwrap_or(old.sts_region),
+            server_id: server_id.clone().unwrap_or(old.server_id),
+            allowed_headers: allowed_headers.clone().unwrap_or(old.allowed_headers),
+            inert: inert.apply(old.inert),
+        })
+    };
+    row::update(request, change).await
+}
+
+fn endpoint(fields: &Fields<'_>, name: &'static str) -> Result<Option<String>, AuthError> {
+    let text = fields.text(name)?;
+    if let Some(url) = text.as_deref().and_then(non_empty) {
+        checked_url(name, url)?;
+        if url.trim_end_matches('/').split_once("://").map(|(_, rest)| rest) != Some(authority(url)) {
+            return Err(invalid(name, "must have a host, and no path or query"));
+        }
+    }
+    Ok(text)
+}
+
+async fn write_identity(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let fields = request.fields;
+    let alias = fields.text("iam_alias")?;
+    if alias.as_deref().is_some_and(|alias| !ALIASES.contains(&alias)) {
+        return Err(invalid("iam_alias", format!("must be one of {}", ALIASES.join(", "))));
+    }
+    let metadata = metadata_keys(fields, "iam_metadata", IAM_METADATA)?;
+    let (ec2_metadata, inert) =
+        (metadata_keys(fields, "ec2_metadata", EC2_METADATA)?, inert::read(INERT_IDENTITY, fields)?);
+    let change = |old: IdentityConfig| {
+        Ok(IdentityConfig {
+            alias: alias.clone().unwrap_or(old.alias),
+            metadata: metadata.clone().unwrap_or(old.metadata),
+            ec2_metadata: ec2_metadata.clone().unwrap_or(old.ec2_metadata),
+            inert: inert.apply(old.inert),
+        })
+    };
+    row::update(request, change).await
+}
+
+fn metadata_keys(
+    fields: &Fields<'_>,
+    name: &'static str,
+    optional: &[&str],
+) -> Result<Option<Vec<String>>, AuthError> {
+    let Some(mut keys) = fields.strings(name)? else { return Ok(None) };
+    keys.sort();
+    keys.dedup();
+    if keys == ["default"] {
+        return Ok(Some(IdentityConfig::default().metadata));
+    }
+    let known = [METADATA_DEFAULT.as_slice(), optional].concat();
+    match keys.iter().all(|key| known.contains(&key.as_str())) {
+        true => Ok(Some(keys)),
+        false => Err(invalid(name, format!("must be default, or a selection of {}", known.join(", ")))),
+    }
+}
+
+async fn write_account(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    if !request.name.as_str().rsplit('/').next().is_some_and(is_account) {
+        return Err(invalid("the account ID", "must have 12 digits"));
+    }
+    // hvac repeats the account in the body.
+    let _ = request.fields.raw("account_id");
+    let (role, external_id) = (request.fields.text("sts_role")?, request.fields.text("external_id")?);
+    let change = |old: AccountAccess| {
+        let role = role.clone().unwrap_or(old.role);
+        if !Principal::parse(&role).is_some_and(|principal| principal.is_role()) {
+            return Err(invalid("sts_role", "must be the ARN of an IAM role"));
+        }
+        Ok(AccountAccess { role, external_id: external_id.clone().unwrap_or(old.external_id) })
+    };
+    row::update(request, change).await
+}
+
+fn non_empty(text: &str) -> Option<&str> {
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn joined(fields: Value, mut inert: inert::Values) -> Value {
+    if let Value::Object(fields) = fields {
+        inert.extend(fields);
+    }
+    Value::Object(inert)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decoded<T: row::Row>(bytes: &[u8]) -> T {
+        row::decode(&GuardedBytes::new(bytes.to_vec())).unwrap()
+    }
+
+    #[test]
+    fn encoding_is_stable() {
+        let client: ClientConfig = decoded(b"\x87\x61k\x41s\x61i\x61t\x61r\x61v\x81\x61h");
+        assert_eq!(client.secret_key.unwrap().as_bytes(), b"s");
+        let texts = [
+            client.access_key,
+            client.iam_endpoint,
+            client.sts_endpoint,
+            client.sts_region,
+            client.server_id,
+        ];
+        assert_eq!([texts.concat(), client.allowed_headers.concat()], ["kitrv", "h"]);
+        let identity: IdentityConfig = decoded(b"\x83\x61n\x81\x61m\x80");
+        assert_eq!([identity.alias, identity.metadata.concat()], ["n", "m"]);
+        assert_eq!(
+            AccountAccess::response(decoded(b"\x82\x61r\x61x")),
+            json!({"sts_role": "r", "external_id": "x"})
+        );
+    }
+}
