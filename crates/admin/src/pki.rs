@@ -1,0 +1,190 @@
+//! Sets up a root CA, an intermediate CA, a role and a policy.
+
+use serde_json::{Value, json};
+
+use crate::error::{invalid, not_found};
+use crate::listing::{strings, text};
+use crate::mounts::mount_path;
+use crate::ssh::{differs, exists};
+use crate::{Admin, Body, Fields, MountSettings, MountType, Resource, Result};
+
+const KIND: &str = "pki";
+const YEAR_SECS: u64 = 365 * 86_400;
+const ROOT_TTL_SECS: u64 = 10 * YEAR_SECS;
+const INTERMEDIATE_TTL_SECS: u64 = 5 * YEAR_SECS;
+const CERTIFICATE_TTL_SECS_MAX: u64 = YEAR_SECS;
+/// Leaves room for the suffix in a common name of 64 characters.
+const NAME_CHARS_MAX: usize = 48;
+
+pub struct PkiSetup<'a> {
+    /// Holds the intermediate CA and the role.
+    pub mount: &'a str,
+    /// A mount of its own, so that no role can sign with the root.
+    pub root_mount: &'a str,
+    /// Starts the common names of both CAs.
+    pub name: &'a str,
+    pub role: &'a str,
+    pub domains: &'a [String],
+    pub ttl_secs: u64,
+    /// The vault's address in the CRL, OCSP and issuer URLs of certificates.
+    pub vault_url: &'a str,
+}
+
+impl PkiSetup<'_> {
+    #[must_use]
+    pub fn policy_name(&self) -> String {
+        format!("{}-{}", self.mount.replace('/', "-"), self.role).to_lowercase()
+    }
+
+    fn check(&self) -> Result<()> {
+        let is_label = |label: &str| {
+            !label.is_empty() && label.chars().all(|ch| ch.is_ascii_alphanumeric() || "-_".contains(ch))
+        };
+        let is_name = |name: &str| name.split('.').all(is_label);
+        let (mount, root_mount) = (mount_path(self.mount)?, mount_path(self.root_mount)?);
+        let rules = [
+            (mount != root_mount, "the root and the intermediate need different mounts"),
+            (is_name(self.role), "the name of the role must consist of letters, digits, `_`, `-` and `.`"),
+            (
+                self.domains.iter().all(|domain| is_name(domain)),
+                "each domain must be a DNS name, such as example.com",
+            ),
+            (
+                (1..=NAME_CHARS_MAX).contains(&self.name.chars().count()),
+                "the name of the CAs must have 1 to 48 characters",
+            ),
+            (
+                (1..=CERTIFICATE_TTL_SECS_MAX).contains(&self.ttl_secs),
+                "the lifetime must be between 1 second and 365 days",
+            ),
+            (
+                matches!(self.vault_url.split_once("://"), Some(("http" | "https", _))),
+                "the vault address must begin with https:// or http://",
+            ),
+        ];
+        rules.into_iter().try_for_each(|(holds, rule)| if holds { Ok(()) } else { Err(invalid(rule)) })
+    }
+
+    /// A default role would also allow `localhost`, wildcards and every IP address.
+    fn role_fields(&self) -> Fields {
+        let fields = [
+            ("allowed_domains", json!(self.domains)),
+            ("allow_bare_domains", Value::Bool(true)),
+            ("allow_subdomains", Value::Bool(true)),
+            ("allow_localhost", Value::Bool(false)),
+            ("allow_ip_sans", Value::Bool(false)),
+            ("allow_wildcard_certificates", Value::Bool(false)),
+            ("key_type", json!("ec")),
+            ("ttl", json!(self.ttl_secs)),
+            ("max_ttl", json!(self.ttl_secs)),
+        ];
+        fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+
+    fn authority(&self, suffix: &str) -> Body {
+        Body::default()
+            .with("common_name", format!("{} {suffix}", self.name))
+            .with("exclude_cn_from_sans", true)
+    }
+}
+
+impl Admin {
+    /// Creates what is missing and replaces nothing, so it can be repeated after a failure or for another role. Adds each
+    /// new item to `created`, and returns the certificate that clients must trust.
+    pub async fn set_up_pki(&self, setup: &PkiSetup<'_>, created: &mut Vec<String>) -> Result<String> {
+        setup.check()?;
+        let PkiSetup { mount, role, .. } = *setup;
+        let rule = |route| format!("path \"{mount}/{route}/{role}\" {{\n  capabilities = [\"update\"]\n}}\n");
+        let (policy, rules) = (Resource::policy(&setup.policy_name())?, ["issue", "sign"].map(rule).concat());
+        let has_policy =
+            exists(self.policy_text(&policy).await.map(|text| text == rules), &policy.to_string())?;
+        if !self.has_issuer(mount).await? {
+            self.create_authorities(setup, created).await?;
+        }
+        let (fields, path) = (setup.role_fields(), format!("{mount}/roles/{role}"));
+        match self.get::<Fields>(&path).await? {
+            Some(stored) if fields.iter().all(|(field, value)| stored.get(field) == Some(value)) => {}
+            Some(_) => return Err(differs(&format!("role /{path}"))),
+            None => {
+                self.put(&path, &Body::default().with_defaults(&fields)).await?;
+                created.push(format!("role /{path}"));
+            }
+        }
+        if !has_policy {
+            self.create_policy(&policy, &rules).await?;
+            created.push(policy.to_string());
+        }
+        let issuer: Fields = self.get(&format!("{mount}/issuer/default")).await?.unwrap_or_default();
+        strings(&issuer, "ca_chain").pop().ok_or_else(|| not_found(format!("default issuer of {mount}")))
+    }
+
+    async fn create_authorities(&self, setup: &PkiSetup<'_>, created: &mut Vec<String>) -> Result<()> {
+        let PkiSetup { mount, root_mount, .. } = *setup;
+        if !self.has_issuer(root_mount).await? {
+            self.prepare_pki_mount(root_mount, ROOT_TTL_SECS, setup.vault_url, created).await?;
+            let root = setup.authority("Root CA").with("key_type", "ec").with("ttl", ROOT_TTL_SECS);
+            self.put(&format!("{root_mount}/root/generate/internal"), &root).await?;
+            created.push(format!("a root CA in {root_mount}"));
+        }
+        self.prepare_pki_mount(mount, CERTIFICATE_TTL_SECS_MAX, setup.vault_url, created).await?;
+        let post = async |path: String, body: Body| {
+            self.post::<Fields>(&path, &body).await.map(Option::unwrap_or_default)
+        };
+        let subject = || setup.authority("Intermediate CA");
+        let request =
+            post(format!("{mount}/intermediate/generate/internal"), subject().with("key_type", "ec")).await?;
+        let terms = subject()
+            .with("csr", text(&request, "csr"))
+            .with("ttl", INTERMEDIATE_TTL_SECS)
+            .with("max_path_length", 0);
+        let signed = post(format!("{root_mount}/root/sign-intermediate"), terms).await?;
+        let chain =
+            [vec![text(&signed, "certificate").to_owned()], strings(&signed, "ca_chain")].concat().join("\n");
+        post(format!("{mount}/intermediate/set-signed"), Body::default().with("certificate", chain)).await?;
+        created.push(format!("an intermediate CA in {mount}"));
+        Ok(())
+    }
+
+    async fn has_pki_mount(&self, mount: &str) -> Result<bool> {
+        exists(self.mount(mount).await.map(|found| found.kind == KIND), &format!("mount {mount}"))
+    }
+
+    async fn has_issuer(&self, mount: &str) -> Result<bool> {
+        Ok(self.has_pki_mount(mount).await?
+            && !self.list(&format!("{mount}/issuers"), &[]).await?.keys.is_empty())
+    }
+
+    /// The URLs name each issuer, so that they stay correct after a rotation.
+    async fn prepare_pki_mount(
+        &self,
+        mount: &str,
+        max_ttl_secs: u64,
+        url: &str,
+        created: &mut Vec<String>,
+    ) -> Result<()> {
+        if !self.has_pki_mount(mount).await? {
+            let settings = MountSettings { max_ttl_secs: Some(max_ttl_secs), ..MountSettings::default() };
+            self.create_mount(mount, MountType::Engine(KIND), &settings).await?;
+            created.push(format!("mount {mount}"));
+        }
+        let (cluster, urls) = (format!("{mount}/config/cluster"), format!("{mount}/config/urls"));
+        if text(&self.get(&cluster).await?.unwrap_or_default(), "path").is_empty() {
+            self.put(
+                &cluster,
+                &Body::default().with("path", format!("{}/v1/{mount}", url.trim_end_matches('/'))),
+            )
+            .await?;
+        }
+        let templates = [
+            ("issuing_certificates", "{{cluster_path}}/issuer/{{issuer_id}}/der"),
+            ("crl_distribution_points", "{{cluster_path}}/issuer/{{issuer_id}}/crl/der"),
+            ("ocsp_servers", "{{cluster_path}}/ocsp"),
+        ];
+        let stored: Fields = self.get(&urls).await?.unwrap_or_default();
+        if templates.iter().any(|(field, _)| !strings(&stored, field).is_empty()) {
+            return Ok(());
+        }
+        let body = Body::default().with("enable_templating", true);
+        self.put(&urls, &templates.into_iter().fold(body, |body, (field, url)| body.with(field, url))).await
+    }
+}

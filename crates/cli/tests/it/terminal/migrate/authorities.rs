@@ -1,0 +1,87 @@
+//! PKI and SSH roles, and the report's instructions for their CAs.
+
+use hyperion_vault_fixtures::openbao::{OpenBao, ROOT_TOKEN};
+use hyperion_vault_fixtures::{prerequisite, tools};
+use serde_json::{Value, json};
+
+use super::{Servers, Source, paths, total};
+use crate::validators::run_captured;
+use crate::vault::ADMIN;
+
+#[tokio::test]
+async fn moves_certificate_roles_from_openbao() {
+    move_roles(Source::start(OpenBao::program())).await;
+}
+
+#[tokio::test]
+#[ignore = "needs a large program from conda-forge: run `cargo xtask soak migration`"]
+async fn moves_certificate_roles_from_hashicorp_vault() {
+    move_roles(Source::start(tools::installed("programs").join("bin/vault"))).await;
+}
+
+async fn move_roles(source: Source) {
+    prerequisite::require_program("openssl");
+    for (path, kind) in [("mounts/pki", "pki"), ("mounts/ssh", "ssh"), ("auth/userpass", "userpass")] {
+        source.post(&format!("sys/{path}"), json!({"type": kind})).await;
+    }
+    let template = |methods: Value| {
+        ["{{identity.entity.aliases.", methods["userpass/"]["accessor"].as_str().unwrap(), ".name}}"].concat()
+    };
+    let own = template(source.read("sys/auth").await);
+    source.post("pki/root/generate/internal", json!({"common_name": "Old root", "key_type": "ec"})).await;
+    let root = source.read("pki/cert/ca").await["certificate"].take();
+    let web = json!({"allowed_domains": ["example.com", own], "allowed_domains_template": true, "allow_subdomains": true,
+        "allow_localhost": false, "key_type": "ec", "ttl": "1h", "ou": "shop"});
+    source.post("pki/roles/web", web).await;
+    source.post("pki/roles/plain", json!({})).await;
+    let people = json!({"key_type": "ca", "allow_user_certificates": true, "allowed_users": own,
+        "allowed_users_template": true, "default_extensions": {"permit-pty": ""}, "allowed_user_key_lengths": {"ed25519": 0}});
+    source.post("ssh/roles/people", people).await;
+    source
+        .post("ssh/roles/otp", json!({"key_type": "otp", "default_user": "a", "cidr_list": "10.0.0.0/8"}))
+        .await;
+
+    let (servers, rename) = (Servers::start(source).await, "--rename-mount=pki=tls");
+    assert_eq!(servers.migrate(&[rename, "--dry-run"], 0)["counts"]["certificate_roles"]["created"], 3);
+    let report = servers.migrate(&[rename], 0);
+    let mut manual = paths(&report, "manual");
+    manual.retain(|path| path.starts_with("tls/") || path.starts_with("ssh/"));
+    assert_eq!(manual, ["ssh/", "ssh/roles/otp", "tls/"], "{report}");
+    let own = template(servers.read("sys/auth").await);
+    assert_eq!(servers.read("tls/roles/web").await["allowed_domains"], json!(["example.com", own]));
+    assert_eq!(servers.read("ssh/roles/people").await["allowed_users"], own);
+
+    std::fs::write(servers.vault.home().join("root.pem"), root.as_str().unwrap()).unwrap();
+    follow_instructions(&servers, &report);
+    servers.post("tls/issue/web", json!({"common_name": "localhost"}), 400).await;
+    assert!(servers.read("ssh/config/ca").await["public_key"].is_string());
+    let again = servers.migrate(&[rename], 0);
+    assert_eq!(total(&again, "created") + total(&again, "updated"), 0, "{again}");
+}
+
+/// Runs the report's commands, and verifies a new certificate with the old root.
+fn follow_instructions(servers: &Servers, report: &Value) {
+    let findings = report["findings"].as_array().unwrap().iter();
+    let findings = findings.filter(|finding| finding["path"] == "tls/" || finding["path"] == "ssh/");
+    let commands =
+        findings.flat_map(|finding| finding["next_step"].as_str().unwrap().split('`').skip(1).step_by(2));
+    let script = format!(
+        "vault() {{ VAULT_ADDR={} VAULT_TOKEN={ROOT_TOKEN} VAULT_CACERT={:?} {:?} \"$@\"; }}\n{}
+         hyperion-vault write tls/issue/web common_name=a.example.com --field certificate > leaf.pem
+         openssl verify -CAfile root.pem -untrusted ca.pem leaf.pem",
+        servers.source.server.address(),
+        servers.source.server.ca_file(),
+        OpenBao::program(),
+        Vec::from_iter(commands).join("\n").replace("=TTL", "=24h"),
+    );
+    let mut shell = prerequisite::command("sh");
+    shell.args([
+        "-ec",
+        &script.replace("hyperion-vault write", "\"$0\" write"),
+        env!("CARGO_BIN_EXE_hyperion-vault"),
+    ]);
+    shell.current_dir(servers.vault.home()).env("HOME", servers.vault.home()).env("VAULT_TOKEN", ADMIN);
+    let (succeeded, output) =
+        run_captured(shell.env("VAULT_ADDR", format!("http://{}", servers.vault.address())));
+    assert!(succeeded, "{output}");
+}
