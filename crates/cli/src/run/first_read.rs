@@ -54,7 +54,8 @@ pub(super) async fn from_vault_or_cache(
         }
         Err(failure) => failure,
     };
-    match cache.zip(cached) {
+    // The entry may have expired during the attempt.
+    match cache.zip(cached).map(|(cache, cached)| (cache, cached.and_then(|_| cache.load()))) {
         Some((cache, _)) if !is_outage(&failure.error) => cache.erase_if_refused(&failure.error),
         Some((_, Ok((values, age)))) => {
             let age = format_secs(age.get());
