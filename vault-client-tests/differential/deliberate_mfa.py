@@ -1,6 +1,6 @@
 """The deliberate differences that docs/mfa-api.md lists."""
 
-from .rule import Case, rule_list
+from .rule import Case, end_sequence, rule_list
 
 RULES, _rule = rule_list()
 
@@ -13,3 +13,8 @@ def recovery_codes(case: Case) -> bool:
 @_rule("Method in use")
 def method_in_use(case: Case) -> bool:
     return case.statuses(500, 400) and case.vault_says("still uses this MFA method")
+
+
+@_rule("Removed enforcement", end_sequence)
+def removed_enforcement(case: Case) -> bool:
+    return case.statuses(500, 400) and case.openbao_says("empty MFAEnforcement")

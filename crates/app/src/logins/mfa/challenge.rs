@@ -229,6 +229,7 @@ impl Logins {
         if pending.expires_at <= self.replica.now(&self.replica.view())?
             || pending.role_mac != self.role_mac(&mounted, &verified)?
             || pending.entity != requirement.entity.id
+            || requirement.constraints.is_empty()
             || Factors::of(&requirement.entity)?.answered.contains_key(&pending.id)
         {
             return Err(ended());

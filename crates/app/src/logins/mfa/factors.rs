@@ -117,7 +117,7 @@ impl Factor {
             return Ok(Ok(accepted));
         }
         if is_locked {
-            return Ok(Err(Rejected::Locked(Seconds::new(self.locked_until.ms_since(now).div_ceil(1_000)))));
+            return Ok(Err(Rejected::Locked(self.locked_until.since(now))));
         }
         self.failures = self.failures.saturating_add(1);
         if let Some(excess) = self.failures.checked_sub(method.max_validation_attempts) {

@@ -65,6 +65,14 @@ fn a_code_works_once_in_any_spelling() {
     assert_eq!(attempt(&mut factor, recovery, 300), Err(Rejected::Wrong));
 }
 
+/// Rounding the time up ended each step a second early.
+#[test]
+fn a_code_lasts_until_the_end_of_its_step() {
+    let ((mut factor, app), strict) = (enroll(0), TotpMethod { skew: 0, ..method() });
+    let verdict = factor.attempt(&strict, &code(&app, 59), Timestamp::from_unix_ms(59_999));
+    assert_eq!(verdict.unwrap(), Ok(Accepted::Code));
+}
+
 #[test]
 fn delays_double_up_to_a_day_and_spare_recovery_codes() {
     let ((mut factor, app), mut now) = (enroll(0), 0);

@@ -147,6 +147,10 @@ async fn rewrap(kind: &'static str) {
 async fn declared_routes_are_authorized_and_handled() {
     for (kind, method) in kinds().into_iter().zip(registered()) {
         let (sample, _) = Sample::start(kind, |_| {}).await;
+        if kind == "aws" {
+            // Writing it needs `create` only while it does not exist.
+            sample.admin("DELETE auth/m/config/client", NONE, 204).await;
+        }
         let declared = method.declaration();
         for form in declared.role_form.iter().chain(&declared.config_form) {
             assert!(

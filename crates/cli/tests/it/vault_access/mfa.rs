@@ -156,7 +156,10 @@ async fn a_pending_login_ends_with_its_first_factor() {
     api.set("auth/userpass/users/ada/password", json!({"password": "new"})).await;
     office.anonymous(VALIDATE, proof, 400).await;
 
+    // With no enforcement left, any code used to pass, and was audited as a second factor.
+    let unchecked = answer(&office.begin("bob").await, "wrong");
     api.set(RULE, json!({"auth_method_types": "approle"})).await;
+    office.anonymous(VALIDATE, unchecked, 400).await;
     api.set("auth/approle/role/shop", json!({"role_id": "shop"})).await;
     let (once, path) = (api.secret_id(json!({"num_uses": 1})).await, "auth/approle/login");
     let (first, second) =
