@@ -9,6 +9,8 @@
     reason = "a panic reports a finding"
 )]
 
+pub mod acme_request;
+pub mod aws_login;
 pub mod backups;
 pub mod corpus;
 pub mod database_url;
@@ -16,27 +18,21 @@ pub mod dotenv;
 pub mod full_path;
 mod key_value;
 pub mod label_selector;
+pub mod ldap_syntax;
 pub mod password_policy;
 pub mod peer_frames;
+pub mod pki_documents;
 pub mod policy;
 pub mod properties;
+pub mod sections;
 pub mod snapshots;
+pub mod ssh_keys;
 pub mod totp_url;
 pub mod x509_v1;
 
 pub use hyperion_vault_raft::fuzzing::log_segments;
 
-// These two parsers are compiled from source, because their crates depend on the AWS SDK and the PostgreSQL client.
-#[path = "../../crates/app/src/backup"]
-#[allow(dead_code, unreachable_pub, unused_imports)]
-mod backup {
-    use hyperion_vault_api as _;
-    use serde as _;
-    use serde_json as _;
-    use thiserror as _;
-
-    pub(crate) mod format;
-}
+// This parser is private to its crate, so it is compiled from source.
 #[path = "../../crates/sql/src/postgres/certificate.rs"]
 #[allow(dead_code)]
 mod certificate;
@@ -85,10 +81,14 @@ mod seeds_are_accepted {
     }
 
     tests!(
+        acme_request,
+        aws_login,
+        sections,
         backups,
         dotenv,
         full_path,
         label_selector,
+        ldap_syntax,
         log_segments,
         password_policy,
         peer_frames,
@@ -96,6 +96,8 @@ mod seeds_are_accepted {
         properties,
         snapshots,
         database_url,
+        ssh_keys,
+        pki_documents,
         totp_url,
         x509_v1
     );

@@ -90,7 +90,7 @@ def discard(case: Case) -> list[Step] | None:
     auths = (exchange.openbao.section("auth"), exchange.vault.section("auth"), case.world.issued.get(subject(step), {}))
     if any(each.get("token_type") == "batch" for each in auths):
         return None
-    issues = case.at(r"auth/token/create.*|auth/(approle|userpass|jwt|kubernetes|cert)/.*")
+    issues = case.at(r"auth/token/create.*|auth/(approle|aws|ldap|userpass|jwt|kubernetes|cert)/.*")
     token = f"${'wrapping' if step.wrap_ttl else 'token'}:{step.number}" if issues else subject(step)
     body = {"secret_id": step.field("secret_id") or f"$secret_id:{step.number}"}
     roles = case.world.role_ids if case.at("auth/approle/.*") else {}

@@ -88,6 +88,11 @@ class World:
             return f"auth/approle/role/{self.issued[token]['metadata']['role_name']}"
         if path in ("auth/jwt/login", "auth/kubernetes/login"):
             return path.replace("login", f"role/{self.issued[token]['metadata']['role']}")
+        if path.startswith("auth/ldap/login/"):
+            return "auth/ldap/config"
+        if path == "auth/aws/login":
+            login = self.origins[token]
+            return f"auth/aws/role/{login.field('role') or login.field('iam_request_headers').split(':')[1]}"
         if path == "auth/cert/login":
             return f"auth/cert/certs/{self.issued[token]['metadata']['cert_name']}"
         source = path.replace("/create/", "/roles/").replace("/login/", "/users/")

@@ -8,7 +8,7 @@ use crate::listing::text;
 use crate::{Admin, AdminError, Body, Fields, Result, USERPASS};
 
 /// The types that can be enabled.
-pub const AUTH_TYPES: [&str; 6] = ["approle", "cert", "jwt", "kubernetes", "oidc", USERPASS];
+pub const AUTH_TYPES: [&str; 8] = ["approle", "aws", "cert", "jwt", "kubernetes", "ldap", "oidc", USERPASS];
 const CLIENT_SECRET: &str = "oidc_client_secret";
 const REVIEWER_JWT: &str = "token_reviewer_jwt";
 /// Appears only in responses.
@@ -75,6 +75,10 @@ fn has_config(kind: &str) -> bool {
     !matches!(kind, "approle" | "token" | USERPASS)
 }
 
+fn config_path(path: &str, kind: &str) -> String {
+    format!("auth/{path}/{}", if kind == "aws" { "config/client" } else { "config" })
+}
+
 /// Trims slashes. A path that ends with `tune` would select another route.
 pub(crate) fn auth_path(path: &str) -> Result<&str> {
     let path = path.trim_matches('/');
@@ -129,7 +133,7 @@ impl Admin {
         if !has_config(&method.kind) {
             return Ok(AuthMethodDetails { method, config: None });
         }
-        let path = format!("auth/{}/config", method.path);
+        let path = config_path(&method.path, &method.kind);
         let config = unless_denied(self.get(&path).await)?;
         match config {
             None => {
@@ -156,7 +160,7 @@ impl Admin {
         let entry = format!("sys/auth/{path}");
         self.put(&entry, &Body::default().with("type", kind).with_object("config", &tuning.body())).await?;
         if !config.is_empty()
-            && let Err(error) = self.put(&format!("auth/{path}/config"), config).await
+            && let Err(error) = self.put(&config_path(path, kind), config).await
         {
             return Err(self.roll_back(&item(path), &entry, error).await);
         }
@@ -181,7 +185,12 @@ impl Admin {
 
     /// The server replaces the whole configuration, so the current fields are sent again.
     async fn edit_config(&self, path: &str, config: Body) -> Result<()> {
-        let config_path = format!("auth/{path}/config");
+        let config_path = match self.auth_type(path).await? {
+            Some(kind) => config_path(path, &kind),
+            // The token cannot read the type, but no other has this path.
+            None if self.get::<Fields>(&config_path(path, "aws")).await.is_ok() => config_path(path, "aws"),
+            None => config_path(path, ""),
+        };
         let revision = match self.revision(&config_path).await {
             Err(error) if error.is_unsupported() => return Err(no_config(path)),
             revision => revision?,

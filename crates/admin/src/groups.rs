@@ -221,10 +221,10 @@ impl Admin {
         let path = path.ok_or_else(|| invalid(format!("{group} has no auth method yet; name one")))?;
         let name = new.name.as_ref().or(old.as_ref().map(|old| &old.name)).unwrap_or(&group.name).clone();
         let method = self.auth_method(path).await?;
-        if !matches!(method.kind.as_str(), "jwt" | "oidc") {
+        if mappings::folder(&method).is_none() {
             let kind = &method.kind;
             return Err(invalid(format!(
-                "{path} has the type {kind}; only jwt and oidc logins report groups"
+                "{path} has the type {kind}; only jwt, ldap and oidc logins report groups"
             )));
         }
         let alias = Body::default().with("name", name.as_str()).with("mount_accessor", method.accessor);

@@ -32,6 +32,9 @@ impl Admin {
         match self.auth_type(method).await?.as_deref() {
             Some("cert") => Ok(CERTIFICATES),
             Some(USERPASS) => Err(invalid(format!("auth method {method} has users instead of login roles"))),
+            Some("ldap") => {
+                Err(invalid(format!("auth method {method} has group mappings instead of login roles")))
+            }
             Some(_) => Ok(ROLES),
             None => Ok(if self.has_certificate_roles(method, name).await? { CERTIFICATES } else { ROLES }),
         }

@@ -13,13 +13,16 @@ const MANAGEMENT_ROOTS: [&str; 3] = ["auth", "identity", "sys"];
 /// Stores its whole body under a wrapping token.
 const WRAP: &str = "sys/wrapping/wrap";
 /// The credentials that management routes take.
-const SECRET_FIELDS: [&str; 15] = [
+const SECRET_FIELDS: [&str; 19] = [
     "bindpass",
     "client_pem",
     "client_secret",
+    "client_tls_key",
     "client_token",
     "code",
     "current_password",
+    "iam_request_headers",
+    "iam_request_url",
     "jwt",
     "key",
     "oidc_client_secret",
@@ -27,6 +30,7 @@ const SECRET_FIELDS: [&str; 15] = [
     "password_hash",
     "private_key",
     "secret_id",
+    "secret_key",
     "token",
     "token_reviewer_jwt",
 ];

@@ -2,13 +2,16 @@
 //! and forms in `routes.rs`.
 
 mod approle;
+mod aws;
 mod cert;
 mod identity_provider;
 mod jwt;
 mod kubernetes;
+pub mod ldap;
 mod userpass;
 
 pub use approle::AppRoleMethod;
+pub use aws::{AwsApi, AwsMethod, StsPolicy, StsRequest};
 pub use cert::CertificateMethod;
 pub use identity_provider::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 pub use jwt::JwtMethod;

@@ -36,6 +36,8 @@ pub enum InputKind {
     Document,
     /// Never shown, and omitted from the request if left empty.
     Secret,
+    /// Yes or no. The default is no, unless it is `true`.
+    Flag,
     List,
     /// An object with one or more values for each name.
     Pairs,

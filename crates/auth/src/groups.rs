@@ -1,56 +1,102 @@
-//! Group mappings, which give the members of an identity provider's group further policies and roles.
+//! Group and user mappings, which give the clients of an identity provider or directory further policies and roles.
 
-use hyperion_vault_core::auth::Group;
+use std::collections::BTreeSet;
+
+use hyperion_vault_core::auth::{AuthName, Group, UserMapping};
 use hyperion_vault_engine::fields::Fields;
-use serde::Serialize;
+use serde_json::{Map, Value, json};
 
 use crate::token_input::{policies, roles};
-use crate::{AuthError, Request, Response, SettingInput, Verb, token_fields};
+use crate::{AuthError, Request, Response, Verb, name, token_fields};
 
-/// An update to a group mapping. `None` leaves a field unchanged.
-#[derive(Debug, Clone, Default)]
-struct GroupInput {
-    policies: Option<Vec<String>>,
-    /// Native API roles.
-    roles: Option<Vec<String>>,
+/// Reads or writes a group mapping.
+pub async fn manage(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let dialect = Dialect::of(request);
+    if request.route.verb != Verb::Write {
+        return request.read(|group: Group| dialect.response(&group));
+    }
+    let change = RightsChange::read(request.fields, dialect)?;
+    request.change(|old: Option<Group>| change.apply(old.unwrap_or_default())).await
 }
 
-impl SettingInput for GroupInput {
-    type Setting = Group;
-
-    fn apply(&self, old: Option<Group>) -> Result<Group, AuthError> {
+/// Reads or writes a user mapping.
+pub async fn manage_user(request: &mut Request<'_>) -> Result<Response, AuthError> {
+    let dialect = Dialect::of(request);
+    if request.route.verb != Verb::Write {
+        return request.read(|user: UserMapping| {
+            let groups = Vec::from_iter(user.groups.iter().map(AuthName::as_str));
+            let groups = if dialect == Dialect::Vault { json!(groups.join(",")) } else { json!(groups) };
+            let mut response = dialect.response(&user.rights);
+            response.insert("groups".to_owned(), groups);
+            response
+        });
+    }
+    let change = RightsChange::read(request.fields, dialect)?;
+    let groups = request.fields.strings("groups")?.or(change.replaces.then(Vec::new));
+    let groups = groups.as_deref().map(group_names).transpose()?;
+    let apply = |old: Option<UserMapping>| {
         let old = old.unwrap_or_default();
+        Ok(UserMapping { rights: change.apply(old.rights)?, groups: groups.clone().unwrap_or(old.groups) })
+    };
+    request.change(apply).await
+}
+
+fn group_names(texts: &[String]) -> Result<Vec<AuthName>, AuthError> {
+    let texts = BTreeSet::from_iter(texts.iter().map(|text| text.trim().to_lowercase()));
+    texts.iter().filter(|text| !text.is_empty()).map(|text| name("each of groups", text)).collect()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    /// Vault's `groups/` and `users/`, which report `policies`.
+    Vault,
+    /// Forms, and the `group/` extension of JWT methods.
+    Native,
+}
+
+impl Dialect {
+    fn of(request: &Request<'_>) -> Dialect {
+        if request.route.ignores_case() && !request.is_form { Dialect::Vault } else { Dialect::Native }
+    }
+
+    fn response(self, rights: &Group) -> Map<String, Value> {
+        let (mut response, is_native) = (Map::new(), self == Dialect::Native);
+        let key = if is_native { "token_policies" } else { "policies" };
+        response.insert(key.to_owned(), rights.policies.iter().map(ToString::to_string).collect());
+        if is_native || !rights.roles.is_empty() {
+            response.insert("token_roles".to_owned(), rights.roles.iter().map(ToString::to_string).collect());
+        }
+        response
+    }
+}
+
+/// `None` leaves a field unchanged.
+struct RightsChange {
+    policies: Option<Vec<String>>,
+    roles: Option<Vec<String>>,
+    /// As in Vault, a write clears the omitted fields, unless it sets roles, which Vault's clients don't know.
+    replaces: bool,
+}
+
+impl RightsChange {
+    fn read(fields: &Fields<'_>, dialect: Dialect) -> Result<RightsChange, AuthError> {
+        // Clients repeat the name in the body.
+        for repeated in ["name", "role_name"] {
+            let _ = fields.raw(repeated);
+        }
+        let roles = fields.strings("token_roles")?;
+        let replaces = dialect == Dialect::Vault && roles.is_none();
+        Ok(RightsChange {
+            policies: token_fields::policies(fields)?.or(replaces.then(Vec::new)),
+            roles,
+            replaces,
+        })
+    }
+
+    fn apply(&self, old: Group) -> Result<Group, AuthError> {
         Ok(Group {
             policies: self.policies.as_deref().map_or(Ok(old.policies), policies)?,
             roles: self.roles.as_deref().map_or(Ok(old.roles), roles)?,
         })
-    }
-}
-
-/// Group mappings are an extension. Vault and OpenBao use identity groups and aliases instead.
-#[derive(Serialize)]
-struct GroupResponse {
-    token_policies: Vec<String>,
-    token_roles: Vec<String>,
-}
-
-impl GroupResponse {
-    fn new(group: Group) -> GroupResponse {
-        GroupResponse {
-            token_policies: group.policies.iter().map(ToString::to_string).collect(),
-            token_roles: group.roles.iter().map(ToString::to_string).collect(),
-        }
-    }
-}
-
-fn group_input(fields: &Fields<'_>) -> Result<GroupInput, AuthError> {
-    Ok(GroupInput { policies: token_fields::policies(fields)?, roles: fields.strings("token_roles")? })
-}
-
-/// Reads or writes a group mapping.
-pub async fn manage(request: &mut Request<'_>) -> Result<Response, AuthError> {
-    match request.route.verb {
-        Verb::Write => request.write(group_input).await,
-        _ => request.read(GroupResponse::new),
     }
 }

@@ -67,7 +67,7 @@ impl Declaration {
 pub trait Method: Send + Sync + 'static {
     fn declaration(&self) -> &'static Declaration;
 
-    /// Handles an authorized request. The host itself lists and deletes rows, and serves group mappings.
+    /// Handles an authorized request. The host itself lists and deletes rows, and serves group and user mappings.
     async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError>;
 
     /// Checks a credential of a kind that the routes declare.
@@ -82,6 +82,12 @@ pub trait Method: Send + Sync + 'static {
         _: &PresentedCertificates,
     ) -> Result<(), AuthError> {
         Ok(())
+    }
+
+    /// Returns what a login would give the token's holder now, if the method can find out without their credential. A
+    /// renewal then needs the same rights, and updates the entity's external groups.
+    async fn verify_again(&self, _: &dyn Host, _: &TokenGrant) -> Result<Option<Verified>, AuthError> {
+        Ok(None)
     }
 
     /// Returns the URL to open in the browser. Required for [`Route::BEGIN_SIGN_ON`].

@@ -73,13 +73,18 @@ impl Route {
         self.pattern.replace("{*}", "{}").replace("{}", parameter)
     }
 
-    /// Returns the name of the addressed row. As in policies, a name below `users/` is case-insensitive.
+    /// As in policies, a name below `users/` or `groups/` is case-insensitive.
+    #[must_use]
+    pub fn ignores_case(&self) -> bool {
+        self.pattern.starts_with("users/") || self.pattern.starts_with("groups/")
+    }
+
+    /// Returns the name of the addressed row.
     ///
     /// A [`AuthKind::MethodData`] row is named by its path, and so is a [`AuthKind::MethodRole`] without a parameter,
     /// which suits a method whose token settings are part of its configuration.
     pub fn row_name(&self, parameter: &str) -> Result<AuthName, AuthError> {
-        let parameter =
-            if self.pattern.starts_with("users/") { parameter.to_lowercase() } else { parameter.to_owned() };
+        let parameter = if self.ignores_case() { parameter.to_lowercase() } else { parameter.to_owned() };
         let given = self.pattern.contains('{').then(|| name("the name", &parameter)).transpose()?;
         match (self.purpose, given) {
             (Purpose::Setting(AuthKind::MethodData) | Purpose::Transition, _)
@@ -114,6 +119,7 @@ mod tests {
             ("role/{}/role-id", AuthKind::AppRole, "role//role-id", None),
             ("users/{}/password", AuthKind::User, "users/Ada/password", Some("ada")),
             ("users/{}", AuthKind::MethodData, "users/Ada", Some("users/ada")),
+            ("groups/{*}", AuthKind::Group, "groups/Dev Ops/EU", Some("dev ops/eu")),
             ("group/{*}", AuthKind::Group, "group//a/{}", Some("/a/{}")),
         ] {
             let route = Route::new(Verb::Write, pattern, kind);

@@ -31,7 +31,7 @@ pub use jwt::{Group, JwtConfig, JwtKeys, JwtRole};
 pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use kv_mount::KvMount;
 pub use method::{AuthMethod, MethodName};
-pub use method_row::{MethodData, MethodRole};
+pub use method_row::{MethodData, MethodRole, UserMapping};
 pub use mount::AuthMount;
 pub use quotas::{Allowance, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate, RateLimit};
 pub use sealed::SealedSetting;
@@ -98,6 +98,8 @@ pub enum AuthSetting {
     MethodData(#[n(0)] MethodData),
     #[n(18)]
     Sealed(#[n(0)] SealedSetting),
+    #[n(23)]
+    UserMapping(#[n(0)] UserMapping),
 }
 
 /// The kind of an [`AuthSetting`]. Each kind has its own namespace.
@@ -141,6 +143,8 @@ pub enum AuthKind {
     MethodRole = 16,
     #[n(17)]
     MethodData = 17,
+    #[n(23)]
+    UserMapping = 23,
 }
 
 impl AuthSetting {
@@ -165,6 +169,7 @@ impl AuthSetting {
             | AuthSetting::Quotas(_)
             | AuthSetting::PasswordPolicy(_)
             | AuthSetting::MethodData(_)
+            | AuthSetting::UserMapping(_)
             | AuthSetting::Sealed(_)
             | AuthSetting::Crl(_) => None,
         }
@@ -204,6 +209,7 @@ impl AuthSetting {
             | AuthSetting::PasswordPolicy(_)
             | AuthSetting::MethodRole(_)
             | AuthSetting::MethodData(_)
+            | AuthSetting::UserMapping(_)
             | AuthSetting::Sealed(_)
             | AuthSetting::Crl(_) => false,
         }
@@ -222,6 +228,7 @@ impl AuthSetting {
     pub fn roles(&self) -> &[RoleName] {
         match self {
             AuthSetting::Group(group) => &group.roles,
+            AuthSetting::UserMapping(user) => &user.rights.roles,
             other => other.token_settings().map_or(&[], |token| &token.roles),
         }
     }
@@ -245,6 +252,7 @@ impl AuthSetting {
             AuthSetting::Crl(_) => AuthKind::Crl,
             AuthSetting::MethodRole(_) => AuthKind::MethodRole,
             AuthSetting::MethodData(_) => AuthKind::MethodData,
+            AuthSetting::UserMapping(_) => AuthKind::UserMapping,
             AuthSetting::Quotas(_) => AuthKind::Quotas,
             AuthSetting::Sealed(sealed) => sealed.kind,
             AuthSetting::PasswordPolicy(_) => AuthKind::PasswordPolicy,

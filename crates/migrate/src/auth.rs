@@ -1,5 +1,8 @@
 //! Copies auth methods with their configuration, roles, role IDs and users.
 
+mod aws;
+mod directory;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::ports::Entropy;
@@ -15,15 +18,25 @@ use crate::rights::{Comparison, MethodReview};
 use crate::run::Run;
 use crate::transition::report_left_behind;
 
-/// The supported types, with the folder that holds their roles or users.
-const ROLE_FOLDERS: [(&str, &str); 7] = [
-    ("approle", "role"),
-    ("cert", "certs"),
-    ("jwt", "role"),
-    ("kubernetes", "role"),
-    ("oidc", "role"),
-    ("token", "roles"),
-    ("userpass", "users"),
+/// Where a type of auth method keeps its settings, below the mount.
+#[derive(Clone, Copy)]
+enum Layout {
+    /// The path of its configuration, if it has one, and the folder of its roles or users.
+    Roles(Option<&'static str>, &'static str),
+    /// Everyone logs in through `config`, and `groups` and `users` add policies.
+    Directory,
+}
+
+const LAYOUTS: &[(&str, Layout)] = &[
+    ("approle", Layout::Roles(None, "role")),
+    ("aws", Layout::Roles(None, "role")),
+    ("cert", Layout::Roles(Some("config"), "certs")),
+    ("jwt", Layout::Roles(Some("config"), "role")),
+    ("kubernetes", Layout::Roles(Some("config"), "role")),
+    ("ldap", Layout::Directory),
+    ("oidc", Layout::Roles(Some("config"), "role")),
+    ("token", Layout::Roles(None, "roles")),
+    ("userpass", Layout::Roles(None, "users")),
 ];
 
 /// Deprecated fields, which Vault returns in addition to their replacements.
@@ -79,9 +92,12 @@ pub(crate) async fn enable_methods(run: &Run<'_>) -> Result<Option<Methods>, Mig
 
 async fn enable(run: &Run<'_>, path: &str, mount: &Mount) -> Step<MethodCopy> {
     let mut resource = mount.resource(AUTH_METHODS, path, path);
-    if role_folder(mount.kind()).is_none() {
+    if layout(mount.kind()).is_none() {
         let problem = format!("The {} auth method is not supported.", mount.kind());
-        let next_step = "Move its clients to AppRole, JWT/OIDC, Kubernetes, certificates or userpass.";
+        let next_step = format!(
+            "Move its clients to one of: {}.",
+            Vec::from_iter(LAYOUTS.iter().map(|(kind, _)| *kind)).join(", ")
+        );
         return Err(Category::Manual.at(&resource.item.path, problem, next_step).into());
     }
     if fields::is_set(&mount.config, "user_lockout_config") {
@@ -105,8 +121,15 @@ async fn enable(run: &Run<'_>, path: &str, mount: &Mount) -> Step<MethodCopy> {
     })
 }
 
-fn role_folder(kind: &str) -> Option<&'static str> {
-    ROLE_FOLDERS.iter().find(|(known, _)| *known == kind).map(|(_, folder)| *folder)
+fn layout(kind: &str) -> Option<Layout> {
+    LAYOUTS.iter().find(|(known, _)| *known == kind).map(|(_, layout)| *layout)
+}
+
+impl Method {
+    pub(crate) fn config_path(&self) -> String {
+        let own = if let Some(Layout::Roles(config, _)) = layout(&self.kind) { config } else { None };
+        format!("auth/{}/{}", self.path, own.unwrap_or("config"))
+    }
 }
 
 pub(crate) async fn copy_settings(
@@ -118,12 +141,14 @@ pub(crate) async fn copy_settings(
     let comparison = Comparison::new(run, methods).await?;
     for method in methods.values().filter(|method| !matches!(method.copy, MethodCopy::Missing)) {
         let (mount, kind) = (format!("auth/{}", method.path), method.kind.as_str());
-        let config_path = format!("{mount}/config");
-        let config = match kind {
-            "cert" | "jwt" | "kubernetes" | "oidc" => {
-                run.recover(run.source.read::<Fields>(&config_path).await)?.flatten()
-            }
-            _ => None,
+        let Some(Layout::Roles(config, folder)) = layout(kind) else {
+            run.recover(directory::copy(run, &comparison, method).await)?;
+            continue;
+        };
+        let config_path = method.config_path();
+        let config = match config {
+            Some(_) => run.recover(run.source.read::<Fields>(&config_path).await)?.flatten(),
+            None => None,
         };
         if let Some(config) = &config {
             run.recover(copy_config(run, &config_path, kind, config.clone()).await)?;
@@ -131,9 +156,9 @@ pub(crate) async fn copy_settings(
         if kind == "cert" {
             report_revocation_lists(run, &mount).await?;
         }
-        let (folder, config) =
-            (format!("{mount}/{}", role_folder(kind).unwrap_or_default()), config.unwrap_or_default());
-        let review = MethodReview::new(run, &comparison, method, &config).await?;
+        let (folder, config) = (format!("{mount}/{folder}"), config.unwrap_or_default());
+        let difference = if kind == "aws" { aws::copy_config(run, method).await? } else { None };
+        let review = MethodReview::new(run, &comparison, method, &config).await?.with_difference(difference);
         let copy = async |name: String| {
             let path = format!("{folder}/{name}");
             review.guard(run, &path, copy_role(run, &path, (kind, &config), entropy)).await

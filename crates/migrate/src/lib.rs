@@ -5,12 +5,14 @@
 //! [`Finding`], and the run continues.
 
 mod auth;
+mod authorities;
 mod database;
 mod destination;
 mod error;
 mod fields;
 mod identity;
 mod journal;
+mod mfa;
 mod mounts;
 mod password_policies;
 mod policies;
@@ -98,11 +100,13 @@ impl Migration<'_> {
         policies::copy(&run, methods.as_ref()).await?;
         password_policies::copy(&run).await?;
         identity::copy(&run, methods.as_ref()).await?;
+        mfa::copy(&run, methods.as_ref()).await?;
         auth::copy_settings(&run, methods.as_ref(), entropy).await?;
         for mount in &mounts {
             match mount.engine {
                 Engine::Kv => secrets::copy(&run, mount).await?,
                 Engine::Transit => transit::copy(&run, mount).await?,
+                Engine::Authority(authority) => authority.copy(&run, mount, methods.as_ref()).await?,
                 Engine::Database => database::copy(&run, mount).await?,
             }
         }

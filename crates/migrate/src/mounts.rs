@@ -8,6 +8,7 @@ use hyperion_vault_core::name::SecretName;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::authorities::{self, Authority};
 use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
 use crate::journal::Item;
@@ -81,6 +82,7 @@ pub(crate) enum Engine {
     Kv,
     Transit,
     Database,
+    Authority(&'static Authority),
 }
 
 pub(crate) struct SourceMount {
@@ -103,6 +105,8 @@ impl Mount {
         match self.kind() {
             "kv" => Some(Engine::Kv),
             "transit" => Some(Engine::Transit),
+            "pki" => Some(Engine::Authority(&authorities::PKI)),
+            "ssh" => Some(Engine::Authority(&authorities::SSH)),
             "database" => Some(Engine::Database),
             _ => None,
         }

@@ -106,7 +106,7 @@ fn note_identities(run: &Run<'_>, name: &str, text: &str, rules: &mut Rules) {
 }
 
 /// Makes templates refer to the destination's auth methods.
-fn replace_accessors(
+pub(crate) fn replace_accessors(
     run: &Run<'_>,
     path: &str,
     text: String,
@@ -115,7 +115,7 @@ fn replace_accessors(
 ) -> Step<String> {
     let Some((start, rest)) = text.split_once(ALIAS_TEMPLATE) else { return Ok(text) };
     let Some(methods) = methods else {
-        let problem = "The templates in these policies name auth methods, which could not be listed.";
+        let problem = "These have templates that name auth methods, which could not be listed.";
         return Err(Category::Denied.at(path, problem, "Grant `read` on sys/auth and run again.").into());
     };
     let mut replaced = start.to_owned();

@@ -21,6 +21,8 @@ pub enum Kind {
     Secrets,
     TransitKeys,
     DatabaseRoles,
+    /// PKI and SSH roles.
+    CertificateRoles,
     /// Mounts and their configuration.
     Mounts,
     Policies,

@@ -202,7 +202,7 @@ impl EndpointDoc {
             Endpoint::EnablePerson => new("Accept a person's logins and tokens again", Token).request::<PersonRequest>(schemas),
             Endpoint::OffboardPerson => new("Disable a person, revoke their tokens and list the secrets that they know", Token).request::<PersonRequest>(schemas).response::<Offboarding>(schemas),
             Endpoint::CleanUpAfter => new("Preview or revoke the credentials that a person created, and rotate what they know", Token).request::<CleanUpRequest>(schemas).response::<CleanUpReport>(schemas),
-            Endpoint::SetUpLogin => new("Set up a login for github, gitlab, kubernetes or sso", Token).request::<SetupRequest>(schemas).response::<SetupReport>(schemas),
+            Endpoint::SetUpLogin => new("Set up a login for github, gitlab, kubernetes, ldap or sso", Token).request::<SetupRequest>(schemas).response::<SetupReport>(schemas),
             Endpoint::CreateRole => new("Create a role", Token).request::<CreateRoleBody>(schemas).response::<RoleDetails>(schemas),
             Endpoint::ListRoles => new("List roles", Token).list_response::<RoleDetails>(schemas),
             Endpoint::ReadRole => new("Read a role", Token).response::<RoleDetails>(schemas),

@@ -62,10 +62,19 @@ pub fn client_config(
     trusted: Option<Vec<CertificateDer<'static>>>,
     identity: Option<Identity>,
 ) -> Result<ClientConfig, TrustError> {
+    client_config_with_versions(trusted, identity, rustls::DEFAULT_VERSIONS)
+}
+
+/// Like [`client_config`], with only these versions of TLS.
+pub fn client_config_with_versions(
+    trusted: Option<Vec<CertificateDer<'static>>>,
+    identity: Option<Identity>,
+    versions: &[&'static rustls::SupportedProtocolVersion],
+) -> Result<ClientConfig, TrustError> {
     let trust =
         Trust::new(trusted.unwrap_or_else(system_certificates)).ok_or(TrustError::NoSystemCertificates)?;
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
-        .with_safe_default_protocol_versions()?
+        .with_protocol_versions(versions)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(trust));
     Ok(match identity {

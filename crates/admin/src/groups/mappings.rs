@@ -1,20 +1,31 @@
-//! The group mappings of JWT and OIDC methods, which appear among the groups as `METHOD/NAME`.
+//! The group mappings of auth methods, which appear among the groups as `METHOD/NAME`.
 
 use super::{Group, GroupChange, GroupSummary};
 use crate::error::{invalid, unless_denied};
 use crate::listing::strings;
 use crate::resource::Kind;
-use crate::{Admin, Fields, Login, Resource, Result, TokenChange};
+use crate::{Admin, AuthMethod, Fields, Login, Resource, Result, TokenChange};
 
-fn folder(method: &str) -> String {
-    format!("auth/{method}/group")
+/// Returns where the mappings are, or `None` if the method's logins report no groups.
+pub(super) fn folder(method: &AuthMethod) -> Option<String> {
+    let segment = match method.kind.as_str() {
+        "jwt" | "oidc" => "group",
+        "ldap" => "groups",
+        _ => return None,
+    };
+    Some(format!("auth/{}/{segment}", method.path))
+}
+
+/// The field's name depends on the type of the method.
+fn policies(fields: &Fields) -> Vec<String> {
+    [strings(fields, "token_policies"), strings(fields, "policies")].concat()
 }
 
 fn summary(method: &str, name: &str, fields: Option<&Fields>) -> GroupSummary {
     GroupSummary {
         name: format!("{method}/{name}"),
         kind: Some("mapping".to_owned()),
-        policies: fields.map(|fields| strings(fields, "token_policies")),
+        policies: fields.map(policies),
         roles: fields.map(|fields| strings(fields, "token_roles")),
         member_count: None,
         sso: Some(Login { path: method.to_owned(), name: name.to_owned() }),
@@ -22,7 +33,7 @@ fn summary(method: &str, name: &str, fields: Option<&Fields>) -> GroupSummary {
 }
 
 pub(super) fn details(mapping: &Resource, fields: &Fields) -> Group {
-    let method = mapping.folder.strip_prefix("auth/").and_then(|rest| rest.strip_suffix("/group"));
+    let method = mapping.folder.strip_prefix("auth/").and_then(|rest| Some(rest.rsplit_once('/')?.0));
     let summary = summary(method.unwrap_or_default(), &mapping.name, Some(fields));
     Group {
         summary,
@@ -47,9 +58,9 @@ impl Admin {
         if !name.contains('/') || self.exists(&group).await? == Some(true) {
             return Ok(group);
         }
-        for method in self.mapping_methods().await?.unwrap_or_default() {
+        for (method, folder) in self.mapping_methods().await?.unwrap_or_default() {
             if let Some(name) = name.strip_prefix(&format!("{method}/")) {
-                let mapping = Resource::new(Kind::GroupMapping, folder(&method), name)?;
+                let mapping = Resource::new(Kind::GroupMapping, folder, name)?;
                 return Ok(if self.exists(&mapping).await? == Some(true) { mapping } else { group });
             }
         }
@@ -62,8 +73,7 @@ impl Admin {
             return Ok(Vec::new());
         };
         let mut all = Vec::new();
-        for method in methods {
-            let folder = folder(&method);
+        for (method, folder) in methods {
             match unless_denied(self.records(&folder).await)? {
                 Some(records) => all.extend(
                     records.iter().map(|record| summary(&method, &record.name, record.fields.as_ref())),
@@ -76,11 +86,10 @@ impl Admin {
         Ok(all)
     }
 
-    /// Returns `None` if the token cannot list auth methods.
-    async fn mapping_methods(&self) -> Result<Option<Vec<String>>> {
-        let Some(mut methods) = unless_denied(self.auth_methods().await)? else { return Ok(None) };
-        methods.retain(|method| matches!(method.kind.as_str(), "jwt" | "oidc"));
-        Ok(Some(methods.into_iter().map(|method| method.path).collect()))
+    /// Returns the path and folder of each, or `None` if the token cannot list auth methods.
+    async fn mapping_methods(&self) -> Result<Option<Vec<(String, String)>>> {
+        let Some(methods) = unless_denied(self.auth_methods().await)? else { return Ok(None) };
+        Ok(Some(methods.iter().filter_map(|method| Some((method.path.clone(), folder(method)?))).collect()))
     }
 
     pub(super) async fn edit_group_mapping(&self, mapping: &Resource, change: &GroupChange) -> Result<()> {
@@ -94,7 +103,8 @@ impl Admin {
             roles: change.roles.clone(),
             ..TokenChange::default()
         };
-        let (revision, current) = (self.revision(&mapping.path()).await?, self.fields(mapping).await?);
+        let (revision, mut current) = (self.revision(&mapping.path()).await?, self.fields(mapping).await?);
+        current.insert("token_policies".to_owned(), policies(&current).into());
         self.put_if(&mapping.path(), &revision, &token.body(&current, mapping)?).await?;
         self.warn_of_missing_policies(&change.policies).await;
         self.warn("a change to a group mapping applies at each member's next login");

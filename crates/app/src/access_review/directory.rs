@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyperion_vault_core::auth::{
-    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, Group, TokenRole, TokenSettings,
+    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, Group, TokenRole, TokenSettings, UserMapping,
 };
 use hyperion_vault_core::identity::{
     Alias, AliasName, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity,
@@ -25,6 +25,8 @@ use crate::logins::with_group_rights;
 use crate::ports::View;
 use crate::service_tokens::role_offers;
 
+/// The name of the only login role of a method whose configuration has the token settings.
+const CONFIG_ROLE: &str = "config";
 const PAGE_ROWS: usize = 1_000;
 /// The most entities, and the most service tokens, that one review examines.
 pub(super) const ROWS_MAX: usize = 100_000;
@@ -83,15 +85,18 @@ pub(super) struct Collector<'a> {
     /// The position in `subjects` of each entity's alias at an auth method.
     pub by_alias: BTreeMap<(IdentityId, AuthName), usize>,
     pub mounts: BTreeMap<AuthName, AuthMount>,
-    /// The JWT, Kubernetes and certificate roles.
+    /// The roles that clients with different aliases share.
     login_roles: BTreeMap<(AuthName, String), LoginRole>,
     group_mappings: BTreeMap<(AuthName, AuthName), Group>,
+    user_mappings: BTreeMap<(AuthName, AuthName), UserMapping>,
 }
 
 struct LoginRole {
     token: TokenSettings,
     is_interactive: bool,
     has_groups: bool,
+    /// Whether this is the configuration of a directory, with which all of its users log in.
+    is_config: bool,
 }
 
 impl AccessReview {
@@ -105,6 +110,7 @@ impl AccessReview {
             mounts: BTreeMap::new(),
             login_roles: BTreeMap::new(),
             group_mappings: BTreeMap::new(),
+            user_mappings: BTreeMap::new(),
         })
     }
 
@@ -135,6 +141,7 @@ impl AccessReview {
         if scope == Scope::Everything {
             is_complete &= collector.add_sessions()?;
         }
+        collector.describe_second_factors()?;
         let mut subjects = collector.subjects;
         subjects.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
         Ok(Directory { subjects, is_partial: !is_complete })
@@ -199,6 +206,10 @@ impl Collector<'_> {
                 self.mounts.insert(path, mount.clone());
                 return Ok(());
             }
+            AuthSetting::UserMapping(user) => {
+                self.add_user_mapping(path, name, user);
+                return Ok(());
+            }
             AuthSetting::User(_) => (SubjectKind::Person, Some(&name)),
             AuthSetting::AppRole(role) => (SubjectKind::LoginRole, Some(&role.role_id)),
             AuthSetting::Group(group) => {
@@ -214,7 +225,9 @@ impl Collector<'_> {
                 let Some(token) = other.token_settings() else { return Ok(()) };
                 let is_interactive = other.is_for_people();
                 let has_groups = other.has_groups();
-                let role = LoginRole { token: token.clone(), is_interactive, has_groups };
+                let is_config =
+                    other.kind() == AuthKind::MethodRole && is_interactive && name.as_str() == CONFIG_ROLE;
+                let role = LoginRole { token: token.clone(), is_interactive, has_groups, is_config };
                 self.login_roles.insert((path.clone(), name.to_string()), role);
                 (SubjectKind::LoginRole, None)
             }
@@ -242,10 +255,42 @@ impl Collector<'_> {
         self.subjects.push(Subject {
             method: Some((path, method)),
             description: describe(&setting),
+            has_reported_groups: setting.has_groups(),
             id,
             ..subject
         });
         Ok(())
+    }
+
+    /// Only the directory knows which person has the name, so the mapping is a subject of its own. It sorts after the
+    /// mount's role and group mappings.
+    fn add_user_mapping(&mut self, path: AuthName, name: AuthName, user: &UserMapping) {
+        let Some(mount) = self.mounts.get(&path) else { return };
+        let role =
+            self.login_roles.get(&(path.clone(), CONFIG_ROLE.to_owned())).map(|role| role.token.clone());
+        let rights = self.mapped_rights(&path, role.unwrap_or_default(), &[], Some(user));
+        self.subjects.push(Subject {
+            method: Some((path.clone(), mount.method)),
+            description: format!("the directory's password for {name}"),
+            has_reported_groups: true,
+            ..Subject::new(SubjectKind::LoginRole, &format_args!("{path}/users/{name}"), rights)
+        });
+        self.user_mappings.insert((path, name), user.clone());
+    }
+
+    /// Returns the rights of a login with these settings, groups and user mapping.
+    fn mapped_rights(
+        &self,
+        path: &AuthName,
+        token: TokenSettings,
+        groups: &[AuthName],
+        user: Option<&UserMapping>,
+    ) -> Rights {
+        let groups = groups.iter().chain(user.into_iter().flat_map(|user| &user.groups));
+        let groups = groups.filter_map(|name| self.group_mappings.get(&(path.clone(), name.clone())));
+        let token = with_group_rights(token, groups.chain(user.map(|user| &user.rights)).cloned());
+        // A login that exceeds the limits on roles or policies is refused.
+        token.as_ref().map(Rights::of_login).unwrap_or_default()
     }
 
     /// Returns an entity like the one that a first login would create, for policies that refer to its alias.
@@ -285,19 +330,22 @@ impl Collector<'_> {
             let Some(alias) = alias.filter(|_| !is_configured) else { continue };
             let role_name = alias.certificate_role.as_ref().map(AuthName::as_str);
             let role_name = role_name.or(alias.metadata.get("role")).unwrap_or_default();
-            let role = self.login_roles.get(&(path.clone(), role_name.to_owned()));
+            let named = |name: &str| self.login_roles.get(&(path.clone(), name.to_owned()));
+            // An alias that was copied or written by an operator has had no login.
+            let role = named(role_name).or_else(|| named(CONFIG_ROLE).filter(|role| role.is_config));
             let is_person = role.map_or(mount.is_oidc(), |role| role.is_interactive);
-            let groups =
-                alias.mapped_groups.iter().flatten().filter(|_| role.is_some_and(|role| role.has_groups));
-            let groups =
-                groups.filter_map(|name| self.group_mappings.get(&(path.clone(), name.clone())).cloned());
-            // A login that exceeds the limits on roles or policies is refused.
-            let token = role.and_then(|role| with_group_rights(role.token.clone(), groups).ok());
-            let rights = token.as_ref().map(Rights::of_login).unwrap_or_default();
-            let rights = Rights { entity: Some(Arc::clone(&resolved)), ..rights };
+            let has_reported_groups = role.map_or(mount.is_oidc(), |role| role.has_groups);
+            let groups = alias.mapped_groups.as_deref().filter(|_| has_reported_groups).unwrap_or_default();
+            let names = UserMapping::names(alias.metadata.get(UserMapping::USERNAME), alias.name.as_str());
+            let user = names.into_iter().find_map(|name| self.user_mappings.get(&(path.clone(), name)));
+            let rights = role.map(|role| self.mapped_rights(path, role.token.clone(), groups, user));
+            let rights = Rights { entity: Some(Arc::clone(&resolved)), ..rights.unwrap_or_default() };
             let account =
                 ["service_account_namespace", "service_account_name"].map(|key| alias.metadata.get(key));
             let (kind, description) = match account {
+                _ if role.is_some_and(|role| role.is_config) => {
+                    (SubjectKind::Person, "directory password".to_owned())
+                }
                 _ if is_person => (SubjectKind::Person, "single sign-on".to_owned()),
                 [Some(namespace), Some(name)] => {
                     (SubjectKind::Machine, format!("service account {namespace}/{name}"))
@@ -307,7 +355,7 @@ impl Collector<'_> {
             let subject = Subject::new(kind, &format_args!("{path}/{}", alias.name), rights);
             self.by_alias.insert((id, path.clone()), self.subjects.len());
             let method = Some((path.clone(), mount.method));
-            self.subjects.push(Subject { method, description, id: Some(id), ..subject });
+            self.subjects.push(Subject { method, description, id: Some(id), has_reported_groups, ..subject });
         }
         Ok(())
     }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, Action, Decision, MatchedRule, Policy, Role};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
@@ -82,8 +81,7 @@ impl AccessReview {
         };
         let conditions = allowing.iter().flat_map(|found| &found.conditions);
         reasons.extend(conditions.map(|condition| Reason::new(Verdict::Depends, condition)));
-        let is_jwt = matches!(subject.method, Some((_, AuthMethod::Jwt | AuthMethod::Named(_))));
-        if allowing.is_none() && is_jwt && subject.kind != SubjectKind::Group && !subject.is_disabled() {
+        if allowing.is_none() && subject.has_reported_groups && !subject.is_disabled() {
             let text = "the identity provider may report other groups at the next login";
             reasons.push(Reason::new(Verdict::Note, text));
         }

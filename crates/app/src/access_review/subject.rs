@@ -16,11 +16,11 @@ use crate::identity::identity_policies;
 pub enum SubjectKind {
     /// Any client at an allowed address.
     Tokenless,
-    /// A userpass user, or someone who has used single sign-on.
+    /// A userpass user, or someone who has signed in through an identity provider or directory.
     Person,
-    /// An identity group, or a group mapping of a JWT or OIDC method.
+    /// An identity group, or a group mapping of an auth method.
     Group,
-    /// Everyone who can log in with one role of an auth method.
+    /// Everyone who can log in with one role or user mapping of an auth method.
     LoginRole,
     /// A job, pod or server that has logged in.
     Machine,
@@ -140,6 +140,8 @@ pub struct Subject {
     pub description: String,
     /// The stored entity or identity group. A user has none before the first login.
     pub id: Option<IdentityId>,
+    /// Whether each login reports groups, which can bring further rights.
+    pub has_reported_groups: bool,
     /// The configured rights come first. A subject is allowed what any of them allows.
     pub(super) rights: Vec<Rights>,
 }
@@ -147,7 +149,15 @@ pub struct Subject {
 impl Subject {
     pub(super) fn new(kind: SubjectKind, name: &impl ToString, rights: Rights) -> Subject {
         let (name, description) = (name.to_string(), String::new());
-        Subject { kind, name, method: None, description, id: None, rights: vec![rights] }
+        Subject {
+            kind,
+            name,
+            method: None,
+            description,
+            id: None,
+            has_reported_groups: false,
+            rights: vec![rights],
+        }
     }
 
     /// The name within the auth method.

@@ -116,7 +116,8 @@ const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
         AuthSetting::MethodData(_) => {
             &[AuthKind::MethodRole, AuthKind::Group, AuthKind::User, AuthKind::AppRole]
         }
-        AuthSetting::MethodRole(_) => &[AuthKind::Group],
+        AuthSetting::MethodRole(_) => &[AuthKind::Group, AuthKind::UserMapping],
+        AuthSetting::UserMapping(_) => &[AuthKind::Group],
         AuthSetting::KubernetesConfig(_) => &[AuthKind::KubernetesRole],
         AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_) => &[AuthKind::CertificateRole],
         AuthSetting::Mount(_)

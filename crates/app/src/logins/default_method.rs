@@ -1,6 +1,7 @@
 //! Selects the auth method for users who sign in without specifying one.
 
 use hyperion_vault_auth::Purpose;
+use hyperion_vault_core::auth::AuthKind;
 
 use super::host::MountHost;
 use super::{Logins, MountedAuthMethod};
@@ -20,9 +21,22 @@ pub struct SingleSignOn {
 }
 
 impl Logins {
-    /// Returns the mount for passwords that is named `userpass`, or else the first by name.
-    pub fn for_passwords(&self) -> Result<Option<MountedAuthMethod>, AppError> {
-        Ok(self.mounts_with(Purpose::PasswordLogin, PASSWORDS_MOUNT)?.into_iter().next())
+    /// Returns the mounts that take passwords: the one named `userpass`, then the others by name.
+    pub fn password_methods(&self) -> Result<Vec<MountedAuthMethod>, AppError> {
+        self.mounts_with(Purpose::PasswordLogin, PASSWORDS_MOUNT)
+    }
+
+    /// Returns the mount for passwords that has this name, or the first if the name is empty.
+    pub fn for_passwords(&self, name: &str) -> Result<Option<MountedAuthMethod>, AppError> {
+        Ok(self
+            .password_methods()?
+            .into_iter()
+            .find(|mounted| name.is_empty() || mounted.name().as_str() == name))
+    }
+
+    /// Returns the mount to which new users are added.
+    pub fn for_new_users(&self) -> Result<Option<MountedAuthMethod>, AppError> {
+        Ok(self.mounts_with(Purpose::Setting(AuthKind::User), PASSWORDS_MOUNT)?.into_iter().next())
     }
 
     /// Returns an OIDC mount whose default role allows a redirect to `path`, preferring the mount named `oidc`. `host`
@@ -38,7 +52,7 @@ impl Logins {
         Ok(None)
     }
 
-    /// Returns the mounts that offer a kind of login, sorted by name, with `preferred` first.
+    /// Returns the mounts that have a kind of route, sorted by name, with `preferred` first.
     fn mounts_with(&self, login: Purpose, preferred: &str) -> Result<Vec<MountedAuthMethod>, AppError> {
         let mounts = self.settings.mounts()?;
         let found = mounts.iter().map(|found| self.mounted(found.mount.as_str()));

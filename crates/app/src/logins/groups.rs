@@ -1,8 +1,9 @@
-//! Maps an issuer's groups to additional policies and roles.
+//! Maps a client's groups and name to additional policies and roles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_core::auth::{AuthName, Group, TokenSettings};
+use hyperion_vault_auth::Verified;
+use hyperion_vault_core::auth::{AuthKind, Group, TokenSettings, UserMapping};
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::policy_name::PolicyNames;
 
@@ -14,16 +15,35 @@ use crate::error::AppError;
 const UNMAPPED_NAMES_BYTES_MAX: usize = 2_048;
 
 impl Logins {
+    /// Adds the rights and groups of the client's user mapping, if it has one.
+    pub(super) fn with_user_mapping(
+        &self,
+        mounted: &MountedAuthMethod,
+        mut verified: Verified,
+    ) -> Result<Verified, AppError> {
+        let Some(groups) = &mut verified.groups else { return Ok(verified) };
+        let username = verified.metadata.iter().find(|(key, _)| key == UserMapping::USERNAME);
+        for name in UserMapping::names(username.map(|(_, name)| name.as_str()), &verified.alias.name) {
+            if let Some(user) = self.settings.find::<UserMapping>(mounted.name(), &name)? {
+                groups.extend(user.groups.iter().map(ToString::to_string));
+                verified.token = with_group_rights(verified.token, [user.rights].into_iter())?;
+                break;
+            }
+        }
+        Ok(verified)
+    }
+
     /// Adds the rights of the mapped groups to `settings`. Every group is looked up, because skipping one could drop a
-    /// `deny` rule. The size limits of the JWT and the userinfo response bound their number.
+    /// `deny` rule. Each method limits their number.
     pub(super) fn with_groups(
         &self,
         mounted: &MountedAuthMethod,
         settings: TokenSettings,
         groups: &[String],
     ) -> Result<(TokenSettings, Memberships), AppError> {
+        let route = self.declaration(mounted.method()).route_for(AuthKind::Group);
         // An invalid name cannot have a mapping.
-        let names: BTreeSet<_> = groups.iter().filter_map(|name| AuthName::parse(name).ok()).collect();
+        let names: BTreeSet<_> = groups.iter().filter_map(|name| route?.row_name(name).ok()).collect();
         let (mut mapped, mut unmapped) = (BTreeMap::new(), Vec::new());
         for name in names {
             if let Some(group) = self.settings.find::<Group>(mounted.name(), &name)? {

@@ -1,5 +1,6 @@
 //! Issues the token for a successful login with any auth method.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
@@ -42,8 +43,21 @@ pub(super) struct Memberships {
 }
 
 impl Logins {
-    /// Issues a token atomically.
+    /// Issues a token, unless the login needs a second factor.
     pub(super) async fn issue(
+        &self,
+        mounted: &MountedAuthMethod,
+        origin: Origin<'_>,
+        verified: Verified,
+        audit: &mut AuditContext,
+    ) -> Result<IssuedServiceToken, LoginError> {
+        check_address(&verified, origin.client)?;
+        self.enforce_mfa(mounted, origin, &verified, audit).await?;
+        self.issue_token(mounted, origin, verified, audit).await
+    }
+
+    /// Issues a token atomically. The caller has checked the address and any second factor.
+    pub(super) async fn issue_token(
         &self,
         mounted: &MountedAuthMethod,
         origin: Origin<'_>,
@@ -54,10 +68,6 @@ impl Logins {
         if let Some(names) = &verified.groups {
             let (token, memberships) = self.with_groups(mounted, verified.token, names)?;
             (verified.token, groups) = (token, Some(memberships));
-        }
-        if !verified.may_delegate && !allows(verified.token.allowed_ips.as_deref(), origin.client) {
-            let reason = "login is not allowed for this address (token_bound_cidrs)";
-            return Err(LoginError::not_admitted("login not allowed from this address", reason));
         }
         let now = self.replica.now(&self.replica.view())?;
         let token = marked_token(&self.grants, &self.sealing.generate())?;
@@ -149,7 +159,7 @@ impl Logins {
         let (detail, reason) = match error {
             LoginError::NotAdmitted { detail, reason } => (*detail, reason.as_str()),
             LoginError::WrongCredentials(text) => ("invalid credentials", *text),
-            LoginError::UnknownRole(_) | LoginError::App(_) => return,
+            LoginError::UnknownRole(_) | LoginError::NeedsSecondFactor(_) | LoginError::App(_) => return,
         };
         audit.detail(detail);
         let (method, role) = (mounted.name().as_str(), role.map(AuthName::as_str).unwrap_or_default());
@@ -162,7 +172,20 @@ impl Logins {
     }
 }
 
-fn login_alias<'a>(mounted: &MountedAuthMethod, verified: &'a Verified) -> LoginAlias<'a> {
+pub(super) fn check_address(verified: &Verified, client: IpAddr) -> Result<(), LoginError> {
+    if verified.may_delegate || allows(verified.token.allowed_ips.as_deref(), client) {
+        return Ok(());
+    }
+    let reason = "login is not allowed for this address (token_bound_cidrs)";
+    Err(LoginError::not_admitted("login not allowed from this address", reason))
+}
+
+/// Token names cannot contain a slash, so this identity cannot be confused with a named token.
+pub(super) fn login_identity(mounted: &MountedAuthMethod, verified: &Verified) -> TokenText {
+    truncate_text(&format!("{}/{}", mounted.name(), verified.subject))
+}
+
+pub(super) fn login_alias<'a>(mounted: &MountedAuthMethod, verified: &'a Verified) -> LoginAlias<'a> {
     let alias = &verified.alias;
     // Access reviews need the role of the last login, which is otherwise in the alias metadata.
     let is_in_metadata =
@@ -204,8 +227,7 @@ fn grant(
         policies: policies(settings)?,
         roles: settings.roles.clone(),
         path: truncate_text(origin.path),
-        // Token names cannot contain a slash, so this identity cannot be confused with a named token.
-        identity: truncate_text(&format!("{}/{}", mounted.name(), verified.subject)),
+        identity: login_identity(mounted, verified),
         display_name: truncate_text(&display_name),
         metadata: metadata.map_err(|error| AppError::Invalid(format!("invalid token metadata: {error}")))?,
         is_login: true,

@@ -88,6 +88,7 @@ impl Logins {
             Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut target };
         let response = match route.purpose {
             Purpose::Setting(AuthKind::Group) => groups::manage(&mut request).await?,
+            Purpose::Setting(AuthKind::UserMapping) => groups::manage_user(&mut request).await?,
             Purpose::Transition => self.write_transition(&mut request).await?,
             _ => method.manage(&mut request).await?,
         };

@@ -1,12 +1,14 @@
 //! Runs a login: the method verifies the credential, and the host issues the token.
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_auth::token_input::allows;
 use hyperion_vault_auth::{Credential, Host, SignOn, Verified};
-use hyperion_vault_core::auth::AuthName;
+use hyperion_vault_core::auth::{AuthKind, AuthName, MethodRole};
 use hyperion_vault_core::lockout::Guess;
 
 use super::host::MountHost;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
+use crate::error::AppError;
 use crate::quotas::meter;
 use crate::service_tokens::IssuedServiceToken;
 
@@ -47,13 +49,33 @@ impl Logins {
             if password.is_empty() {
                 return Err(LoginError::WrongCredentials("invalid username or password"));
             }
+            self.check_directory_address(mounted, origin)?;
             self.adopt_password(mounted, (name, password), origin.client, audit).await?;
-            return Ok(method.verify(host, credential).await?);
+            return Ok(self.with_user_mapping(mounted, method.verify(host, credential).await?)?);
         }
         let verified = method.verify(host, credential).await?;
         // The role's rate limit applies even if the method did not name it. It is charged only once.
         host.select_role(&verified.role)?;
         Ok(verified)
+    }
+
+    /// A directory's address restriction is the same for all users, so an excluded client need not reach it. Otherwise
+    /// that client could test passwords, and lock accounts there.
+    fn check_directory_address(
+        &self,
+        mounted: &MountedAuthMethod,
+        origin: Origin<'_>,
+    ) -> Result<(), AppError> {
+        let route = self.declaration(mounted.method()).route_for(AuthKind::MethodRole);
+        let Some(name) = route.and_then(|route| route.row_name("").ok()) else { return Ok(()) };
+        match self.settings.find::<MethodRole>(mounted.name(), &name)? {
+            Some(config) if !allows(config.token.allowed_ips.as_deref(), origin.client) => {
+                Err(AppError::Denied {
+                    message: "permission denied: login is not allowed for this address (token_bound_cidrs)",
+                })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns the URL to open in the browser.

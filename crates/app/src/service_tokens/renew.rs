@@ -45,7 +45,7 @@ impl ServiceTokens {
             _ => return Err(not_renewable()),
         };
         let source = if grant.is_login {
-            logins.current_login_source(&grant, certificates).await?
+            logins.current_login_source(&grant, certificates, audit).await?
         } else {
             current_token_source(&self.settings, &grant)?
         };

@@ -177,6 +177,7 @@ async fn disable(admin: &Admin, args: &DisableMethod) -> anyhow::Result<()> {
         Some("approle") => "login roles and secret IDs",
         Some("cert") => "configuration, login roles and CRLs",
         Some("jwt" | "oidc") => "configuration, login roles and group mappings",
+        Some("ldap") => "configuration and its group and user mappings",
         Some(_) => "configuration and login roles",
         None => "configuration, users, login roles and secret IDs",
     };

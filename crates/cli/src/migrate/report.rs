@@ -66,6 +66,7 @@ const fn name(kind: Kind) -> &'static str {
         Kind::Secrets => "secrets",
         Kind::TransitKeys => "Transit keys",
         Kind::DatabaseRoles => "database roles",
+        Kind::CertificateRoles => "certificate roles",
         Kind::Mounts => "mounts and their settings",
         Kind::Policies => "policies",
         Kind::AuthMethods => "auth methods",

@@ -2,7 +2,9 @@
 
 mod access;
 mod administration;
+mod aws;
 mod browser;
+mod certificates;
 mod clipboard;
 mod compare;
 mod crawl;
@@ -14,10 +16,12 @@ mod folders;
 mod forms;
 mod input;
 pub(crate) mod issuer;
+mod ldap;
 pub(crate) mod login;
+mod mfa;
 mod screenshots;
 mod statements;
-mod tab;
+pub(crate) mod tab;
 mod target;
 
 use browser::Browser;

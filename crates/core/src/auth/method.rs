@@ -99,7 +99,9 @@ impl<C> Decode<'_, C> for AuthMethod {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::auth::{AuthSetting, GuardedBytes, MethodData, MethodRole, TokenSettings};
+    use crate::auth::{
+        AuthName, AuthSetting, GuardedBytes, MethodData, MethodRole, TokenSettings, UserMapping,
+    };
 
     #[test]
     fn encoding_is_stable() {
@@ -133,5 +135,7 @@ mod tests {
         let encoded = |setting| hex::encode(minicbor::to_vec::<AuthSetting>(setting).unwrap());
         assert_eq!(encoded(AuthSetting::MethodRole(role)), "82108185838080f46161f5f44107");
         assert_eq!(encoded(AuthSetting::MethodData(MethodData { data })), "821181814107");
+        let user = UserMapping { groups: vec![AuthName::parse("a").unwrap()], ..UserMapping::default() };
+        assert_eq!(encoded(AuthSetting::UserMapping(user)), "82178182828080816161");
     }
 }

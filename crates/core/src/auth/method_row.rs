@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{AuthSetting, GuardedBytes, JwtRole, TokenSettings};
+use super::{AuthName, AuthSetting, Group, GuardedBytes, JwtRole, TokenSettings};
 
 /// A login role. Deleting it invalidates its tokens.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -26,6 +26,32 @@ pub struct MethodRole {
 pub struct MethodData {
     #[n(0)]
     pub data: GuardedBytes,
+}
+
+/// Further rights and groups for one user of a directory, who can also log in without it. Its name is in lower case.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct UserMapping {
+    #[n(0)]
+    pub rights: Group,
+    #[n(1)]
+    pub groups: Vec<AuthName>,
+}
+
+impl UserMapping {
+    /// The key of the name that the user gave, in the metadata of tokens and aliases.
+    pub const USERNAME: &str = "username";
+
+    /// Returns the names under which a login's mapping is looked up. The first that has one applies.
+    #[must_use]
+    pub fn names(username: Option<&str>, alias: &str) -> Vec<AuthName> {
+        let names = username.into_iter().chain([alias]);
+        names.filter_map(|name| AuthName::parse(&name.to_lowercase()).ok()).collect()
+    }
+}
+
+impl MethodData {
+    /// The mount under which the settings of login MFA are stored. No auth mount begins with a slash.
+    pub const MFA_MOUNT: &str = "/mfa";
 }
 
 impl AuthSetting {

@@ -54,6 +54,7 @@ impl AuthSetting {
             | AuthSetting::PasswordPolicy(_)
             | AuthSetting::MethodRole(_)
             | AuthSetting::MethodData(_)
+            | AuthSetting::UserMapping(_)
             | AuthSetting::Sealed(_) => None,
         }
     }

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use super::{
     AppRole, AuthKind, AuthName, AuthSetting, CertificateConfig, CertificateRole, Crl, Group, JwtConfig,
-    JwtRole, KubernetesConfig, KubernetesRole, MethodData, MethodRole, TokenRole, User,
+    JwtRole, KubernetesConfig, KubernetesRole, MethodData, MethodRole, TokenRole, User, UserMapping,
 };
 use crate::short_text::ShortTextError;
 
@@ -51,6 +51,7 @@ method_settings! {
     MethodRole "role",
     TokenRole "roles",
     User "users",
+    UserMapping "users",
 }
 
 /// The canonical name of a setting of kind `S`.

@@ -34,9 +34,17 @@ fn identity_name(path: &str) -> Option<&str> {
     path.strip_prefix("identity/entity/name/").or_else(|| path.strip_prefix("identity/group/name/"))
 }
 
+/// The names below a JWT method's `group/` are case-sensitive, and may contain `/groups/`.
+fn directory_group_name(path: &str) -> Option<&str> {
+    let (mount, name) = path.strip_prefix("auth/")?.split_once("/groups/")?;
+    mount.split('/').skip(1).all(|segment| segment != "group").then_some(name)
+}
+
 /// Returns the name and the rest of the path after it.
 fn case_insensitive_name(path: &str) -> Option<(&str, &str)> {
-    if let Some(name) = policy_name(path).or_else(|| identity_name(path)) {
+    if let Some(name) =
+        policy_name(path).or_else(|| identity_name(path)).or_else(|| directory_group_name(path))
+    {
         return Some((name, ""));
     }
     // Only the first segment of an auth path may be `users`.
@@ -47,6 +55,12 @@ fn case_insensitive_name(path: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn groups_of_a_directory_ignore_case() {
+        assert_eq!(canonical("auth/Corp/groups/Domain Admins/EU"), "auth/Corp/groups/domain admins/eu");
+        assert_eq!(canonical("auth/oidc/group/groups/Ops"), "auth/oidc/group/groups/Ops");
+    }
 
     #[test]
     fn only_policy_and_user_names_are_lowercased() {

@@ -12,7 +12,13 @@ use crate::usage::{Owner, Ownership};
 /// A login token belongs to its role. What it creates belongs to its entity, if the role can have several.
 #[must_use]
 pub fn of_login(grant: &TokenGrant, mount: &AuthName, method: AuthMethod) -> Ownership {
-    let role = login_role(grant, method).map(|(_, name)| name).unwrap_or_default();
+    // All users of a directory log in with one role, but each has a share.
+    let user = grant
+        .metadata
+        .get(crate::auth::UserMapping::USERNAME)
+        .filter(|_| matches!(method, AuthMethod::Named(_)));
+    let user = user.and_then(|name| AuthName::parse(name).ok());
+    let role = user.or_else(|| login_role(grant, method).map(|(_, name)| name)).unwrap_or_default();
     let entity = grant.entity.filter(|_| method.has_shared_roles());
     Ownership { owner: Owner::login(mount, &role), creates_for: entity.map(Owner::entity) }
 }

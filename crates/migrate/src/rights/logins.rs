@@ -20,6 +20,8 @@ pub(crate) struct MethodReview<'a> {
     shared: Differences,
     /// The tuning at the source and at the destination.
     tuning: Option<(Fields, Fields)>,
+    /// For a directory, the policies of all its group and user mappings.
+    mapped_policies: Option<BTreeSet<String>>,
 }
 
 impl<'a> MethodReview<'a> {
@@ -30,14 +32,31 @@ impl<'a> MethodReview<'a> {
         method: &'a Method,
         config: &Fields,
     ) -> Result<MethodReview<'a>, MigrationError> {
-        let mut review =
-            MethodReview { comparison, method, shared: comparison.of_method(method), tuning: None };
-        let config_path = format!("auth/{}/config", method.path);
+        let mut review = MethodReview {
+            comparison,
+            method,
+            shared: comparison.of_method(method),
+            tuning: None,
+            mapped_policies: None,
+        };
+        let config_path = method.config_path();
         let compared = run.recover(review.compare_settings(run, &config_path, config).await)?;
         if compared.is_none() || run.failed_at(|path| path == config_path) {
             review.shared.insert(Gain("the settings of the auth method could not be compared".to_owned()));
         }
         Ok(review)
+    }
+
+    /// Reviews a login through which a user can get any of the method's mappings and external groups.
+    pub(crate) fn with_mappings(mut self, policies: BTreeSet<String>, differences: Vec<Difference>) -> Self {
+        self.shared.extend(differences);
+        MethodReview { mapped_policies: Some(policies), ..self }
+    }
+
+    /// Adds a difference that concerns every login.
+    pub(crate) fn with_difference(mut self, difference: Option<Difference>) -> Self {
+        self.shared.extend(difference);
+        self
     }
 
     async fn compare_settings(&mut self, run: &Run<'_>, config_path: &str, config: &Fields) -> Step<()> {
@@ -120,7 +139,8 @@ impl<'a> MethodReview<'a> {
         };
         let groups = comparison.by_alias.range(key(true, String::new())..);
         let groups = groups.take_while(|(alias, _)| {
-            alias.method == self.method.path && fields::is_set(role, "groups_claim")
+            alias.method == self.method.path
+                && (self.mapped_policies.is_some() || fields::is_set(role, "groups_claim"))
         });
         found.extend(
             comparison
@@ -152,6 +172,7 @@ impl<'a> MethodReview<'a> {
         let matching = all.filter(|name| globs().any(|glob| glob.split('*').all(|part| name.contains(part))));
         let default = (!fields::is_set(role, "token_no_default_policy")).then_some(DEFAULT_POLICY);
         let named = fields::list(role, "token_policies").chain(fields::list(role, "allowed_policies"));
-        named.chain(matching).chain(default).map(str::to_lowercase).collect()
+        let mapped = self.mapped_policies.iter().flatten().map(String::as_str);
+        named.chain(mapped).chain(matching).chain(default).map(str::to_lowercase).collect()
     }
 }

@@ -50,7 +50,8 @@ use hyperion_vault_app::watch::{WatchLimits, Watches};
 use hyperion_vault_app::worker::{AccessSweep, Job, RestoreCleanup, UsageUpkeep};
 use hyperion_vault_app::wrapping::Wrapping;
 use hyperion_vault_audit::AuditLog;
-use hyperion_vault_auth_methods::AppRoleMethod;
+use hyperion_vault_auth_methods::ldap::LdapMethod;
+use hyperion_vault_auth_methods::{AppRoleMethod, AwsMethod};
 use hyperion_vault_compat::{EngineApi, VaultApi};
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::client_address::ProxyTrust;
@@ -65,7 +66,9 @@ use hyperion_vault_native::NativeApi;
 use hyperion_vault_pipeline::{
     AllowedHosts, Consistency, Frontend, Guard, HostNames, Pipeline, RequestError,
 };
+use hyperion_vault_pki::Pki;
 use hyperion_vault_raft::Node;
+use hyperion_vault_ssh::Ssh;
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
 use hyperion_vault_totp::Totp;
@@ -76,7 +79,9 @@ use tokio_util::sync::CancellationToken;
 use super::consensus::RaftConsensus;
 use super::membership::RaftMembership;
 use crate::world::database::DatabaseServer;
+use crate::world::directory::DirectoryServers;
 use crate::world::random::Random;
+use crate::world::sts::Sts;
 
 pub(crate) const ADMIN_TOKEN: &str = "bootstrap-token-of-the-simulated-cluster";
 const MASTER_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
@@ -294,7 +299,11 @@ impl Parts {
             settings.clone(),
             sealing.clone(),
             entropy.clone(),
-            vec![Arc::new(AppRoleMethod)],
+            vec![
+                Arc::new(AppRoleMethod),
+                Arc::new(AwsMethod::new(Arc::new(Sts))),
+                Arc::new(LdapMethod::new(Arc::new(DirectoryServers))),
+            ],
         );
         let (logins, auth_methods) =
             (Arc::new(logins), || Mounts::new(replica.clone(), settings.clone(), entropy.clone()));
@@ -354,7 +363,13 @@ impl Parts {
             request_ids: RequestIds::new(entropy.clone()),
         };
         Arc::new(Engines::new(
-            vec![Arc::new(Transit::new()), Arc::new(Totp), Arc::new(Database::new(database))],
+            vec![
+                Arc::new(Transit::new()),
+                Arc::new(Totp),
+                Arc::new(Pki::new()),
+                Arc::new(Ssh),
+                Arc::new(Database::new(database)),
+            ],
             dependencies,
         ))
     }

@@ -1,10 +1,15 @@
 //! Concurrent clients that send each request to a random node and record what they observe.
 
+mod aws;
 mod client;
 mod credentials;
 mod database;
+mod ldap;
+mod mfa;
+mod pki;
 mod quotas;
 mod secrets;
+mod ssh;
 mod totp;
 mod transit;
 mod watcher;
@@ -31,6 +36,9 @@ pub(crate) struct Workload {
     credentials: credentials::Credentials,
     transit: transit::Transit,
     totp: totp::Totp,
+    mfa: mfa::Mfa,
+    pki: pki::Pki,
+    ssh: ssh::Ssh,
     database: database::Database,
     watcher: watcher::Watcher,
     backup_history: Mutex<Vec<(Span, Operation)>>,
@@ -44,6 +52,9 @@ impl Workload {
             credentials: credentials::Credentials::default(),
             transit: transit::Transit::default(),
             totp: totp::Totp::default(),
+            mfa: mfa::Mfa::default(),
+            pki: pki::Pki::default(),
+            ssh: ssh::Ssh::default(),
             database: database::Database::default(),
             watcher: watcher::Watcher::default(),
             backup_history: Mutex::default(),
@@ -64,8 +75,13 @@ impl Workload {
 
     pub(crate) async fn mount_engines(&self) {
         totp::Totp::set_up(&self.client).await;
+        self.mfa.set_up(&self.client).await;
+        pki::Pki::set_up(&self.client).await;
+        ssh::Ssh::set_up(&self.client).await;
         transit::Transit::set_up(&self.client).await;
         database::Database::set_up(&self.client).await;
+        aws::set_up(&self.client).await;
+        ldap::set_up(&self.client).await;
         quotas::set_up(&self.client).await;
     }
 
@@ -78,6 +94,16 @@ impl Workload {
                 self.transit.step(&self.client).await;
             } else if random.percent(15) {
                 self.totp.step(&self.client).await;
+            } else if random.percent(10) {
+                self.mfa.step(&self.client).await;
+            } else if random.percent(10) {
+                self.pki.step(&self.client).await;
+            } else if random.percent(10) {
+                self.ssh.step(&self.client).await;
+            } else if random.percent(6) {
+                ldap::step(&self.client).await;
+            } else if random.percent(5) {
+                aws::step(&self.client).await;
             } else {
                 self.database.step(&self.client).await;
             }
@@ -163,6 +189,8 @@ impl Workload {
     pub(crate) async fn verify(&self) -> Result<(), String> {
         let shared = self.backup_history.lock().clone();
         let restore = shared.last().map(|(span, _)| *span);
+        self.pki.verify(&self.client).await?;
+        self.mfa.verify(restore)?;
         self.credentials.verify(&self.client, restore.as_slice()).await?;
         self.transit.verify(&self.client).await;
         quotas::verify(&self.client).await;

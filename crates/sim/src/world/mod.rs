@@ -3,12 +3,14 @@
 pub(crate) mod blocking_pool;
 pub(crate) mod clock;
 pub(crate) mod database;
+pub(crate) mod directory;
 pub(crate) mod disk;
 pub(crate) mod link;
 pub(crate) mod network;
 pub(crate) mod process;
 pub(crate) mod random;
 pub(crate) mod scheduler;
+pub(crate) mod sts;
 pub(crate) mod trace;
 
 use std::sync::Arc;

@@ -11,6 +11,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_pipeline::{Call, PresentedToken, RequestError};
 use zeroize::Zeroizing;
 
+use super::second_factor;
 use super::single_sign_on::CALLBACK;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
@@ -34,6 +35,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     check_origin(call)?;
     let form = Form::read(call).await?;
     let next = safe_redirect_path(form.text("next")).to_owned();
+    if form.button("request_id").is_some() {
+        return second_factor::submit(ui, &form, &next, call).await;
+    }
     // A one-time sign-in link fills the token field, which takes precedence over the selected method.
     if form.text("with") == WITH_PASSWORD && form.text("token").is_empty() {
         return ui.sign_in_with_password(&form, &next, call).await;
@@ -97,7 +101,7 @@ impl WebUi {
     /// Signs in with a password. The login token is unique and expires, so it serves directly as the session token.
     async fn sign_in_with_password(&self, form: &Form, next: &str, call: &mut Call) -> HandlerResult {
         let username = form.text("username").trim();
-        let issued = match self.logins.for_passwords()? {
+        let issued = match self.logins.for_passwords(form.text("method"))? {
             Some(mounted) => {
                 let path = format!("auth/{}/login/{username}", mounted.name());
                 let origin = Origin { path: &path, client: call.client, session_max: Some(SESSION_MAX) };
@@ -127,12 +131,16 @@ impl WebUi {
                 return Ok(response);
             }
             Err(LoginError::App(error)) => return Err(error.into()),
+            Err(LoginError::NeedsSecondFactor(challenge)) => {
+                return second_factor::ask(self, &challenge, next, None, call);
+            }
             Err(LoginError::WrongCredentials(_)) => SignInProblem::Password,
             Err(other) => SignInProblem::SingleSignOn { reason: sentence(&other.to_string()) },
         };
         let retry_page = SignIn {
             with: SignInWith::Password,
             username: username.to_owned(),
+            method: form.text("method").to_owned(),
             ..self.sign_in(call.host(), next, Some(problem))
         };
         render_view(StatusCode::UNAUTHORIZED, &retry_page, RenderMode::Page)
@@ -157,7 +165,14 @@ impl WebUi {
                 .logins
                 .for_single_sign_on(host, CALLBACK)
                 .is_ok_and(|found| found.is_some()),
-            has_passwords: self.logins.for_passwords().is_ok_and(|found| found.is_some()),
+            password_methods: self
+                .logins
+                .password_methods()
+                .iter()
+                .flatten()
+                .map(|found| found.name().to_string())
+                .collect(),
+            method: String::new(),
             with: SignInWith::Token,
             username: String::new(),
             problem,

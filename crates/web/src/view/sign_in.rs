@@ -17,7 +17,10 @@ pub struct SignIn {
     /// The server's host name.
     pub vault: String,
     pub has_single_sign_on: bool,
-    pub has_passwords: bool,
+    /// The auth methods that take passwords. If there are several, the form posts one as `method`.
+    pub password_methods: Vec<String>,
+    /// The method of a failed attempt.
+    pub method: String,
     pub with: SignInWith,
     /// Preserved after a failed attempt. Tokens and passwords are never echoed.
     pub username: String,
@@ -59,7 +62,7 @@ pub enum SignInProblem {
 
 impl SignIn {
     fn is_password(&self) -> bool {
-        self.has_passwords && self.with == SignInWith::Password
+        !self.password_methods.is_empty() && self.with == SignInWith::Password
     }
 
     fn has_error(&self, problem: SignInProblem) -> bool {

@@ -1,6 +1,7 @@
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
-    ClientRedirect, ErrorKind, ErrorPage, RetryPage, SignIn, SignInProblem, SignInWith, StandaloneErrorPage,
+    ClientRedirect, CodePrompt, ErrorKind, ErrorPage, NewKey, RetryPage, SecondFactor, SignIn, SignInProblem,
+    SignInWith, StandaloneErrorPage,
 };
 
 use super::{HOUR, MINUTE, NOW, Sample, Text, ahead, frame, plain, sample};
@@ -13,7 +14,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             "01-sign-in-token",
             SignIn {
                 has_single_sign_on: false,
-                has_passwords: false,
+                password_methods: Vec::new(),
                 ..sign_in(text, Some(SignInProblem::Token))
             },
         ),
@@ -39,6 +40,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             ),
         ),
         sample("01-sign-in-ended", sign_in(text, Some(SignInProblem::Ended))),
+        sample("01-sign-in-second-factor", second_factor(text)),
         sample("01-onward", ClientRedirect { address: text("/ui/secrets/") }),
         sample(
             "10-not-found",
@@ -72,12 +74,29 @@ fn sign_in(text: Text, problem: Option<SignInProblem>) -> SignIn {
     SignIn {
         vault: text("vault.internal, the secrets of the platform teams"),
         has_single_sign_on: true,
-        has_passwords: true,
+        password_methods: vec!["userpass".to_owned(), "ldap".to_owned()],
+        method: String::new(),
         with: SignInWith::Token,
         username: text(""),
         problem,
         session_max: Seconds::new(8 * HOUR),
         next: text("/ui/audit"),
         now: NOW,
+    }
+}
+
+fn second_factor(text: Text) -> SecondFactor {
+    let new_key = NewKey {
+        barcode: None,
+        seed: plain(text, "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"),
+        recovery_codes: plain(text, "7h2k-m9xq-04tb-c5rw"),
+    };
+    let prompt =
+        |new_key| CodePrompt { method_id: text("6016d6e2"), issuer: text("vault.internal"), new_key };
+    SecondFactor {
+        request_id: plain(text, "AQx9"),
+        next: text("/ui/audit"),
+        prompts: vec![prompt(None), prompt(Some(new_key))],
+        problem: Some(text("The MFA code is wrong.")),
     }
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hyperion_vault_core::auth::{AppRoleSecretId, AuthKind, KvMount};
+use hyperion_vault_core::auth::{
+    AppRoleSecretId, AuthKind, AuthMethod, AuthName, AuthSetting, KvMount, MethodData,
+};
 use hyperion_vault_core::engine_row::{EngineRow, RowId};
 use hyperion_vault_core::identity::{Identity, IdentityKind, StoredIdentity};
 use hyperion_vault_core::mount::MountId;
@@ -114,9 +116,11 @@ impl TableComparison<'_> {
                 // A mount that the restore disables is as good as removed.
                 let is_enabled = |stored: &StoredSetting| stored.kv_mount().is_some_and(KvMount::is_enabled);
                 let new = new.filter(|new| is_enabled(new) || !old.is_some_and(is_enabled));
-                this.of(Kind::Settings).note(&setting_path(new.unwrap_or(stored)), (old, new), |old, new| {
-                    old.setting == new.setting
-                });
+                let path = setting_path(
+                    if new.is_some() { this.after } else { this.before },
+                    new.unwrap_or(stored),
+                )?;
+                this.of(Kind::Settings).note(&path, (old, new), |old, new| old.setting == new.setting);
                 Ok(())
             },
         )
@@ -256,9 +260,13 @@ fn identity_label(identity: &Identity) -> String {
     }
 }
 
-fn setting_path(stored: &StoredSetting) -> String {
+fn setting_path(rows: &dyn Rows, stored: &StoredSetting) -> Result<String, StateFault> {
+    let method = auth_settings::get(rows, &stored.mount, AuthKind::Mount, &AuthName::default())?;
+    let is_jwt = method.is_some_and(
+        |row| matches!(row.setting, AuthSetting::Mount(mount) if mount.method == AuthMethod::Jwt),
+    );
     let (mount, name) = (stored.mount.as_str(), stored.name.as_str());
-    match stored.setting.kind() {
+    Ok(match stored.setting.kind() {
         AuthKind::Mount => format!("auth/{mount}"),
         AuthKind::TokenRole => format!("auth/token/roles/{name}"),
         AuthKind::JwtConfig | AuthKind::KubernetesConfig | AuthKind::CertificateConfig => {
@@ -267,10 +275,13 @@ fn setting_path(stored: &StoredSetting) -> String {
         AuthKind::AppRole | AuthKind::JwtRole | AuthKind::KubernetesRole => {
             format!("auth/{mount}/role/{name}")
         }
-        AuthKind::User => format!("auth/{mount}/users/{name}"),
+        AuthKind::User | AuthKind::UserMapping => format!("auth/{mount}/users/{name}"),
         AuthKind::CertificateRole => format!("auth/{mount}/certs/{name}"),
-        AuthKind::Group => format!("auth/{mount}/group/{name}"),
+        AuthKind::Group if is_jwt => format!("auth/{mount}/group/{name}"),
+        AuthKind::Group => format!("auth/{mount}/groups/{name}"),
+        AuthKind::MethodRole if name == "config" => format!("auth/{mount}/config"),
         AuthKind::MethodRole => format!("auth/{mount}/role/{name}"),
+        AuthKind::MethodData if mount == MethodData::MFA_MOUNT => "identity/mfa".to_owned(),
         AuthKind::MethodData => format!("auth/{mount}/{name}"),
         AuthKind::Crl => format!("auth/{mount}/crls/{name}"),
         AuthKind::KvMount => {
@@ -279,5 +290,5 @@ fn setting_path(stored: &StoredSetting) -> String {
         AuthKind::PasswordPolicy => format!("sys/policies/password/{name}"),
         AuthKind::Quotas => "sys/quotas".to_owned(),
         AuthKind::SecretsMount => format!("{mount}/config"),
-    }
+    })
 }

@@ -105,7 +105,7 @@ async fn configure(fixture: &Fixture) -> MountedAuthMethod {
 async fn gets_tokens_entities_groups_and_audit_records() {
     let fixture = Fixture::new().await;
     let mounted = configure(&fixture).await;
-    assert_eq!(fixture.logins.for_passwords().unwrap().as_ref(), Some(&mounted));
+    assert_eq!(fixture.logins.for_passwords("").unwrap().as_ref(), Some(&mounted));
     let login = fixture.log_in_as(&mounted, "ada", PASSWORD).await.unwrap();
     let grant = &login.row.grant;
     assert!(fixture.is_admitted(&login.token) && grant.entity.is_some());

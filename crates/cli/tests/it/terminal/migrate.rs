@@ -1,6 +1,8 @@
 //! `migrate`, from real OpenBao and HashiCorp Vault servers.
 
+mod authorities;
 mod engines;
+mod ldap;
 mod rights;
 mod settings;
 mod source;

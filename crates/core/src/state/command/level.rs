@@ -105,7 +105,10 @@ impl Command {
             }),
             _ => false,
         };
-        has_setting || self.refers_to(AuthKind::MethodRole) || self.refers_to(AuthKind::MethodData)
+        has_setting
+            || self.refers_to(AuthKind::MethodRole)
+            || self.refers_to(AuthKind::MethodData)
+            || self.refers_to(AuthKind::UserMapping)
     }
 
     fn refers_to(&self, kind: AuthKind) -> bool {

@@ -167,6 +167,7 @@ impl PutAuthSetting {
             | AuthSetting::KubernetesRole(_)
             | AuthSetting::MethodRole(_)
             | AuthSetting::MethodData(_)
+            | AuthSetting::UserMapping(_)
             | AuthSetting::User(_)
             | AuthSetting::CertificateConfig(_)
             | AuthSetting::CertificateRole(_)
@@ -194,6 +195,7 @@ impl EngineCommand {
     fn reserve_use(&self) -> ReserveUse {
         match self {
             EngineCommand::ChangeRowsFor(RowPurpose::Upkeep, _) => ReserveUse::Upkeep,
+            EngineCommand::ChangeRowsFor(RowPurpose::Revocation, _) => ReserveUse::Removal,
             // Without a deletion, it could be repeated without limit.
             EngineCommand::ChangeRowsFor(RowPurpose::Removal, change)
                 if change.steps.iter().any(|step| step.change == RowChange::Delete) =>

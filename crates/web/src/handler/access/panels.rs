@@ -2,7 +2,8 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::setup::Provider;
-use hyperion_vault_core::auth::{AuthMethod, AuthMount};
+use hyperion_vault_auth::Purpose;
+use hyperion_vault_core::auth::AuthMount;
 
 use super::{Lists, tables};
 use crate::handler::admin::links::{self, Area};
@@ -23,7 +24,9 @@ impl Lists<'_> {
     }
 
     fn auth_methods(&self, tab: Tab) -> Result<Panel, AppError> {
-        let is_for_people = |mount: &AuthMount| mount.method == AuthMethod::UserPass || mount.is_oidc();
+        let is_for_people = |mount: &AuthMount| {
+            self.ui.logins.declaration(mount.method).has(Purpose::PasswordLogin) || mount.is_oidc()
+        };
         let mut methods = self.ui.auth_methods.logins()?;
         methods.retain(|named| is_for_people(&named.mount) == (tab == Tab::People));
         let items = methods.iter().take(ITEMS_MAX).map(|named| {
@@ -46,9 +49,9 @@ impl Lists<'_> {
 }
 
 fn guided_setup(tab: Tab) -> Panel {
-    let providers = Provider::ALL
-        .into_iter()
-        .filter(|provider| matches!(provider, Provider::SingleSignOn) == (tab == Tab::People));
+    let providers = Provider::ALL.into_iter().filter(|provider| {
+        matches!(provider, Provider::SingleSignOn | Provider::Ldap) == (tab == Tab::People)
+    });
     Panel {
         title: "Guided setup",
         items: providers.map(|provider| (setup::link(provider), String::new())).collect(),

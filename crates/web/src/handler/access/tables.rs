@@ -49,7 +49,7 @@ pub(super) fn subjects(
         links.push(Link::new("New group", links::address("group", &[])));
     }
     if kind == SubjectKind::Person && user.manages(Area::AuthMethods) {
-        let method = ui.logins.for_passwords()?.map(|mounted| mounted.name().to_string());
+        let method = ui.logins.for_new_users()?.map(|mounted| mounted.name().to_string());
         links
             .push(Link::new("New user", links::auth_entry(method.as_deref().unwrap_or(USERPASS), false, "")));
     }

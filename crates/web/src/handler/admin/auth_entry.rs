@@ -9,7 +9,7 @@ use hyperion_vault_app::logins::{Entry, Mode, MountedAuthMethod};
 use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_app::replica::request;
 use hyperion_vault_audit::{Action, AuditContext};
-use hyperion_vault_auth::{Purpose, form};
+use hyperion_vault_auth::{Declaration, Purpose, Verb, form};
 use hyperion_vault_core::auth::{AppRole, AuthKind, AuthMethod, AuthName, SettingName};
 use hyperion_vault_core::policy::call;
 use hyperion_vault_pipeline::Call;
@@ -34,6 +34,8 @@ struct Target {
     is_enabled: bool,
     kind: AuthKind,
     form: form::Form,
+    address: String,
+    can_be_deleted: bool,
     has_secret_ids: bool,
     /// Empty for a new entry.
     name: String,
@@ -60,20 +62,35 @@ async fn dispatch(ui: &WebUi, user: &User, form: Option<&Form>, call: &mut Call)
     let missing = || AppError::NotFound("no such auth method");
     let method = enabled.or((path == USERPASS).then_some(AuthMethod::UserPass)).ok_or_else(missing)?;
     let declared = ui.logins.declaration(method);
-    let (kind, own_form) = match kind.and(declared.route_for(AuthKind::Group)) {
-        Some(route) => (AuthKind::Group, form::Form { pattern: route.pattern, inputs: &[] }),
-        None => method.role_kind().map(|(kind, _)| kind).zip(declared.role_form).ok_or_else(missing)?,
-    };
+    let (kind, own_form) = select_form(declared, kind.is_some(), &name).ok_or_else(missing)?;
+    let address = links::auth_entry(&path, kind == AuthKind::Group, &name);
+    // Reviews list a user mapping by its path.
+    let name =
+        name.strip_prefix("users/").filter(|_| kind == AuthKind::UserMapping).unwrap_or(&name).to_owned();
     let target = Target {
         method: auth_name(&path)?,
         is_enabled: enabled.is_some(),
         kind,
         form: own_form,
+        address,
+        can_be_deleted: declared.route(Verb::Delete, own_form.pattern).is_some(),
         has_secret_ids: declared.has(Purpose::SecretIds),
         name,
         from,
     };
     handle(ui, user, &target, form, call).await
+}
+
+/// A group mapping has only token settings, and so has a configuration in its capacity as a login role.
+fn select_form(declared: &Declaration, is_group: bool, name: &str) -> Option<(AuthKind, form::Form)> {
+    let group = declared.route_for(AuthKind::Group).filter(|_| is_group);
+    let config = declared.route_for(AuthKind::MethodRole).filter(|route| route.pattern == name);
+    let form = group
+        .or(config)
+        .map(|route| form::Form { pattern: route.pattern, inputs: &[] })
+        .or(declared.role_form)?;
+    let Purpose::Setting(kind) = declared.route(Verb::Write, form.pattern)?.purpose else { return None };
+    Some((kind, form))
 }
 
 impl Target {
@@ -104,6 +121,7 @@ impl Target {
         match self.kind {
             AuthKind::User => "user",
             AuthKind::Group => "group mapping",
+            AuthKind::UserMapping => "user mapping",
             _ => "login role",
         }
     }
@@ -115,6 +133,7 @@ impl Target {
                 "Their tokens stop working immediately. A new user with this name would get the same groups."
             }
             AuthKind::Group => "Its members lose its roles and policies at their next login.",
+            AuthKind::UserMapping => "The user can still log in, but without its groups, roles and policies.",
             _ => "Nobody can log in with it any more, and its tokens stop working immediately.",
         }
     }
@@ -123,7 +142,7 @@ impl Target {
         let roles = ui.roles.list(user.admin()?)?.into_iter().map(|role| role.name.to_string()).collect();
         let mut inputs = auth_forms::inputs(self.form.inputs, stored);
         inputs.extend(auth_forms::grant_inputs([roles, ui.assignable_policies(user)], stored));
-        if self.kind != AuthKind::Group {
+        if !matches!(self.kind, AuthKind::Group | AuthKind::UserMapping) {
             inputs.extend(auth_forms::inputs(&LIMITS, stored));
         }
         Ok(inputs)
@@ -135,7 +154,7 @@ impl Target {
             AuthKind::User => links::tab("People", "people"),
             _ => Link::new(method, links::address("auth-method", &[("path", method)])),
         };
-        let address = links::auth_entry(method, self.kind == AuthKind::Group, &self.name);
+        let address = self.address.clone();
         let mut page = AdminPage::new(user, call, parent, format!("New {}", self.noun()), address);
         if self.name.is_empty() {
             let inputs = [vec![Input::text("name", "Name", "")], self.inputs(ui, user, None)?].concat();
@@ -148,7 +167,9 @@ impl Target {
             .ok_or(AppError::NotFound("no such user or role"))?;
         page.title.clone_from(&self.name);
         page.add_form("", self.inputs(ui, user, Some(&stored))?, ("save", "Save"));
-        page.add_action(("delete", "Delete"), self.deletion());
+        if self.can_be_deleted {
+            page.add_action(("delete", "Delete"), self.deletion());
+        }
         if self.has_secret_ids {
             secret_ids::add_blocks(ui, user, self, &mut page)?;
         }

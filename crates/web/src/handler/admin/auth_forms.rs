@@ -55,6 +55,15 @@ fn input(declared: &Declared, stored: Option<&Value>) -> Input {
             return Input::password(key, label).hint("Leave empty to keep the stored one.");
         }
         Kind::Secret => Input::password(key, label),
+        Kind::Flag => {
+            let is_set = value.as_bool().unwrap_or(declared.default == "true");
+            Input::select(
+                key,
+                label,
+                &[("false", "No"), ("true", "Yes")],
+                if is_set { "true" } else { "false" },
+            )
+        }
         Kind::List => Input::lines(key, label, &texts(value)),
         Kind::Pairs => pairs_input(declared, value),
         Kind::Count => Input::text(key, label, &number.map(|number| number.to_string()).unwrap_or_default()),
@@ -111,7 +120,7 @@ fn parse_pairs(lines: &[String]) -> Option<Pairs> {
 pub(super) fn submission(declared: &[Declared], edits: &Edits<'_>) -> Result<Submission, AppError> {
     declared.iter().try_fold(Submission::default(), |fields, &Declared { field, key, label, kind, .. }| {
         Ok(match kind {
-            Kind::Text | Kind::Document | Kind::Choice(_) => fields.with(field, edits.text(key)),
+            Kind::Text | Kind::Document | Kind::Flag | Kind::Choice(_) => fields.with(field, edits.text(key)),
             Kind::Secret => fields.with_secret(field, edits.secret(key)),
             Kind::List => fields.with(field, edits.list(key)),
             Kind::Count | Kind::Duration(_) => fields.with(field, edits.number(key)?),

@@ -84,7 +84,11 @@ fn entries(user: &User, name: &AuthName, declared: &Declaration, subjects: &[Sub
             row
         },
     );
-    let (title, new) = if has_users { ("Users", "New user") } else { ("Login roles", "New login role") };
+    let (title, new) = match declared.route_for(AuthKind::UserMapping) {
+        Some(_) => ("Groups and users", "New user mapping"),
+        None if has_users => ("Users", "New user"),
+        None => ("Login roles", "New login role"),
+    };
     let new = declared.role_form.map(|_| Link::new(new, links::auth_entry(path, false, "")));
     let mapping = declared
         .route_for(AuthKind::Group)

@@ -1,10 +1,11 @@
 //! `/ui/person?name=`: a person's rights, and the buttons that disable, enable and offboard them.
 
 mod offboarding;
+mod second_factors;
 
 use hyperion_vault_app::access_review::{Scope, Subject};
 use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_core::auth::AuthKind;
 use hyperion_vault_pipeline::Call;
 
 use super::links::{self, Area};
@@ -37,18 +38,18 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         ("Groups", person.groups().into_iter().map(group).collect()),
     ]));
     page.blocks.push(Block::Table(permissions::table(ui, &user, &person.grants(), &existing)?));
+    page.blocks.extend(second_factors::table(ui, &user, &person)?);
     page.blocks.push(links::review(&person.name, Some(&person.name)));
-    match &person.method {
-        Some((method, AuthMethod::UserPass)) if user.manages(Area::AuthMethods) => {
-            page.links
-                .push(Link::new("Edit user", links::auth_entry(method.as_str(), false, person.short_name())));
-        }
-        Some((_, AuthMethod::Jwt)) => {
-            let text = "Each sign-in also gets the roles and policies that are mapped to the person's groups at the identity \
-                        provider. Check access to see those of their current sessions.";
-            page.blocks.push(Block::Text(text.to_owned()));
-        }
-        _ => {}
+    if let Some((path, method)) = &person.method
+        && ui.logins.declaration(*method).route_for(AuthKind::User).is_some()
+        && user.manages(Area::AuthMethods)
+    {
+        page.links.push(Link::new("Edit user", links::auth_entry(path.as_str(), false, person.short_name())));
+    }
+    if person.has_reported_groups {
+        let text = "Each sign-in also gets the roles and policies that are mapped to the person's groups at the identity \
+                    provider. Check access to see those of their current sessions.";
+        page.blocks.push(Block::Text(text.to_owned()));
     }
     if person.is_disabled() {
         page.add_action(
@@ -74,6 +75,14 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     let form = user.form(call).await?;
     let (person, mut page) = requested(ui, &user, call).await?;
+    if let Some(method) = form.button("reset_factor") {
+        second_factors::reset(ui, &user, &person, method, call).await?;
+        return ui.redirect_with_notice(
+            call,
+            &Notice::new(NoticeKind::Removed, "Second factor"),
+            &page.address,
+        );
+    }
     if form.button("offboard").is_some() {
         call.audit.set_action(Action::PersonOffboard, 200);
         let offboarded = ui.people.offboard(&user.principal, &person, &mut call.audit).await?;

@@ -89,7 +89,7 @@ fn external_group(cli: &Cli<'_>) {
     cli.save("key.pem", issuer.public_key_pem());
     cli.ok("auth create sso --type jwt jwt_validation_pubkeys=@key.pem default_role=all");
     cli.ok("auth role create sso all user_claim=sub groups_claim=groups bound_audiences=vault");
-    cli.expect("group create ops --sso userpass", 1, "only jwt and oidc");
+    cli.expect("group create ops --sso userpass", 1, "only jwt, ldap and oidc");
     cli.ok("group create ops --policy shop --sso sso");
     cli.expect("group create other --sso sso --sso-group ops", 1, "already");
     cli.expect("group show other", 3, "does not exist");

@@ -1,0 +1,109 @@
+//! Fails over between the servers of a mount, and limits how long and how many requests wait for them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use hyperion_vault_auth::AuthError;
+use hyperion_vault_core::auth::AuthName;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::account::Account;
+use super::directory::Directory;
+use super::session::{Outcome, Query, Session, Stop};
+
+/// For one server to accept the connection and the first bind.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// For all servers together.
+const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(4);
+const CONNECTIONS_PER_MOUNT_MAX: usize = 32;
+/// How long a server that has failed is tried after the others.
+const DEMOTION: Duration = Duration::from_secs(60);
+
+/// Holds only the mounts that are in use and the recent failures.
+#[derive(Default)]
+pub(super) struct Servers {
+    slots: Mutex<BTreeMap<AuthName, Arc<Semaphore>>>,
+    /// By mount and URL.
+    failed_at: Mutex<BTreeMap<(AuthName, String), Instant>>,
+}
+
+impl Servers {
+    /// The first verdict is final, so a wrong password counts once at the directory.
+    pub(super) async fn ask(
+        &self,
+        directory: &dyn Directory,
+        mount: &AuthName,
+        query: Query<'_>,
+    ) -> Result<Outcome, AuthError> {
+        let (slots, deadline) = (self.slots(mount), Instant::now() + TOTAL_TIMEOUT);
+        let Ok(_slot) = timeout(QUEUE_TIMEOUT, slots.acquire()).await else {
+            return Err(unavailable("too many logins are waiting for it", mount));
+        };
+        let (mut causes, mut details) = (Vec::new(), Vec::new());
+        for url in self.by_preference(mount, query.config.settings.urls()) {
+            let cause = match attempt(directory, url, query, deadline).await {
+                Ok(account) => return Ok(Ok(account)),
+                Err(Stop::Refused(reason)) => return Ok(Err(reason)),
+                Err(Stop::Failed(cause)) => cause,
+            };
+            if lock(&self.failed_at).insert((mount.clone(), url.to_owned()), Instant::now()).is_none() {
+                tracing::warn!(method = mount.as_str(), url, cause, "an LDAP server failed");
+            }
+            details.push(format!("{url}: {cause}"));
+            causes.push(cause);
+            if Instant::now() >= deadline {
+                break;
+            }
+        }
+        causes.dedup();
+        Err(unavailable(&causes.join("; "), details.join("; ")))
+    }
+
+    fn slots(&self, mount: &AuthName) -> Arc<Semaphore> {
+        let mut slots = lock(&self.slots);
+        slots.retain(|_, slots| Arc::strong_count(slots) > 1);
+        Arc::clone(
+            slots.entry(mount.clone()).or_insert_with(|| Arc::new(Semaphore::new(CONNECTIONS_PER_MOUNT_MAX))),
+        )
+    }
+
+    fn by_preference<'a>(&self, mount: &AuthName, mut urls: Vec<&'a str>) -> Vec<&'a str> {
+        let mut failed_at = lock(&self.failed_at);
+        failed_at.retain(|_, at| at.elapsed() < DEMOTION);
+        urls.sort_by_key(|url| failed_at.get(&(mount.clone(), (*url).to_owned())).copied());
+        urls
+    }
+}
+
+async fn attempt(
+    directory: &dyn Directory,
+    url: &str,
+    query: Query<'_>,
+    deadline: Instant,
+) -> Result<Account, Stop> {
+    // The configuration can only shorten a timeout.
+    let within = |configured_secs: u64, most: Duration| {
+        let allowed =
+            if configured_secs == 0 { most } else { most.min(Duration::from_secs(configured_secs)) };
+        deadline.min(Instant::now() + allowed)
+    };
+    let settings = &query.config.settings;
+    let opened = timeout_at(
+        within(settings.connection_timeout, CONNECT_TIMEOUT),
+        Session::open(directory, url, query),
+    );
+    let session = opened.await.map_err(|_| Stop::Failed("connecting timed out".to_owned()))??;
+    let found = timeout_at(within(settings.request_timeout, TOTAL_TIMEOUT), session.account()).await;
+    found.map_err(|_| Stop::Failed("a request timed out".to_owned()))?
+}
+
+fn unavailable(cause: &str, detail: impl ToString) -> AuthError {
+    AuthError::unavailable(format!("the LDAP directory is unavailable: {cause}"), detail)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,106 @@
+//! Mappings, identity groups, renewals and reviews.
+
+use serde_json::json;
+
+use super::slapd::{GROUPS, PEOPLE};
+use super::{NONE, mentions, start};
+use crate::backup::{backup, restore};
+use crate::engines::{send, token_with};
+
+#[tokio::test]
+async fn renewal_asks_the_directory_again() {
+    let (slapd, mount) = start().await;
+    let (ada, bob, unix) =
+        (format!("uid=ada,{PEOPLE}"), format!("uid=bob,{PEOPLE}"), format!("cn=unix,{GROUPS}"));
+    for (name, dn, change_type, lines, cause) in [
+        ("ada", &unix, "modify", "delete: memberUid", "policies or roles have changed"),
+        ("ada", &ada, "modify", "add: pwdAccountLockedTime\npwdAccountLockedTime: 000001010000Z", "disabled"),
+        ("bob", &bob, "modify", "replace: userPassword\nuserPassword: password-of-bob", "was replaced"),
+        ("bob", &bob, "delete", "", "no such user"),
+    ] {
+        let login = mount.log_in(name).await;
+        mount.renew(&login, 200).await;
+        slapd.change(dn, change_type, lines);
+        mentions(&mount.renew(&login, 400).await, cause);
+    }
+    mount.try_password("ada", "password-of-ada", 400).await;
+}
+
+#[tokio::test]
+async fn identity_groups_follow_the_directory_at_renewal() {
+    let (slapd, mount) = start().await;
+    token_with(&mount.vault, "mounts", &[("sys/mounts", "read")]).await;
+    let group =
+        mount.admin("POST identity/group", json!({"type": "external", "policies": "mounts"}), 200).await;
+    let accessor = mount.admin("GET sys/auth/ldap", NONE, 200).await["data"]["accessor"].take();
+    let alias = json!({"name": "audit", "mount_accessor": accessor, "canonical_id": group["data"]["id"]});
+    mount.admin("POST identity/group-alias", alias, 200).await;
+    let dn = format!("cn=Audit,{GROUPS}");
+    slapd.change(&dn, "add", &format!("objectClass: groupOfNames\nmember: uid=bob,{PEOPLE}"));
+    let login = mount.log_in("bob").await;
+    mount.with_login(&login, "GET sys/mounts", 200).await;
+    slapd.change(&dn, "delete", "");
+    mount.renew(&login, 200).await;
+    mount.with_login(&login, "GET sys/mounts", 403).await;
+    mount.admin("POST auth/ldap/users/bob", json!({"groups": "audit"}), 204).await;
+    mount.renew(&login, 200).await;
+    mount.with_login(&login, "GET sys/mounts", 200).await;
+}
+
+#[tokio::test]
+async fn a_person_is_reviewed_and_offboarded() {
+    let (_slapd, mount) = start().await;
+    token_with(&mount.vault, "ops", &[("secret/data/ops", "read")]).await;
+    let is_allowed = async |who: &str| {
+        mount.admin(&format!("GET admin/access?who=ldap/{who}&name=ops"), NONE, 200).await["findings"][0]["allowed"].take()
+    };
+    for name in ["ada", "bob"] {
+        mount.with_login(&mount.log_in(name).await, "POST auth/token/revoke-self", 204).await;
+    }
+    assert_eq!([is_allowed("ada").await, is_allowed("bob").await], [true, false]);
+    mount.admin("POST auth/ldap/users/Bob", json!({"groups": "Dev Ops", "policies": "own"}), 204).await;
+    assert_eq!([is_allowed("bob").await, is_allowed("users/bob").await], [true, true]);
+    let login = mount.log_in("bob").await;
+    assert_eq!(login["policies"], json!(["default", "ops", "own"]));
+
+    assert_eq!(
+        mount.admin("POST admin/people/offboard", json!({"name": "bob"}), 200).await["revoked_tokens"],
+        1
+    );
+    mount.renew(&login, 403).await;
+    mount.try_password("BOB", "password-of-bob", 403).await;
+}
+
+#[tokio::test]
+async fn delegated_management_keeps_to_its_policy() {
+    let (_slapd, mount) = start().await;
+    let token = token_with(
+        &mount.vault,
+        "helpdesk",
+        &[("auth/ldap/*", "update"), ("auth/ldap/groups/Staff", "deny")],
+    )
+    .await;
+    let write = async |path: &str, body, status| {
+        send(&mount.vault, &token, &format!("POST auth/ldap/{path}"), body, status).await
+    };
+    write("groups/STAFF", json!({"policies": "ops"}), 403).await;
+    write("users/bob", json!({"groups": "unix"}), 204).await;
+    write("users/bob", json!({"token_roles": "admin"}), 403).await;
+    mount.admin("POST auth/ldap/users/ada", json!({"token_roles": "admin"}), 204).await;
+    write("config", json!({"userattr": "cn"}), 403).await;
+    mount.admin("POST auth/ldap/groups/staff", json!({"token_roles": "admin"}), 204).await;
+    write("users/bob", json!({"groups": "staff"}), 403).await;
+}
+
+#[tokio::test]
+async fn a_restore_brings_back_the_method_and_names_its_paths() {
+    let (_slapd, mount) = start().await;
+    let file = backup(&mount.vault).await;
+    mount.admin("DELETE sys/auth/ldap", NONE, 204).await;
+    let preview = restore(&mount.vault, "?dry_run=true", file.clone()).await.json().await.unwrap();
+    for path in ["auth/ldap/config", "auth/ldap/groups/dev ops"] {
+        mentions(&preview, path);
+    }
+    assert_eq!(restore(&mount.vault, "", file).await.status(), 204);
+    assert_eq!(mount.log_in("ada").await["policies"], json!(["default", "ops", "unix"]));
+}

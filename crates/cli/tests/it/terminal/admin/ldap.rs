@@ -1,0 +1,43 @@
+//! Setting up LDAP, logging in with it, and managing its groups.
+
+use serde_json::json;
+
+use super::{Cli, start};
+use crate::ldap::slapd::{GROUPS, PEOPLE, SERVICE, SERVICE_PASSWORD, Slapd};
+use crate::terminal::{command, expect_code, run_with_input};
+
+#[tokio::test]
+async fn guided_setup_tests_the_directory_and_leads_to_a_login() {
+    let (slapd, vault) = (Slapd::start().await, start());
+    let cli = Cli::admin(&vault);
+    cli.save("ca.pem", &slapd.certificate);
+    let setup = format!(
+        "setup ldap --url {} --server-ca-file ca.pem --bind-dn {SERVICE} --bind-password-file password --user-base {PEOPLE} \
+         --group-base {GROUPS} --group Staff --role shop --sample-user",
+        slapd.url
+    );
+    cli.save("password", "wrong");
+    cli.expect(&format!("{setup} ada"), 1, "the credentials are wrong");
+    cli.save("password", SERVICE_PASSWORD);
+    cli.expect(&format!("{setup} nobody"), 1, "no such user");
+    assert!(!cli.ok("auth list").contains("ldap"));
+    cli.expect(&format!("{setup} ada"), 0, "Groups: Dev Ops, staff, unix");
+    cli.expect(&format!("{setup} bob"), 0, "bob is not a member of Staff");
+
+    cli.piped("secret put shop/db", "value", 0, "");
+    cli.ok("auth edit ldap token_ttl=600");
+    let mut login = command(&vault, &["login", "--method", "ldap", "--username", "ada"]);
+    expect_code(&run_with_input(login.env_remove("VAULT_TOKEN"), b"password-of-ada"), 0, "");
+    expect_code(
+        &command(&vault, &["secret", "get", "shop/db"]).env_remove("VAULT_TOKEN").output().unwrap(),
+        0,
+        "value",
+    );
+
+    cli.ok("group edit ldap/staff --add-policy a");
+    cli.ok("group edit ldap/staff --add-policy b");
+    let group = cli.json("group show ldap/staff");
+    assert_eq!([&group["policies"], &group["roles"]], [&json!(["a", "b"]), &json!(["shop"])]);
+    cli.ok("group create unix --sso ldap");
+    cli.expect("group list", 0, "ldap/staff");
+}

@@ -1,0 +1,146 @@
+//! Connects to LDAP servers.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use hyperion_vault_auth_methods::ldap::{Aliases, Connection, Directory, DirectoryError, Entry, Search, Tls};
+use hyperion_vault_trust::{Identity, client_config_with_versions, parse_certificates, system_certificates};
+use ldap3::adapters::{Adapter, EntriesOnly, PagedResults};
+use ldap3::{
+    DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, SearchOptions,
+};
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
+use tokio::task::AbortHandle;
+
+#[derive(Default)]
+pub struct LdapDirectory {
+    system_certificates: OnceLock<Vec<CertificateDer<'static>>>,
+}
+
+impl LdapDirectory {
+    fn tls_config(&self, tls: Tls<'_>) -> Result<ClientConfig, String> {
+        let trusted = match tls.ca {
+            "" => self.system_certificates.get_or_init(system_certificates).clone(),
+            pem => parse_certificates(pem.as_bytes()).map_err(|error| format!("certificate: {error}"))?,
+        };
+        let identity = has_identity(tls)
+            .then(|| Identity::parse(tls.client_certificate.as_bytes(), tls.client_key.as_bytes()));
+        let identity =
+            identity.transpose().map_err(|error| format!("client_tls_cert and client_tls_key: {error}"))?;
+        let newest = [&rustls::version::TLS13];
+        let versions = if tls.requires_version_1_3 { &newest[..] } else { rustls::DEFAULT_VERSIONS };
+        client_config_with_versions(Some(trusted), identity, versions).map_err(|error| error.to_string())
+    }
+}
+
+fn has_identity(tls: Tls<'_>) -> bool {
+    !tls.client_certificate.is_empty() || !tls.client_key.is_empty()
+}
+
+#[async_trait]
+impl Directory for LdapDirectory {
+    fn check_tls(&self, tls: Tls<'_>) -> Result<(), String> {
+        if tls.danger_skips_verification && (has_identity(tls) || tls.requires_version_1_3) {
+            return Err("insecure_tls cannot be combined with a client certificate or tls13".to_owned());
+        }
+        if tls.ca.is_empty() && !has_identity(tls) { Ok(()) } else { self.tls_config(tls).map(drop) }
+    }
+
+    fn is_filter(&self, filter: &str) -> bool {
+        ldap3::parse_filter(filter).is_ok()
+    }
+
+    async fn connect(&self, url: &str, tls: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError> {
+        let mut settings = LdapConnSettings::new().set_starttls(tls.uses_starttls);
+        if tls.danger_skips_verification {
+            settings = settings.set_no_tls_verify(true);
+        } else if tls.uses_starttls || url.starts_with("ldaps:") {
+            settings =
+                settings.set_config(Arc::new(self.tls_config(tls).map_err(DirectoryError::Connection)?));
+        }
+        let (driver, ldap) =
+            guarded(LdapConnAsync::with_settings(settings, url)).await.map_err(|error| match error {
+                DirectoryError::Refused(_) => {
+                    DirectoryError::Connection("the server refused StartTLS".to_owned())
+                }
+                other => other,
+            })?;
+        Ok(Box::new(LdapConnection { ldap, driver: tokio::spawn(driver.drive()).abort_handle() }))
+    }
+}
+
+struct LdapConnection {
+    ldap: Ldap,
+    /// The task that owns the socket.
+    driver: AbortHandle,
+}
+
+impl Drop for LdapConnection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+#[async_trait]
+impl Connection for LdapConnection {
+    async fn bind(&mut self, name: &str, password: &str) -> Result<(), DirectoryError> {
+        guarded(async { self.ldap.simple_bind(name, password).await?.success().map(drop) }).await
+    }
+
+    async fn search(&mut self, search: Search<'_>) -> Result<Vec<Entry>, DirectoryError> {
+        guarded(entries(&mut self.ldap, search).boxed()).await?.ok_or(DirectoryError::TooManyEntries)
+    }
+}
+
+/// Returns `None` if there are too many.
+async fn entries(ldap: &mut Ldap, search: Search<'_>) -> Result<Option<Vec<Entry>>, LdapError> {
+    let mut adapters: Vec<Box<dyn Adapter<'static, String, Vec<String>>>> =
+        vec![Box::new(EntriesOnly::new())];
+    if let Some(size) = search.page_size {
+        adapters.push(Box::new(PagedResults::new(size)));
+    }
+    ldap.with_search_options(SearchOptions::new().deref(match search.aliases {
+        Aliases::Never => DerefAliases::Never,
+        Aliases::Finding => DerefAliases::Finding,
+        Aliases::Searching => DerefAliases::Searching,
+        Aliases::Always => DerefAliases::Always,
+    }));
+    let scope = if search.is_subtree { Scope::Subtree } else { Scope::Base };
+    let attributes = Vec::from_iter(search.attributes.iter().map(ToString::to_string));
+    let mut stream =
+        ldap.streaming_search_with(adapters, search.base, scope, search.filter, attributes).await?;
+    let mut entries = Vec::new();
+    while let Some(found) = stream.next().await? {
+        if entries.len() == search.entries_max {
+            return Ok(None);
+        }
+        entries.push(entry(SearchEntry::construct(found)));
+    }
+    stream.finish().await.success()?;
+    Ok(Some(entries))
+}
+
+fn entry(found: SearchEntry) -> Entry {
+    let texts = found
+        .attrs
+        .into_iter()
+        .map(|(name, texts)| (name, Vec::from_iter(texts.into_iter().map(String::into_bytes))));
+    let attributes = texts.chain(found.bin_attrs).map(|(name, values)| (name.to_ascii_lowercase(), values));
+    Entry { dn: found.dn, attributes: attributes.collect() }
+}
+
+/// `ldap3` panics on some malformed responses.
+async fn guarded<T>(operation: impl Future<Output = Result<T, LdapError>>) -> Result<T, DirectoryError> {
+    let cause = match AssertUnwindSafe(operation).catch_unwind().await {
+        Ok(Ok(value)) => return Ok(value),
+        Ok(Err(LdapError::LdapResult { result })) => return Err(DirectoryError::Refused(result.rc)),
+        Ok(Err(LdapError::Io { source })) => source.to_string(),
+        Ok(Err(LdapError::OpSend { .. } | LdapError::ResultRecv { .. } | LdapError::EndOfStream))
+        | Err(_) => "the server closed the connection or does not speak LDAP".to_owned(),
+        Ok(Err(other)) => other.to_string(),
+    };
+    Err(DirectoryError::Connection(cause))
+}
