@@ -15,7 +15,7 @@ use super::{API_PORT, Cluster, until};
 use crate::validators::root;
 use crate::vault::ADMIN;
 
-/// Takes about 20 seconds, because certbot starts six times and pauses before it polls.
+/// Is slow because certbot starts six times and pauses before it polls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_clients_obtain_certificates_from_any_node() {
     if ![HAPROXY, "/usr/sbin/dnsmasq"].iter().all(|program| Path::new(program).exists()) {
