@@ -7,7 +7,7 @@ import socket
 import ssl
 import subprocess
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -114,7 +114,8 @@ def test_certbot_binds_its_account_and_proves_a_wildcard_through_dns(site: Site)
     manual = ["--manual", "--preferred-challenges=dns", "--manual-auth-hook", DNS_HOOK]
     with ThreadPoolExecutor() as pool:
         run = pool.submit(site.certbot, "certonly", *manual, *options)
-        site.until(lambda: (site.home / "asked").exists() or (run.done() and bool(run.result())))
+        while not (site.home / "asked").exists():
+            assert not wait([run], timeout=0.05).done, run.result()
         with site.dns(*(site.home / "records").read_text().split()):
             (site.home / "served").touch()
             run.result()
