@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_engine::{EngineError, Host, Transaction};
+use hyperion_vault_engine::{EngineError, Host, Table, Transaction};
 use serde::{Deserialize, Serialize};
 
 use crate::cache::{Cache, CrlVersion};
@@ -14,11 +14,13 @@ use crate::input::{Input, Span};
 use crate::issuer::{CRL_SIGNING, Issuer};
 use crate::revocation::{self, Revocation, UNSPECIFIED};
 use crate::settings::{self, Setting};
-use crate::store::{self, CRL_PERIOD, ONLY_ROW, REVOCATIONS};
+use crate::store::{self, CRL_PERIOD, CRL_SETTINGS, ONLY_ROW, REVOCATIONS};
 use crate::x509::asn1::{self, integer, sequence};
 use crate::x509::{Serial, extension, oid};
 
 const EXPIRY_SECONDS_MIN: u64 = 10;
+/// A verifier with a slow clock would reject a new CRL, and with it every certificate.
+const BACKDATING_SECONDS: u64 = 30;
 
 inputs! {
     struct CrlSettings {
@@ -54,6 +56,7 @@ impl CrlSettings {
 }
 
 impl Setting for CrlSettings {
+    const TABLE: &'static Table = &CRL_SETTINGS;
     const ROW: &'static str = "crl";
 
     fn apply(&self, host: &dyn Host) -> Result<Transaction, EngineError> {
@@ -94,7 +97,7 @@ pub(crate) async fn renew(host: &dyn Host) -> Result<(), EngineError> {
     host.commit(next_period(host, &settings::load(host)?)?).await.map(drop)
 }
 
-/// Applies the restored settings, and overtakes the numbers that the backup's source may have used since.
+/// Overtakes the numbers that the backup's source may have used since.
 pub(crate) async fn renew_after_restore(host: &dyn Host) -> Result<(), EngineError> {
     let period = store::find::<Period>(host, &CRL_PERIOD, ONLY_ROW)?;
     match period.zip(host.restored_at()?) {
@@ -152,7 +155,7 @@ async fn build(
         &integer(&[1]),
         &key.algorithm(scheme),
         &issuer.certificate.subject,
-        &asn1::time(updated_at.min(period.end)),
+        &asn1::time(updated_at.min(period.end).saturating_sub(BACKDATING_SECONDS)),
         &asn1::time(period.end),
         &entries,
         &asn1::constructed(0, &extensions),

@@ -65,10 +65,12 @@ pub(crate) async fn handle(
     Ok(respond(SUCCESSFUL, &constructed(0, &basic)))
 }
 
-/// Base64 can end with slashes, which the path has lost.
+/// Base64 can end with slashes, which the path has lost. The length in the DER header tells how many.
 fn decode_path(path: &str) -> Vec<u8> {
-    let lost = path.len().next_multiple_of(4) - path.len();
-    STANDARD.decode(path.to_owned() + &"/".repeat(lost)).unwrap_or_default()
+    const LOST_SLASHES_MAX: usize = 32;
+    let mut candidates =
+        (0..=LOST_SLASHES_MAX).flat_map(|lost| STANDARD.decode(path.to_owned() + &"/".repeat(lost)));
+    candidates.find(|der| asn1::Element::parse(der).is_some()).unwrap_or_default()
 }
 
 fn status(host: &dyn Host, issuer: &Issuer, key: &OpenKey, serial: &Serial) -> Result<Vec<u8>, EngineError> {
@@ -92,8 +94,8 @@ mod tests {
 
     #[test]
     fn restores_trailing_slashes() {
-        for bytes in [&[1, 2, 0xff][..], &[1, 0xff, 0xff], &[1, 2], &[1, 2, 3]] {
-            assert_eq!(decode_path(STANDARD.encode(bytes).trim_end_matches('/')), bytes);
+        for bytes in (0..20).map(|length| sequence(&[&vec![0xff; length]])) {
+            assert_eq!(decode_path(STANDARD.encode(&bytes).trim_end_matches('/')), bytes);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The settings of a mount, below `config/`. A write keeps the omitted fields.
 
 use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_engine::{EngineError, Host, Response, Transaction};
+use hyperion_vault_engine::{EngineError, Host, Response, Table, Transaction};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -12,6 +12,7 @@ use crate::store::{self, SETTINGS};
 use crate::x509::extension;
 
 pub(crate) trait Setting: Inputs + Serialize + DeserializeOwned {
+    const TABLE: &'static Table = &SETTINGS;
     const ROW: &'static str;
 
     /// Validates new values, and returns the other changes that they require.
@@ -19,7 +20,7 @@ pub(crate) trait Setting: Inputs + Serialize + DeserializeOwned {
 }
 
 pub(crate) fn load<T: Setting>(host: &dyn Host) -> Result<T, EngineError> {
-    Ok(store::load(host, &SETTINGS, T::ROW)?.0)
+    Ok(store::load(host, T::TABLE, T::ROW)?.0)
 }
 
 pub(crate) fn read<T: Setting>(host: &dyn Host) -> Result<Response, EngineError> {
@@ -27,9 +28,9 @@ pub(crate) fn read<T: Setting>(host: &dyn Host) -> Result<Response, EngineError>
 }
 
 pub(crate) async fn write<T: Setting>(host: &dyn Host, fields: &Fields<'_>) -> Result<Response, EngineError> {
-    let (setting, revision) = store::load::<T>(host, &SETTINGS, T::ROW)?;
+    let (setting, revision) = store::load::<T>(host, T::TABLE, T::ROW)?;
     let setting = setting.updated(fields)?;
-    host.commit(setting.apply(host)?.put(&SETTINGS, T::ROW, revision, &setting, None)?).await?;
+    host.commit(setting.apply(host)?.put(T::TABLE, T::ROW, revision, &setting, None)?).await?;
     Response::json(&setting)
 }
 

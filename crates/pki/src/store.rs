@@ -30,6 +30,8 @@ pub(crate) const REVOKED_ISSUERS: Table = table(7, "revoked_issuers", OnRestore:
 pub(crate) const CRL_PERIOD: Table = table(8, "crl_periods", OnRestore::Keep);
 /// One row, with the progress of tidying. The deadline continues it.
 pub(crate) const TIDY: Table = table(9, "tidy_runs", OnRestore::Keep);
+/// Apart from the other settings, because restoring `disable` would undo every revocation.
+pub(crate) const CRL_SETTINGS: Table = table(10, "crl_settings", OnRestore::Keep);
 pub(crate) const TABLES: &[Table] = &[
     ROLES,
     SETTINGS,
@@ -41,6 +43,7 @@ pub(crate) const TABLES: &[Table] = &[
     REVOKED_ISSUERS,
     CRL_PERIOD,
     TIDY,
+    CRL_SETTINGS,
     acme::CONFIG,
     acme::ACCOUNTS,
     acme::ACCOUNT_KEYS,
@@ -60,7 +63,8 @@ const fn table(id: u8, name: &'static str, on_restore: OnRestore) -> Table {
 }
 
 pub(crate) fn now(host: &dyn Host) -> u64 {
-    host.now().since(Timestamp::EPOCH).get()
+    // Rounds down, because verifiers reject a CRL from the future.
+    host.now().as_unix_ms() / 1_000
 }
 
 pub(crate) fn timestamp(unix_seconds: u64) -> Timestamp {

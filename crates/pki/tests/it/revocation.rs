@@ -12,7 +12,8 @@ async fn openssl_rejects_a_revoked_certificate_at_once() {
     let intermediate = mount.add_intermediate(&root, json!({})).await;
     let verify = async |issued| {
         openssl.write("crls.pem", [root.raw("crl/pem").await, mount.raw("crl/pem").await].join(&b'\n'));
-        openssl.verify(issued, "-crl_check_all -CRLfile crls.pem")
+        // The verifier's clock is slow.
+        openssl.verify(issued, &format!("-crl_check_all -CRLfile crls.pem -attime {}", root.now() - 20))
     };
     let (revoked, kept) = (mount.issue(json!({})).await, mount.issue(json!({})).await);
     verify(&revoked).await.unwrap();

@@ -49,8 +49,10 @@ async fn tidies_on_request_while_the_schedule_is_off() {
 async fn restores_lose_no_revocation_or_key() {
     let (mount, copy) = (Mount::with_root(json!({})).await, Mount::new().await);
     let issued = mount.issue(json!({})).await;
+    copy.host.restore(&copy.engine, &mount.host.backup()).await.unwrap();
+    mount.post("config/crl", json!({"disable": true})).await;
     let older = mount.host.backup();
-    copy.host.restore(&copy.engine, &older).await.unwrap();
+    mount.post("config/crl", json!({"disable": false})).await;
     mount.revoke(&issued).await;
     mount.post("root/rotate/internal", json!({"common_name": "Next", "key_type": "ec"})).await;
     for (target, backup) in [(&copy, mount.host.backup()), (&mount, older)] {
