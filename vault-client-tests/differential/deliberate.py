@@ -27,7 +27,7 @@ RULES, _rule = rule_list(
 def for_openbao(step: Step, world: World) -> Step:
     """Translates a request that the vault reads differently into OpenBao's equivalent."""
     # Every spelling means the canonical path. OpenBao rejects a trailing slash and duplicates users with capitals.
-    if step.path.startswith(("auth/userpass/users/", *STATUS_ROUTES)):
+    if step.path.startswith(("auth/userpass/users/", "auth/ldap/users/", "auth/ldap/groups/", *STATUS_ROUTES)):
         step = replace(step, spelling="")
     elif step.spelling.endswith("/") and step.method != "LIST":
         step = replace(step, spelling=step.spelling[:-1])

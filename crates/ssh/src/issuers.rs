@@ -28,7 +28,8 @@ pub(crate) async fn import(
     fields: &Fields<'_>,
 ) -> Result<Response, EngineError> {
     let in_body = fields.text("issuer_name")?.unwrap_or_default();
-    let is_default = fields.flag("set_default")?.unwrap_or(false);
+    let is_first = !Issuer::all(host)?.iter().any(Issuer::is_trusted);
+    let is_default = fields.flag("set_default")?.unwrap_or(false) || is_first;
     add(host, if name.is_empty() { &in_body } else { name }, is_default, fields).await
 }
 

@@ -22,7 +22,7 @@ const REPLACE: Remedy = Remedy {
 };
 
 const IMPORT: Route = Route::new(Verb::Write, "issuers/import", "ssh.issuer_add", Change)
-    .titled("Add an issuer", "Generates or imports a CA key, and adds it to the trusted keys.")
+    .titled("Add an issuer", "Generates or imports a CA key, and trusts it. The first becomes the default.")
     .on(&ISSUER)
     .with_fields(fields::IMPORT)
     .with_outputs(fields::ISSUER)

@@ -78,7 +78,7 @@ AREA = Area(
         Generator("POST ssh/sign/{}", ROLES, _sign, weight=14),
         Generator("POST ssh/issue/{}", ROLES, lambda draw: _terms(draw) | _key(draw), weight=4),
         Generator("GET ssh/config/ca"),
-        Generator("POST ssh/config/ca", body=_key, weight=0.3),
+        Generator("POST ssh/config/ca", body=_key, weight=0.1),
         Generator("DELETE ssh/config/ca", weight=0.2),
         Generator("GET ssh/config/issuers"),
         Generator("POST ssh/config/issuers", body=lambda draw: {"default": draw.one(*ISSUERS)}),

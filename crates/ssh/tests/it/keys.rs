@@ -83,3 +83,12 @@ async fn refuses_unusable_keys() {
     }
     assert_invalid(mount.write("config/ca", json!({})).await, "already configured");
 }
+
+#[tokio::test]
+async fn only_the_first_issuer_becomes_the_default() {
+    let mount = Mount::empty();
+    for is_default in [true, false] {
+        let issuer = mount.write("issuers/import", json!({"key_type": "ed25519"})).await.unwrap();
+        assert_eq!(issuer["is_default"], is_default);
+    }
+}

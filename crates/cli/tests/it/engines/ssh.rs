@@ -169,5 +169,8 @@ async fn sshd_follows_a_rotation_of_the_ca() {
     send(vault, ADMIN, "DELETE ssh/issuer/old", Value::Null, 204).await;
     assert_eq!(restore(vault, "", file).await.status(), 204);
     site.expect_login(255, "Permission denied");
-    expect_code(&site.cli(&[HOST, "true"]), 0, "CA RSA");
+    // The restore has ended the person's login.
+    expect_code(&run(vault, &["setup", "ssh", "--role", "shared", "--users", &site.user]), 0, "");
+    site.issue(ADMIN, "shared", "user", &site.user).await;
+    site.expect_login(0, "CA RSA");
 }

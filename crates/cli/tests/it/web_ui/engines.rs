@@ -246,7 +246,7 @@ async fn ssh_screen_issues_lists_and_revokes() {
         ("allowed_users", "deploy"),
         ("default_extensions", "permit-pty"),
     ];
-    admin.open(&format!("{SSH}?do=new")).await.press("role_write", &role).await;
+    admin.open(&format!("{SSH}?do=new")).await.press("create", &role).await;
     let request = [("key_type", "ed25519"), ("valid_principals", "deploy")];
     admin.open(&format!("{SSH}?name=ops&do=issue")).await.press("issue", &request).await;
     assert!(output(&admin).contains("OPENSSH PRIVATE KEY"));

@@ -87,7 +87,10 @@ impl Target<'_> {
         if matches!(self.route.verb, Verb::Write | Verb::Patch) {
             let is_patch = self.route.verb == Verb::Patch;
             let media_type = if is_patch { "application/merge-patch+json" } else { "application/json" };
-            request = request.header("content-type", media_type).body("{}");
+            // The default would be RSA, which takes seconds to generate.
+            let has_key_type = self.route.fields.iter().any(|field| field.name == "key_type");
+            let body = if has_key_type { r#"{"key_type": "ed25519"}"# } else { "{}" };
+            request = request.header("content-type", media_type).body(body);
         }
         if let Some(token) = token {
             request = request.header("x-vault-token", token);
