@@ -68,7 +68,7 @@ fn anchors(document: &TextFile) -> HashSet<String> {
 }
 
 /// Resolves `target` relative to `document`, or to the workspace root if it starts with `/`.
-fn resolve(document: &str, target: &str) -> String {
+pub(crate) fn resolve(document: &str, target: &str) -> String {
     let folder = document.rsplit_once('/').map_or("", |(folder, _)| folder);
     let folder = if target.starts_with('/') { "" } else { folder };
     let mut parts = Vec::new();
