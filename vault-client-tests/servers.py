@@ -35,8 +35,10 @@ class Server:
 
 
 @contextlib.contextmanager
-def openbao(home: Path, pki: Pki, settings: Mapping[str, str] | None = None) -> Iterator[Server]:
-    """OpenBao's development server, in memory."""
+def openbao(
+    home: Path, pki: Pki, settings: Mapping[str, str] | None = None, program: Path | None = None
+) -> Iterator[Server]:
+    """OpenBao's development server, in memory, or that of HashiCorp's `program`."""
     token = secrets.token_hex(16)
     for attempt in range(1, STARTS_MAX + 1):
         # Another process may take a port before the server does.
@@ -47,7 +49,7 @@ def openbao(home: Path, pki: Pki, settings: Mapping[str, str] | None = None) -> 
             f'tls_cert_file = "{pki.certificate("server")}"\n tls_key_file = "{pki.key("server")}" }}'
         )
         options = [f"-dev-listen-address=127.0.0.1:{plain}", f"-dev-root-token-id={token}", "-dev-no-store-token"]
-        command = [str(bao_program()), "server", "-dev", f"-config={configuration}", *options]
+        command = [str(program or bao_program()), "server", "-dev", f"-config={configuration}", *options]
         address = f"http://127.0.0.1:{plain}"
         try:
             with running(command, settings or {}, home, _started(address)):
@@ -98,6 +100,7 @@ def running(
     home.mkdir(parents=True, exist_ok=True)
     log = home / "server.log"
     environment = {"PATH": os.environ["PATH"], "HOME": str(home), "VAULT_DATA_DIR": str(home), **settings}
+    environment["AWS_EC2_METADATA_DISABLED"] = "true"
     limited = ["timeout", "--kill-after=5", str(LIFETIME_SECS), *command]
     with log.open("wb") as output:
         process = subprocess.Popen(

@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 from . import environment, routes
-from .generators import AREAS
+from .environment import Comparison
 from .search import search
 from .session import Difference, Session, Statistics
 from .shrink import shrink
@@ -21,16 +21,19 @@ ALLOWED_SHARE_MIN = 0.35
 
 def main() -> int:
     arguments = _parser().parse_args()
+    comparison = Comparison(arguments.program, arguments.reference)
     if arguments.replay:
-        return _replay(arguments.program, load(arguments.replay))
+        return _replay(comparison, load(arguments.replay))
     if problems := routes.problems():
         print(*problems, sep="\n")
         return 1
-    stride = len(AREAS) if arguments.same_area else 1
-    statistics, failures = search(arguments.program, arguments.seed, arguments.operations, stride)
+    stride = len(comparison.areas) if arguments.same_area else 1
+    statistics, failures = search(comparison, arguments.seed, arguments.operations, stride)
     print(statistics)
+    generated = {generator.route for area in comparison.areas for generator in area.generators}
+    print(f"routes that never succeeded: {sorted(route for route in generated if not statistics.succeeded[route])}")
     if failures:
-        _report(arguments.program, *failures[0])
+        _report(comparison, *failures[0])
         return 1
     if arguments.operations >= DEPTH_CHECK_OPERATIONS_MIN and statistics.allowed_share < ALLOWED_SHARE_MIN:
         print("too few operations of limited tokens succeeded: check the generators")
@@ -38,8 +41,8 @@ def main() -> int:
     return 0
 
 
-def _report(program: Path, seed: int, steps: list[Step], difference: Difference) -> None:
-    with environment.start(program) as (pair, _):
+def _report(comparison: Comparison, seed: int, steps: list[Step], difference: Difference) -> None:
+    with environment.start(comparison) as (pair, _):
         deadline = time.monotonic() + SHRINK_SECS_MAX
 
         def fails(candidate: list[Step]) -> bool:
@@ -49,12 +52,12 @@ def _report(program: Path, seed: int, steps: list[Step], difference: Difference)
         steps = shrink(steps, fails)
     file = TARGET / f"differential/{seed}.jsonl"
     save(steps, file)
-    print(f"\nshrunk to {len(steps)} steps; run them again with --replay {file}")
-    _replay(program, steps)
+    print(f"\nshrunk to {len(steps)} steps; run them again with --reference {comparison.reference} --replay {file}")
+    _replay(comparison, steps)
 
 
-def _replay(program: Path, steps: list[Step]) -> int:
-    with environment.start(program) as (pair, _):
+def _replay(comparison: Comparison, steps: list[Step]) -> int:
+    with environment.start(comparison) as (pair, _):
         session = Session(pair, Statistics())
         difference = session.run(steps)
     print(*session.steps, difference or "no unexplained difference", sep="\n")
@@ -64,10 +67,11 @@ def _replay(program: Path, steps: list[Step]) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="differential",
-        description="Starts OpenBao and this vault, sends both the same random requests, and compares the responses.",
+        description="Sends the same random requests to a reference and to this vault, and compares the responses.",
         formatter_class=argparse.ArgumentDefaultsHelpFormatter,
     )
     parser.add_argument("--program", type=Path, default=TARGET / "debug/hyperion-vault", help="the vault's binary")
+    parser.add_argument("--reference", choices=environment.REFERENCES, default="openbao", help="selects the areas too")
     parser.add_argument("--seed", type=int, default=0, help="seed of the first sequence; later ones count up from it")
     parser.add_argument("--operations", type=int, default=3500, help="run whole sequences until this many are done")
     parser.add_argument("--same-area", action="store_true", help="stay in the area of the first sequence")

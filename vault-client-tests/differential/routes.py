@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .generators import AREAS
+from .generators import AREAS, HASHICORP_AREAS
 
 CRATES = Path(__file__).resolve().parents[2] / "crates"
 TABLE = "compat/src/route.rs"
@@ -28,15 +28,19 @@ ANY_AUTH_ROUTE = re.compile(r"\bRoute(?:::\w+(?:\([^)]*)?| \{)")
 ENGINE_ROUTE = re.compile(r"(?:const (\w+): Route =\s*)?\b[\w:]+" + VERB + r'"([^"]*)"')
 # `SIGN.at("sign/{}/{}")`, another path of a route that a constant holds.
 ENGINE_ALIAS = re.compile(r'(\w+)\s*\.at\("([^"]*)"\)')
-ENGINES = ("totp", "transit", "database")
+ENGINES = ("ssh", "totp", "transit", "database")
 
 EXEMPT = {
+    # Plain text, which programs/test_ssh.py reads.
+    *("GET ssh/public_key", "GET ssh/issuer/{}/public_key"),
     # OpenBao maps groups through its identity store instead.
     "LIST auth/jwt/group",
     *(f"{method} auth/jwt/group/{{}}" for method in ("GET", "POST", "DELETE")),
     # These need an external issuer. The examples in ../logins run them against both servers.
     "POST auth/jwt/oidc/auth_url",
     "GET auth/jwt/oidc/callback",
+    # Only the vault looks up a user without a login.
+    "GET auth/ldap/check/{}",
     # Only the vault adopts credentials from another server.
     *(f"{verb} auth/{method}/transition" for verb in ("GET", "POST", "DELETE") for method in ("approle", "userpass")),
     # Only the vault keeps disabled mounts.
@@ -56,6 +60,11 @@ EXEMPT = {
     "POST database/config/{}/check",
     "POST database/roles/{}/check",
     "POST totp/keys/{}/rollback",
+    "POST identity/mfa/method/totp/self-enroll",
+    "GET identity/mfa/self",
+    "POST identity/mfa/self/replace",
+    *("LIST ssh/certs", "GET ssh/cert/{}", "POST ssh/revoke", "GET ssh/krl"),
+    *("GET ssh/trusted_keys", "POST ssh/issuer/{}/reinstate"),
     "GET sys/leases/status",
     "POST sys/leases/resume",
     # Always refused here.
@@ -68,7 +77,7 @@ EXEMPT = {
 
 
 def generated() -> set[str]:
-    return {generator.route for area in AREAS for generator in area.generators}
+    return {generator.route for area in (*AREAS, *HASHICORP_AREAS) for generator in area.generators}
 
 
 def problems(source: Path = CRATES) -> list[str]:
@@ -104,7 +113,7 @@ def _auth_routes(source: Path) -> Iterator[tuple[str, str]]:
 
 def _engine_routes() -> Iterator[str]:
     for engine in ENGINES:
-        code = _code(CRATES / engine / "src/routes.rs")
+        code = _code(CRATES / ("database-schema/src/lib.rs" if engine == "database" else f"{engine}/src/routes.rs"))
         routes = ENGINE_ROUTE.findall(code)
         yield from (f"{METHODS[verb]} {engine}/{pattern}" for _, verb, pattern in routes)
         verbs = {name: METHODS[verb] for name, verb, _ in routes}

@@ -4,12 +4,12 @@ import itertools
 import math
 import time
 from concurrent.futures import ProcessPoolExecutor
-from pathlib import Path
 from typing import NamedTuple
 
 import servers
 
 from . import environment, sequence
+from .environment import Comparison
 from .session import Difference, Session, Statistics
 from .step import Step
 
@@ -25,12 +25,12 @@ class Failure(NamedTuple):
     difference: Difference
 
 
-def search(program: Path, seed: int, operations: int, stride: int) -> tuple[Statistics, list[Failure]]:
+def search(comparison: Comparison, seed: int, operations: int, stride: int) -> tuple[Statistics, list[Failure]]:
     workers = max(1, operations // OPERATIONS_PER_WORKER)
     share = math.ceil(operations / workers)
     with ProcessPoolExecutor() as pool:
         seeds = (seed + index * stride * SEEDS_PER_WORKER for index in range(workers))
-        jobs = [pool.submit(_work, program, first, share, stride) for first in seeds]
+        jobs = [pool.submit(_work, comparison, first, share, stride) for first in seeds]
     results = [job.result() for job in jobs]
     total = Statistics()
     for statistics, _ in results:
@@ -38,15 +38,15 @@ def search(program: Path, seed: int, operations: int, stride: int) -> tuple[Stat
     return total, [failure for _, failure in results if failure]
 
 
-def _work(program: Path, first_seed: int, operations: int, stride: int) -> tuple[Statistics, Failure | None]:
+def _work(comparison: Comparison, first_seed: int, operations: int, stride: int) -> tuple[Statistics, Failure | None]:
     statistics, seeds = Statistics(), itertools.count(first_seed, stride)
     while statistics.sent.total() < operations:
-        with environment.start(program) as (pair, certificate):
+        with environment.start(comparison) as (pair, certificate):
             restart_at = time.monotonic() + RESTART_AFTER_SECS
             while statistics.sent.total() < operations and time.monotonic() < restart_at:
                 seed, session = next(seeds), Session(pair, statistics)
                 try:
-                    difference = session.run(sequence.generate(seed, session.world, certificate))
+                    difference = session.run(sequence.generate(seed, session.world, certificate, comparison.areas))
                 except Exception as error:
                     error.add_note(f"at step {len(session.steps)} of --seed {seed}")
                     raise

@@ -1,11 +1,11 @@
 """Generates a sequence: chooses each step's route, caller and spelling."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from urllib.parse import quote
 
-from .generators import AREAS, FOUNDATION
-from .generators.draw import Draw, Generator
+from .generators import AREAS, FOUNDATION, HASHICORP_AREAS
+from .generators.draw import Area, Draw, Generator
 from .step import LOCALHOST, ROOT, Step
 from .world import World
 
@@ -14,15 +14,15 @@ SOURCES = ("127.0.0.2", "127.0.1.1")
 VALID_TOKENS_MIN = 3
 
 
-def generate(seed: int, world: World, certificate: str) -> Iterator[Step]:
+def generate(seed: int, world: World, certificate: str, areas: Sequence[Area] = AREAS) -> Iterator[Step]:
     """Yields steps lazily: each is chosen from `world` as the earlier ones have left it."""
-    for number, step in enumerate(_steps(seed, Draw(seed, world, certificate)), start=1):
+    # A sequence that concentrates on one area reaches deeper states. Consecutive seeds cover all areas.
+    focus = areas[seed % len(areas)]
+    for number, step in enumerate(_steps(focus, Draw(seed, world, certificate)), start=1):
         yield replace(step, number=number)
 
 
-def _steps(seed: int, draw: Draw) -> Iterator[Step]:
-    # A sequence that concentrates on one area reaches deeper states. Consecutive seeds cover all areas.
-    focus = AREAS[seed % len(AREAS)]
+def _steps(focus: Area, draw: Draw) -> Iterator[Step]:
     draw.mount = focus.mount
     draw.generators = [generator for area in (focus, *FOUNDATION) for generator in area.generators]
     draw.weights = [
@@ -35,7 +35,15 @@ def _steps(seed: int, draw: Draw) -> Iterator[Step]:
     for _ in range(RANDOM_STEPS):
         if len(draw.world.tokens) < VALID_TOKENS_MIN:
             yield Step("POST", "auth/token/create", {"policies": draw.stored_policies()}, route="setup")
-        yield _step(draw, draw.generator())
+        step = _step(draw, draw.generator())
+        yield _without_list_rules(step) if focus in HASHICORP_AREAS else step
+
+
+def _without_list_rules(step: Step) -> Step:
+    """HashiCorp Vault and OpenBao can select different policy rules for a folder, and the vault follows OpenBao."""
+    if paths := step.field("paths"):
+        return replace(step, body=(step.body or {}) | {"paths": [path.rstrip("/") for path in paths]})
+    return replace(step, caller=ROOT) if step.method == "LIST" else step
 
 
 def _step(draw: Draw, generator: Generator) -> Step:

@@ -9,10 +9,10 @@ from .client import Client
 from .compare import Mismatches, mismatches
 from .deliberate import RULES, for_openbao
 from .engine_probes import ended_leases, lookup
+from .generators.aws import would_leave_loopback
 from .postgres import Postgres
 from .probes import probes
 from .reset import reset
-from .routes import generated
 from .rule import Case, Recovery
 from .step import ROOT, Exchange, Step
 from .world import World, subject
@@ -22,6 +22,7 @@ REVOCATION_SECS_MAX = 20
 
 @dataclass(frozen=True)
 class Pair:
+    # The reference, which is HashiCorp Vault for the areas that OpenBao lacks.
     openbao: Client
     vault: Client
     database: Postgres
@@ -44,8 +45,8 @@ class Difference:
     def __str__(self) -> str:
         exchange = self.exchange
         lines = [] if exchange.step == self.step else [f"probe after {exchange.step}"]
-        lines += [f"{name}: OpenBao {pair[0]!r}, vault {pair[1]!r}" for name, pair in self.mismatches.items()]
-        errors = (("OpenBao", exchange.openbao.error), ("vault", exchange.vault.error))
+        lines += [f"{name}: reference {pair[0]!r}, vault {pair[1]!r}" for name, pair in self.mismatches.items()]
+        errors = (("reference", exchange.openbao.error), ("vault", exchange.vault.error))
         return "\n".join(lines + [f"{server} error: {error}" for server, error in errors if error])
 
 
@@ -80,7 +81,6 @@ class Statistics:
         return (
             f"{self.sent.total()} operations and {self.probes} probes\n"
             f"without the root token: {self.allowed_share:.0%} succeeded, {dict(sorted(self.limited.items()))}\n"
-            f"routes that never succeeded: {sorted(route for route in generated() if not self.succeeded[route])}\n"
             f"deliberate differences: {dict(self.explained.most_common())}"
         )
 
@@ -106,6 +106,8 @@ class Session:
         return None
 
     def _run_step(self, step: Step) -> Difference | None:
+        if would_leave_loopback(step, self.world):
+            return None
         self.steps.append(step)
         if step.path == "sys/mounts/database":
             self._pair.database.reset_passwords()

@@ -31,7 +31,7 @@ def _copy_with_route(copy: Path, file: str, code: str) -> None:
     [
         (routes.TABLE, 'row(Read, "/v1/secret/scan/{*}", O::Scan),', "GET secret/scan/{}"),
         (APPROLE, 'Route::secret_ids(Write, "role/{}/tidy"),', "POST auth/approle/role/{}/tidy"),
-        (f"{routes.AUTH_METHODS}/ldap.rs", "Route::PASSWORD_LOGIN,", "POST auth/ldap/login/{}"),
+        (f"{routes.AUTH_METHODS}/radius.rs", "Route::PASSWORD_LOGIN,", "POST auth/radius/login/{}"),
     ],
 )
 def test_a_route_without_a_generator_is_reported(tmp_path: Path, file: str, code: str, route: str) -> None:
@@ -196,6 +196,6 @@ def test_a_creation_ttl_may_be_only_one_second_short(secs: int, is_different: bo
 
 
 def test_every_rule_belongs_to_a_documented_difference() -> None:
-    pages = ("vault-api", "totp", "transit", "database", "leases")
+    pages = ("vault-api", "aws-login", "ldap", "mfa-api", "ssh", "totp", "transit", "database", "leases")
     document = "".join((Path(__file__).parents[2] / f"docs/{page}.md").read_text() for page in pages)
     assert [rule.name for rule in RULES if f"\n| {rule.entry} |" not in document] == []

@@ -35,7 +35,9 @@ impl Reply {
             let is_code = |code: &String| {
                 code.len() <= CODE_BYTES_MAX && code.bytes().all(|byte| byte.is_ascii_alphanumeric())
             };
-            return Err(match find("ErrorResponse/Error/Code").filter(is_code) {
+            // The second form is that of the emulator moto.
+            let code = find("ErrorResponse/Error/Code").or_else(|| find("ErrorResponse/Errors/Error/Code"));
+            return Err(match code.filter(is_code) {
                 Some(code) if matches!(self.status, 400..=404) && !THROTTLED.contains(&code.as_str()) => {
                     CallError::Refused(code)
                 }

@@ -180,6 +180,16 @@ fn hinted(error: ClientError, hint: Option<String>) -> anyhow::Error {
     anyhow::Error::new(HintedError { error: translate_error(error), hint })
 }
 
+/// The Vault API reports an invalid token with the same status as a missing capability.
+pub(crate) fn is_invalid_token(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { status: 403, message, .. } if message.ends_with("invalid token"))
+}
+
+/// For a request that was refused because it had no valid token.
+pub(crate) fn with_token_hint(error: ClientError) -> anyhow::Error {
+    hinted(error, Some(token_source_hint()))
+}
+
 fn token_source_hint() -> String {
     let mut hint =
         "set VAULT_TOKEN or VAULT_TOKEN_FILE to a valid token, or run `hyperion-vault login`".to_owned();

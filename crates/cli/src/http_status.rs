@@ -7,3 +7,4 @@ pub(crate) const CONFLICT: u16 = 409;
 pub(crate) const GONE: u16 = 410;
 pub(crate) const PRECONDITION_FAILED: u16 = 412;
 pub(crate) const TOO_MANY_REQUESTS: u16 = 429;
+pub(crate) const UNAVAILABLE: u16 = 503;

@@ -2,14 +2,18 @@
 
 from . import (
     approle,
+    aws,
     database,
     external,
     identity,
     kv,
+    ldap,
+    mfa,
     mounts,
     password_policies,
     policies,
     quotas,
+    ssh,
     token_roles,
     tokens,
     totp,
@@ -18,13 +22,17 @@ from . import (
     userpass,
     wrapping,
 )
+from .draw import Area
 
 AREAS = tuple(
     module.AREA
     for module in (
-        *(policies, tokens, token_roles, approle, userpass, wrapping),
-        *(kv, unversioned, mounts, external, identity, transit, database, quotas, password_policies, totp),
+        *(policies, tokens, token_roles, approle, userpass, wrapping, mfa),
+        *(kv, unversioned, mounts, external, identity, transit, database, quotas, password_policies, totp, ssh),
     )
 )
+# What OpenBao lacks is compared with HashiCorp Vault.
+HASHICORP_AREAS: tuple[Area, ...] = (aws.AREA, ldap.AREA)
+AREAS_BY_REFERENCE = {"openbao": AREAS, "hashicorp": HASHICORP_AREAS}
 # The areas that take part in every sequence, with their share relative to its main area.
 FOUNDATION = {policies.AREA: 0.1, tokens.AREA: 0.35}

@@ -2,8 +2,12 @@
 
 import random
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any, TypeVar
+
+from pki import Pki
 
 from ..step import HOUR_SECS, Object, Step
 from ..world import World
@@ -143,3 +147,5 @@ class Area:
     setup: Callable[[Draw], Iterable[Step]] = lambda _: ()
     # The path of the engine that `setup` mounts.
     mount: str = ""
+    # Runs a service that both servers call, given a scratch directory, and yields the values of its symbols.
+    service: Callable[[Path, Pki], AbstractContextManager[dict[str, str]]] | None = None

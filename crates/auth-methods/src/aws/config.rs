@@ -213,7 +213,8 @@ fn metadata_keys(
     name: &'static str,
     optional: &[&str],
 ) -> Result<Option<Vec<String>>, AuthError> {
-    let Some(mut keys) = fields.strings(name)? else { return Ok(None) };
+    // Terraform sends `null` for an empty selection.
+    let Some(mut keys) = fields.strings(name)?.or(fields.has(name).then(Vec::new)) else { return Ok(None) };
     keys.sort();
     keys.dedup();
     if keys == ["default"] {

@@ -18,7 +18,7 @@ const DURATIONS: [&str; 5] =
     ["auto_rotate_period", "rotation_period", "rotation_window", "token_period", "ttl"];
 
 /// Prints a record as JSON, or its fields that are set. Those in `first` lead, and the others are sorted by name.
-pub(super) fn show(format: &Format, record: &impl Serialize, first: &[&str]) -> anyhow::Result<()> {
+pub(crate) fn show(format: &Format, record: &impl Serialize, first: &[&str]) -> anyhow::Result<()> {
     output::print(format, &serde_json::to_value(record)?, |record| {
         let mut rows = Vec::new();
         add_rows("", record, &mut rows);

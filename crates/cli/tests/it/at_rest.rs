@@ -67,6 +67,9 @@ sys/auth/kubernetes {"type": "kubernetes"}
 auth/kubernetes/config {"kubernetes_host": "https://127.0.0.1:1/<-api server>", "kubernetes_ca_cert": $CA, "token_reviewer_jwt": "<-reviewer>", "disable_local_ca_jwt": true}
 auth/kubernetes/role/<+pod role> {"bound_service_account_names": ["<-account>"], "bound_service_account_namespaces": ["<-namespace>"], "audience": "<-pod audience>"}
 auth/kubernetes/role/labels {"bound_service_account_names": ["<-account>"], "bound_service_account_namespace_selector": "{\"matchLabels\": {\"<-label>\": \"<-label value>\"}}"}
+sys/auth/aws {"type": "aws"}
+auth/aws/config/client {"access_key": "<-aws key id>", "secret_key": "<-aws secret>", "iam_server_id_header_value": "<-server id>"}
+auth/aws/role/<+aws role> {"bound_iam_principal_arn": "arn:aws:iam::123456789012:role/<-iam role>*", "resolve_aws_unique_ids": false}
 sys/auth/cert {"type": "cert"}
 auth/cert/crls/<+crl> {"crl": $CRL}
 auth/cert/certs/extensions {"certificate": $CA, "allowed_metadata_extensions": ["2.1.987654.123456"]}

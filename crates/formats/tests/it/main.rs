@@ -10,7 +10,7 @@ mod documents;
 mod env_files;
 mod exports;
 mod limits;
-mod password_managers;
+mod login_exports;
 mod programs;
 mod project_files;
 mod round_trip;

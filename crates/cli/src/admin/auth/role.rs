@@ -47,6 +47,8 @@ struct LoginRole {
     bound_claims.repository=org/shop bound_claims.ref=refs/heads/main
   hyperion-vault auth role create kubernetes shop --policy shop audience=vault \\
     bound_service_account_names=shop bound_service_account_namespaces=prod
+  hyperion-vault auth role create aws shop --policy shop \\
+    bound_iam_principal_arn=arn:aws:iam::123456789012:role/shop
   hyperion-vault auth role create cert shop --policy shop certificate=@ca.pem \\
     'allowed_dns_sans=*.shop.example'")]
 struct CreateLoginRole {

@@ -13,11 +13,13 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
+use super::sts;
 use crate::engines::{send, token_with};
 use crate::jwt_issuer::JwtIssuer;
+use crate::ldap::slapd::Slapd;
 use crate::vault::{Vault, expect};
 
-pub(super) const KINDS: [&str; 5] = ["approle", "cert", "jwt", "kubernetes", "userpass"];
+pub(super) const KINDS: [&str; 7] = ["approle", "aws", "cert", "jwt", "kubernetes", "ldap", "userpass"];
 const ACCOUNT: &str = "system:serviceaccount:prod:shop";
 const CREDENTIAL: &str = "a-credential-for-tests";
 
@@ -26,6 +28,8 @@ pub(super) struct Sample {
     kind: &'static str,
     issuer: JwtIssuer,
     certificate: String,
+    /// Its users exist whether or not the vault has a mapping for them.
+    pub directory: Option<Slapd>,
     /// Stops the Kubernetes stand-in when dropped.
     servers: JoinSet<()>,
 }
@@ -44,13 +48,23 @@ impl Sample {
         let certificate = use_tls(&mut vault);
         prepare(&mut vault);
         vault.resume();
-        let mut sample =
-            Sample { vault, kind, issuer: JwtIssuer::generate(), certificate, servers: JoinSet::new() };
+        let mut sample = Sample {
+            vault,
+            kind,
+            issuer: JwtIssuer::generate(),
+            certificate,
+            directory: None,
+            servers: JoinSet::new(),
+        };
         for name in ["allowed", "other"] {
             sample.admin(&format!("POST secret/data/{name}"), json!({"data": {"a": "b"}}), 200).await;
         }
         token_with(&sample.vault, "reader", &[("secret/data/allowed", "read")]).await;
         sample.admin("POST sys/auth/m", json!({"type": kind}), 204).await;
+        if kind == "aws" {
+            let config = sts::start(&mut sample.servers).await;
+            sample.admin("POST auth/m/config/client", config, 204).await;
+        }
         let config = match kind {
             "jwt" => Some(json!({"jwt_validation_pubkeys": [sample.issuer.public_key_pem()]})),
             "kubernetes" => {
@@ -61,6 +75,7 @@ impl Sample {
                     json!({"kubernetes_host": host, "token_reviewer_jwt": CREDENTIAL, "disable_local_ca_jwt": true}),
                 )
             }
+            "ldap" => Some(sample.directory.insert(Slapd::start().await).config()),
             _ => None,
         };
         if let Some(config) = config {
@@ -81,6 +96,7 @@ impl Sample {
             "approle" => {
                 ("role", json!({"role_id": name}), json!({"role_id": name, "secret_id": CREDENTIAL}))
             }
+            "aws" => ("role", sts::role(), sts::login(name)),
             "cert" => ("certs", json!({"certificate": self.certificate}), json!({"name": name})),
             "jwt" => ("role", json!({"user_claim": "sub", "bound_subject": ACCOUNT}), with_jwt),
             "kubernetes" => (
@@ -88,6 +104,7 @@ impl Sample {
                 json!({"bound_service_account_names": "shop", "bound_service_account_namespaces": "prod"}),
                 with_jwt,
             ),
+            "ldap" => ("users", json!({}), json!({"password": CREDENTIAL})),
             "userpass" => ("users", json!({"password": CREDENTIAL}), json!({"password": CREDENTIAL})),
             other => panic!("{other} has no sample"),
         };
@@ -103,6 +120,9 @@ impl Sample {
     pub(super) async fn add_client(&self, name: &str) -> Client {
         let client = self.client(name);
         self.admin(&format!("POST {}", client.path), client.role.clone(), 204).await;
+        if let Some(directory) = &self.directory {
+            directory.add_user(name, CREDENTIAL);
+        }
         if self.kind == "approle" {
             self.admin(
                 &format!("POST {}/custom-secret-id", client.path),

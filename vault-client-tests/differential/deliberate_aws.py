@@ -1,0 +1,34 @@
+"""Recognizes the deliberate differences from HashiCorp Vault that docs/aws-login.md and docs/vault-api.md list."""
+
+import re
+
+from .rule import Case, discard, end_sequence, rule_list
+
+RULES, _rule = rule_list()
+
+
+@_rule("AWS metadata")
+def metadata_for_renewals(case: Case) -> bool:
+    response = case.exchange.vault
+    metadata = response.section("auth").get("metadata") or response.section("data").get("meta") or {}
+    is_added = re.fullmatch(r"(auth\.metadata|data\.meta)\.(role|principal_arn|client_user_id)", case.name)
+    return bool(is_added) and not case.openbao and "principal_arn" in metadata
+
+
+@_rule("Built-in policies")
+def default_ceiling_policy(case: Case) -> bool:
+    if not (case.at("sys/(policy|policies/acl)") and case.name in ("data.keys", "data.policies")):
+        return False
+    return bool([name for name in case.openbao or () if name != "default-ceiling"] == case.vault)
+
+
+@_rule("AWS settings", end_sequence)
+def aws_period_above_maximum(case: Case) -> bool:
+    is_refused = case.openbao_says("^period .* is greater than the backend's")
+    return case.at("auth/aws/role/.+") and is_refused and case.exchange.vault.ok
+
+
+@_rule("AWS metadata", discard)
+def renewal_without_auth_type(case: Case) -> bool:
+    # HashiCorp Vault takes a token without the metadata `auth_type` for that of an EC2 instance.
+    return case.at("auth/token/renew.*") and case.statuses(500, 200) and case.openbao_says('"instance_id" not found')
