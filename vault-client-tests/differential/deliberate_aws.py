@@ -3,6 +3,7 @@
 import re
 
 from .rule import Case, discard, end_sequence, rule_list
+from .world import covers
 
 RULES, _rule = rule_list()
 
@@ -32,3 +33,12 @@ def aws_period_above_maximum(case: Case) -> bool:
 def renewal_without_auth_type(case: Case) -> bool:
     # HashiCorp Vault takes a token without the metadata `auth_type` for that of an EC2 instance.
     return case.at("auth/token/renew.*") and case.statuses(500, 200) and case.openbao_says('"instance_id" not found')
+
+
+@_rule("Responses")
+def unbound_principal_at_wrong_address(case: Case) -> bool:
+    # Both servers refuse the login. HashiCorp Vault checks the address first.
+    if not (case.at("auth/aws/login") and case.statuses(403, 400) and case.vault_says("is not in the role's")):
+        return False
+    name = case.step.field("role") or case.step.field("iam_request_headers").split(":")[1]
+    return not covers(case.world.settings[f"auth/aws/role/{name}"]["token_bound_cidrs"], case.step.source)
