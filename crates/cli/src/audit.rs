@@ -11,8 +11,9 @@ use serde_json::value::RawValue;
 
 use crate::failure::with_hint;
 use crate::node::audit_verify;
-use crate::output::is_pipe_open;
+use crate::output::{is_pipe_open, report_error};
 use crate::remote::{Remote, block_on};
+use crate::watch::is_temporary;
 
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 const PAGE_RECORDS: &str = "1000";
@@ -116,7 +117,8 @@ async fn newest(client: &Client, args: &TailArgs) -> anyhow::Result<(Vec<Record>
     loop {
         let wanted = usize::from(args.lines).saturating_sub(found.len());
         let mut page =
-            page(client, args, &wanted.to_string(), PageBounds { before, after: 0, from: None }).await?;
+            page(client, args, &wanted.to_string(), PageBounds { before, after: 0, from: None }, false)
+                .await?;
         cursor.advance(&mut page);
         page.records.append(&mut found);
         found = page.records;
@@ -137,7 +139,7 @@ async fn newer_than(
     let (mut found, mut before, mut next_cursor) = (Vec::new(), None::<u64>, Cursor::default());
     loop {
         let bounds = PageBounds { before, after: cursor.newest, from };
-        let mut page = page(client, args, PAGE_RECORDS, bounds).await?;
+        let mut page = page(client, args, PAGE_RECORDS, bounds, true).await?;
         next_cursor.advance(&mut page);
         page.records.retain(|record| !cursor.own.contains(&record.request_id));
         page.records.append(&mut found);
@@ -172,7 +174,13 @@ struct PageBounds<'a> {
     from: Option<&'a str>,
 }
 
-async fn page(client: &Client, args: &TailArgs, limit: &str, bounds: PageBounds<'_>) -> anyhow::Result<Page> {
+async fn page(
+    client: &Client,
+    args: &TailArgs,
+    limit: &str,
+    bounds: PageBounds<'_>,
+    reconnects: bool,
+) -> anyhow::Result<Page> {
     let PageBounds { before, after, from } = bounds;
     let (before, after_text) = (before.map(|before| before.to_string()), after.to_string());
     let own =
@@ -187,7 +195,15 @@ async fn page(client: &Client, args: &TailArgs, limit: &str, bounds: PageBounds<
     let filters = filters.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
     let own = own.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let query: Vec<_> = own.chain(filters).collect();
-    let (page, request_id) = client.audit(&query).await.map_err(with_hint)?;
+    let (page, request_id) = loop {
+        match client.audit(&query).await {
+            Err(error) if reconnects && is_temporary(&error) => {
+                report_error(&format!("reconnecting: {error}"));
+                tokio::time::sleep(FOLLOW_INTERVAL).await;
+            }
+            result => break result.map_err(with_hint)?,
+        }
+    };
     let records = page.records.into_iter().rev().map(parse_record).collect::<anyhow::Result<_>>()?;
     Ok(Page { records, next_before: page.next_before, newest: page.newest.unwrap_or(after), request_id })
 }

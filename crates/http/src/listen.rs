@@ -5,7 +5,7 @@ use std::iter::from_fn;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use socket2::{SockFilter, SockRef};
+use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream, ToSocketAddrs};
 use tokio::time::sleep;
 
@@ -90,6 +90,7 @@ const HANDSHAKE_GRACE: Duration = Duration::from_millis(20);
 /// Their clients may already have sent a request, and closing the listener would reset them. The queue is read directly
 /// because the runtime's readiness notifications can lag behind it.
 pub(super) async fn close(listener: TcpListener) -> impl Iterator<Item = (TcpStream, SocketAddr)> {
+    #[cfg(target_os = "linux")]
     if let Err(error) = drop_syn_packets(&listener) {
         tracing::warn!(%error, "failed to block new connections during shutdown; some may be reset");
     }
@@ -106,7 +107,10 @@ pub(super) async fn close(listener: TcpListener) -> impl Iterator<Item = (TcpStr
 ///
 /// Without the filter, the kernel keeps completing handshakes, and closing the socket resets any that completed after
 /// the last `accept`. A client cannot safely retry a write after a reset, because it may have been applied.
+#[cfg(target_os = "linux")]
 fn drop_syn_packets(listener: &TcpListener) -> io::Result<()> {
+    use socket2::SockFilter;
+
     // Classic BPF opcodes (linux/filter.h) and TCP header flags (RFC 9293, section 3.1).
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_ANY: u16 = 0x45;

@@ -1,5 +1,7 @@
 //! Keeps the client-only build compiling on every platform, without building it.
 
+use std::collections::BTreeSet;
+
 use super::finding::Finding;
 use super::tree::Tree;
 
@@ -26,7 +28,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
     let message = "not available to every client: use `platform`, or move the command to `cli/src/node`";
     let findings = files.flat_map(|file| {
         let uses = file.named.iter().filter(|path| UNAVAILABLE.iter().any(|prefix| path.starts_with(prefix)));
-        uses.map(|path| Finding::new(&file.path, path.line, message))
+        let lines: BTreeSet<_> = uses.map(|path| path.line).collect();
+        lines.into_iter().map(|line| Finding::new(&file.path, line, message))
     });
     findings.collect()
 }
