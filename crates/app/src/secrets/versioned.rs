@@ -247,22 +247,22 @@ impl Secrets {
     }
 
     /// Lists a folder such as `db/` in byte order, with a trailing slash on subfolders. An empty string selects the
-    /// root. May block on a long scan.
+    /// root.
     ///
     /// # Errors
     /// [`AppError::Denied`] without list permission, or [`AppError::Invalid`] if the folder has too many entries.
-    pub fn list_folder(&self, principal: &Principal, folder: &str) -> Result<Vec<String>, AppError> {
+    pub async fn list_folder(&self, principal: &Principal, folder: &str) -> Result<Vec<String>, AppError> {
         if !principal.can_list(folder) {
             return Err(hyperion_vault_core::policy::Denied.into());
         }
         let view = self.replica.view();
         let (mut names, mut next): (Vec<String>, String) = (Vec::new(), folder.to_owned());
         loop {
-            let chunk = secrets::page_from(&*view, principal.scope(folder), &next, LIST_CHUNK)?;
+            let chunk = secrets::names_from(&*view, principal.scope(folder), &next, LIST_CHUNK)?;
             let Some(last) = chunk.last() else { return Ok(names) };
-            next = after(folder, last.name.as_str());
+            next = after(folder, last);
             for secret in &chunk {
-                let name = below(folder, secret.name.as_str());
+                let name = below(folder, secret);
                 if names.last().is_none_or(|known| known != name) {
                     names.push(name.to_owned());
                 }
@@ -273,6 +273,7 @@ impl Secrets {
             if chunk.len() < LIST_CHUNK {
                 return Ok(names);
             }
+            tokio::task::yield_now().await;
         }
     }
 

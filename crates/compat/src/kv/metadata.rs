@@ -1,7 +1,6 @@
 //! `MOUNT/metadata/…`: listing, version metadata and per-secret settings.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::time::rfc3339;
@@ -33,9 +32,7 @@ pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
         "" => String::new(),
         folder => format!("{folder}/"),
     };
-    let secrets = Arc::clone(&api.secrets);
-    let task = tokio::task::spawn_blocking(move || secrets.list_folder(&principal, &folder));
-    let keys = task.await.map_err(AppError::internal)??;
+    let keys = api.secrets.list_folder(&principal, &folder).await?;
     Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) })
 }
 

@@ -1,11 +1,11 @@
 //! Secrets by name. Hidden secrets have a separate table so that listings don't have to skip them.
 
-use super::{Keyed, Tag, after, key, record, records};
+use super::{Keyed, Tag, after, end_of_prefix, key, record, records};
 use crate::mount::{CUBBYHOLE_MARKER, MountId};
 use crate::name::SecretName;
 use crate::secret::Secret;
 use crate::state::sealed::Sealable;
-use crate::state::{Rows, RowsMut, StateFault, row};
+use crate::state::{RawRow, Rows, RowsMut, StateFault, row};
 
 /// The secrets of one mount whose names begin with a prefix. A plain string selects from the built-in mount.
 #[derive(Debug, Clone, Copy)]
@@ -26,6 +26,14 @@ impl Scope<'_> {
         key(table, &[mount.as_bytes(), name.as_bytes()])
     }
 
+    /// Returns the prefix of the scope's keys and the first key from `from` on, unless the scope can hold no secret.
+    fn bounds(&self, table: Tag, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+        // The stored names of other mounts begin with a control character, and so sort before a space.
+        let prefix = self.key(table, self.prefix);
+        let first = from.max(&self.key(table, " ")).max(&prefix).to_vec();
+        (!self.prefix.starts_with(char::is_control)).then_some((prefix, first))
+    }
+
     fn records(
         &self,
         rows: &dyn Rows,
@@ -33,11 +41,8 @@ impl Scope<'_> {
         from: &[u8],
         limit: usize,
     ) -> Result<Vec<Secret>, StateFault> {
-        // The stored names of other mounts begin with a control character, and so sort before a space.
-        if self.prefix.starts_with(char::is_control) {
-            return Ok(Vec::new());
-        }
-        records(rows, &self.key(table, self.prefix), from.max(&self.key(table, " ")), limit)
+        self.bounds(table, from)
+            .map_or(Ok(Vec::new()), |(prefix, first)| records(rows, &prefix, &first, limit))
     }
 }
 
@@ -92,15 +97,24 @@ pub fn next_cubbyhole(rows: &dyn Rows, last: Option<MountId>) -> Result<Option<M
     Ok(found.first().and_then(|secret| secret.name.mount()))
 }
 
-/// Returns up to `limit` visible secrets in `scope`, ordered by name and starting at `first` (inclusive).
-pub fn page_from<'a>(
+/// Returns up to `limit` names of visible secrets in `scope`, in order and starting at `first` (inclusive). Their rows
+/// are checked for damage, but not decoded.
+pub fn names_from(
     rows: &dyn Rows,
-    scope: impl Into<Scope<'a>>,
+    scope: Scope<'_>,
     first: &str,
     limit: usize,
-) -> Result<Vec<Secret>, StateFault> {
-    let scope = scope.into();
-    scope.records(rows, Tag::Secrets, &scope.key(Tag::Secrets, first), limit)
+) -> Result<Vec<String>, StateFault> {
+    let Some((prefix, first)) = scope.bounds(Tag::Secrets, &scope.key(Tag::Secrets, first)) else {
+        return Ok(Vec::new());
+    };
+    let name_start = prefix.len() - scope.prefix.len();
+    let name = |(mut key, value): RawRow| {
+        row::decode_with(&key, &value, |_| Ok(()))?;
+        key.drain(..name_start.min(key.len()));
+        Ok(String::from_utf8(key).map_err(|_| row::corrupt(&prefix, "name is not UTF-8"))?)
+    };
+    rows.scan(&first, end_of_prefix(&prefix).as_deref(), limit)?.into_iter().map(name).collect()
 }
 
 /// Returns up to `limit` soft-deleted secrets in `scope` that sort after `last`, ordered by hidden name.
