@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +64,8 @@ impl Pipeline {
         let route = routing.as_ref().ok().map(|matched| matched.route);
         let request_id = self.request_ids.next();
         let span = trace::span(&request, route, &request_id);
-        let handling = self.handle_routed(frontend, routing, request.into_parts(), &request_id);
+        // Pinned here, so that the large future is not copied into each wrapper.
+        let handling = pin!(self.handle_routed(frontend, routing, request.into_parts(), &request_id));
         let mut response = in_request(request_id.clone(), handling).instrument(span.clone()).await;
         trace::record_status(&span, response.status());
         self.add_headers(&mut response, &request_id);
@@ -107,9 +109,8 @@ impl Pipeline {
         let mut quota = Quota::default();
         let result = match quota.begin(self, frontend, route.as_deref().ok(), &mut call).and(client) {
             Ok(_) => {
-                Arc::clone(&memory)
-                    .scope(request::scope(quota.scope(self.admit(frontend, route, &mut call))))
-                    .await
+                let admitted = pin!(self.admit(frontend, route, &mut call));
+                Arc::clone(&memory).scope(request::scope(quota.scope(admitted))).await
             }
             Err(error) => Err(error.into()),
         };

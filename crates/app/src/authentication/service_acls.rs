@@ -1,7 +1,6 @@
 //! Caches the compiled ACL for each combination of policies and roles that tokens hold.
 
-use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::identity::{Identity, ResolvedEntity};
@@ -16,19 +15,25 @@ use hyperion_vault_core::token::Token;
 
 use super::templated_acls::variants::{Unknowns, Variant};
 use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
+use crate::derived::{DerivedCache, Recording};
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::identity::{IdentityReader, identity_policies};
 use crate::ports::View;
 use crate::roles::mounts_of;
 
-/// The cache is cleared when it is full.
-const COMBINATIONS_MAX: usize = 512;
+/// Enough for 500 combinations with 32 KiB of policies each.
+const COMPILED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-#[derive(Default)]
 pub(crate) struct ServiceAcls {
-    compiled: RwLock<HashMap<Names, Arc<Compiled>>>,
+    compiled: DerivedCache<Names, Compiled>,
     templated: TemplatedAcls,
+}
+
+impl Default for ServiceAcls {
+    fn default() -> ServiceAcls {
+        ServiceAcls { compiled: DerivedCache::new(COMPILED_BYTES_MAX), templated: TemplatedAcls::default() }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -57,14 +62,12 @@ impl Names {
 }
 
 struct Compiled {
-    sources: Sources,
     /// The ACL if there is no entity or no template.
     acl: Arc<Acl>,
     templated: Option<TemplatedRules>,
 }
 
-/// The rows that were compiled, used to detect stale entries.
-#[derive(PartialEq)]
+/// The rows to compile.
 struct Sources {
     policies: Vec<Option<StoredPolicy>>,
     roles: Vec<Option<Role>>,
@@ -141,27 +144,18 @@ impl ServiceAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Compiled>>, AppError> {
-        let sources = Sources::read(&names, view, grants)?;
-        if let Some(cached) = self.compiled.read().unwrap_or_else(PoisonError::into_inner).get(&names)
-            && cached.sources == sources
-        {
-            return Ok(Some(Arc::clone(cached)));
+        if let Some(cached) = self.compiled.get(&names, view)? {
+            return Ok(Some(cached));
         }
+        let recording = Recording::of(view);
+        let sources = Sources::read(&names, &recording.view(), grants)?;
         let compiled = Arc::new(if names.policies.contains_root() {
-            Compiled { sources, acl: Arc::new(Acl::root()), templated: None }
+            Compiled { acl: Arc::new(Acl::root()), templated: None }
         } else {
             let Some(rules) = sources.verify(&names, grants)? else { return Ok(None) };
-            Compiled {
-                sources,
-                acl: rules.compile(&TemplateValues::new()),
-                templated: self.templated.prepare(rules),
-            }
+            Compiled { acl: rules.compile(&TemplateValues::new()), templated: self.templated.prepare(rules) }
         });
-        let mut cached = self.compiled.write().unwrap_or_else(PoisonError::into_inner);
-        if cached.len() >= COMBINATIONS_MAX {
-            cached.clear();
-        }
-        cached.insert(names, Arc::clone(&compiled));
+        self.compiled.insert(names, Arc::clone(&compiled), recording);
         Ok(Some(compiled))
     }
 }

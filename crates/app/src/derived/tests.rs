@@ -83,3 +83,15 @@ fn size_is_bounded() {
     derive(&cache, 100, &large);
     assert_eq!(cache.get(&100, &large).unwrap(), None);
 }
+
+#[test]
+fn value_inherits_the_reads_of_a_cached_value_that_it_uses() {
+    let (inner, outer, view) = (DerivedCache::new(10_000), DerivedCache::new(10_000), view_of(&[("a", "1")]));
+    derive(&inner, 7, &view);
+    for key in 0..2_u32 {
+        let recording = Recording::of(&view);
+        outer.insert(key, inner.get(&7, &recording.view()).unwrap().unwrap(), recording);
+        assert!(outer.get(&key, &view_of(&[("a", "1")])).unwrap().is_some());
+        assert_eq!(outer.get(&key, &view_of(&[("a", "2")])).unwrap(), None);
+    }
+}

@@ -3,7 +3,9 @@
 use std::sync::OnceLock;
 
 use hyperion_vault_auth::{AuthError, Host};
-use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, GuardedBytes};
+use hyperion_vault_core::auth::{
+    AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, GuardedBytes, MethodSetting,
+};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::table::auth_settings;
 use hyperion_vault_core::time::Timestamp;
@@ -89,8 +91,8 @@ impl Host for MountHost<'_> {
     fn role_by_id(&self, role_id: &str) -> Result<Option<(AuthName, AppRole)>, AuthError> {
         let Ok(role_id) = AuthName::parse(role_id) else { return Ok(None) };
         let found = auth_settings::by_role_id(&*self.logins.replica.view(), self.mount, &role_id);
-        let Some(name) = found.map_err(AppError::from)?.map(|found| found.name) else { return Ok(None) };
-        Ok(self.logins.settings.find(self.mount, &name)?.map(|role| (name, role)))
+        let found = self.logins.grants.verified(found.map_err(AppError::from)?)?;
+        Ok(found.and_then(|found| Some((found.name, AppRole::from_setting(found.setting)?))))
     }
 
     fn secret_id(&self, role: &AppRole, secret_id: &str) -> Result<Option<AppRoleSecretId>, AuthError> {

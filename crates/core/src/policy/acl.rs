@@ -7,7 +7,7 @@
 //! Compilation is much slower than evaluation, so callers cache the compiled ACL.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::canonical::canonical;
 use super::capability::{Capability, CapabilitySet};
@@ -47,6 +47,8 @@ impl From<CapabilitySet> for Granted {
 #[derive(Debug, Clone)]
 pub struct Acl {
     is_root: bool,
+    /// Decided on first use, since every audit record needs it.
+    is_admin: OnceLock<bool>,
     /// Sorted by path for binary search.
     exact: Vec<(Box<str>, Granted)>,
     prefixes: PrefixTable<Granted>,
@@ -141,7 +143,8 @@ impl Acl {
 
     #[must_use]
     pub fn is_admin(&self) -> bool {
-        self.permits(ADMIN_PATH, CapabilitySet::of(&[Capability::Update, Capability::Sudo]))
+        let decide = || self.permits(ADMIN_PATH, CapabilitySet::of(&[Capability::Update, Capability::Sudo]));
+        if self.satisfied.is_some() { decide() } else { *self.is_admin.get_or_init(decide) }
     }
 
     pub(super) fn roles_only(&self) -> Option<&Acl> {
@@ -324,6 +327,7 @@ impl AclBuilder {
     fn compile(self) -> Acl {
         Acl {
             is_root: false,
+            is_admin: OnceLock::new(),
             has_constraints: self.has_constraints,
             satisfied: None,
             unresolved_denials: Vec::new(),
