@@ -35,6 +35,7 @@ pub(crate) fn read(text: &str) -> Result<Tree, ReadError> {
             assignment(line.trim_ascii()).ok_or(ReadError::at(number, ReadErrorCause::NoIniAssignment))?;
         let first = value(rest).map_err(|cause| ReadError::of(key, number, cause))?;
         let (text, warning) = continued(first, indent(line), &mut lines);
+        let warning = warning.or_else(|| ambiguity(line, key, rest));
         let mut entry = Mapping::default();
         entry.insert_with_warning(key.to_owned(), number, Tree::Text(text), warning)?;
         if let Some((name, number)) = section {
@@ -70,6 +71,15 @@ fn assignment(line: &str) -> Option<(&str, &str)> {
     let is_option = option.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-' | b'_'));
     let (key, rest) = if is_option { (option, "") } else { line.split_once(['=', ':'])? };
     Some((key.trim_ascii(), rest.trim_ascii())).filter(|(key, _)| is_key(key))
+}
+
+/// npm and .NET have colons in their keys, and only configparser trims non-ASCII whitespace.
+fn ambiguity(line: &str, key: &str, value: &str) -> Option<Warning> {
+    let after_colon = line.trim_ascii().strip_prefix(key).and_then(|rest| rest.strip_prefix(':'));
+    if after_colon == Some(value) && value.contains('=') {
+        return Some(Warning::IniColon);
+    }
+    (key.trim() != key || value.trim() != value).then_some(Warning::UnusualWhitespace)
 }
 
 fn value(text: &str) -> Result<Value, ReadErrorCause> {

@@ -58,6 +58,8 @@ pub enum ReadErrorCause {
     NoIniAssignment,
     #[error("the row has more cells than the header; quote values that contain the separator")]
     SurplusCells,
+    #[error("the row has fewer cells than the header; quote values that contain a line break")]
+    MissingCells,
     #[error("invalid CSV")]
     Csv,
     #[error("CSV has spaces after its separators, which would become part of the values; remove them")]

@@ -26,6 +26,8 @@ pub enum Warning {
     IniComment,
     IniCommentMark,
     IniContinued,
+    IniColon,
+    HtmlEscape,
 }
 
 impl Warning {
@@ -53,6 +55,10 @@ impl Warning {
             }
             Warning::IniCommentMark => "contains a ; or #, which starts a comment in some programs",
             Warning::IniContinued => "includes the indented lines that follow it",
+            Warning::IniColon => "starts after the first colon, but some programs split the line at =",
+            Warning::HtmlEscape => {
+                "contains &amp;, &lt; or &gt;, which the export may have put in place of &, < or >"
+            }
             Warning::AmbiguousEnd => {
                 "spans lines that may be other variables; Infisical's JSON export is unambiguous"
             }

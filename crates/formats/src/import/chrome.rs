@@ -6,14 +6,17 @@ use super::fields::Fields;
 use super::rows::{has_header, rows};
 use crate::read_error::{ReadError, ReadErrorCause};
 
+/// Newer exports also have `note`.
+const COLUMNS: [&str; 4] = ["name", "url", "username", "password"];
+
 pub(super) fn read(text: &str) -> Result<Import, ReadError> {
     // LastPass's export has these columns too, and would lose its notes.
     if has_header(text, &super::last_pass::COLUMNS) {
         return Err(ReadErrorCause::UnknownExport.into());
     }
     let mut collector = Collector::default();
-    for row in rows(text, &["name", "url", "username", "password"])? {
-        let (row, mut fields) = (row?.without_surplus()?, Fields::default());
+    for row in rows(text, &COLUMNS)? {
+        let (row, mut fields) = (row?.aligned(&COLUMNS)?, Fields::default());
         for column in ["username", "password", "url"] {
             fields.add(column, row.get(column))?;
         }

@@ -5,6 +5,7 @@ use super::collector::{Collector, path};
 use super::fields::Fields;
 use super::rows::rows;
 use crate::read_error::ReadError;
+use crate::warning::Warning;
 
 /// Newer exports also have `totp`.
 pub(super) const COLUMNS: [&str; 6] = ["url", "username", "password", "extra", "name", "grouping"];
@@ -12,6 +13,8 @@ pub(super) const COLUMNS: [&str; 6] = ["url", "username", "password", "extra", "
 const NOTE_URL: &str = "http://sn";
 const FOLDER_URL: &str = "http://group";
 const EMPTY_URL: &str = "http://";
+/// Some versions of the browser extension export `&`, `<` and `>` like this.
+const HTML_ESCAPES: [&str; 3] = ["&amp;", "&lt;", "&gt;"];
 /// The fields of server and database notes.
 const NOTE_LABELS: [&str; 10] =
     ["NoteType", "Language", "Type", "Hostname", "Port", "Database", "Username", "Password", "SID", "Alias"];
@@ -19,7 +22,7 @@ const NOTE_LABELS: [&str; 10] =
 pub(super) fn read(text: &str) -> Result<Import, ReadError> {
     let mut collector = Collector::default();
     for row in rows(text, &COLUMNS)? {
-        let (row, mut fields) = (row?.without_surplus()?, Fields::default());
+        let (row, mut fields) = (row?.aligned(&COLUMNS)?, Fields::default());
         let (url, mut notes) = (row.get("url"), row.get("extra"));
         for column in ["username", "password", "totp"] {
             fields.add(column, row.get(column))?;
@@ -33,7 +36,10 @@ pub(super) fn read(text: &str) -> Result<Import, ReadError> {
             notes = rest;
         }
         fields.add("notes", notes)?;
-        let (fields, folder) = (fields.finish(), row.get("grouping").replace('\\', "/"));
+        let (mut fields, folder) = (fields.finish(), row.get("grouping").replace('\\', "/"));
+        fields.warn_if(Warning::HtmlEscape, |entry| {
+            HTML_ESCAPES.iter().any(|escape| entry.text().contains(escape))
+        });
         if url != FOLDER_URL || !fields.is_empty() {
             let path = collector.claim(path(if folder == "(none)" { "" } else { &folder }, row.get("name")));
             collector.add(path, fields)?;

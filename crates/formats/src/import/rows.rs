@@ -1,5 +1,6 @@
 //! CSV rows with access by column name.
 
+use std::io::{Chain, Read};
 use std::rc::Rc;
 
 use csv::{ReaderBuilder, StringRecord, StringRecordsIntoIter};
@@ -12,7 +13,10 @@ const SEPARATORS: [u8; 3] = *b",;\t";
 /// A title, blank rows or Excel's `sep=;` line may precede the header.
 const HEADER_ROW_MAX: usize = 5;
 
-type Records<'a> = StringRecordsIntoIter<&'a [u8]>;
+/// Appended to the text. The parser accepts a quote that is never closed, and this line then ends up in its cell.
+const END_LINE: &str = "\n\0";
+
+type Records<'a> = StringRecordsIntoIter<Chain<&'a [u8], &'a [u8]>>;
 
 pub(super) struct Row {
     header: Rc<StringRecord>,
@@ -30,8 +34,11 @@ impl Row {
         self.cells.get(self.header.iter().position(|name| name.trim().eq_ignore_ascii_case(column))?)
     }
 
-    /// An unquoted separator would cut a password short and shift the following cells.
-    pub(super) fn without_surplus(self) -> Result<Row, ReadError> {
+    /// An unquoted separator or line break would cut a password short and shift the following cells.
+    pub(super) fn aligned(self, required: &[&str]) -> Result<Row, ReadError> {
+        if required.iter().any(|column| self.find(column).is_none()) {
+            return Err(ReadError { line: self.line(), key: None, cause: ReadErrorCause::MissingCells });
+        }
         if self.cells.len() > self.header.len() {
             return Err(ReadError { line: self.line(), key: None, cause: ReadErrorCause::SurplusCells });
         }
@@ -54,11 +61,17 @@ pub(super) fn rows<'a>(
         return Err(ReadErrorCause::SpaceAfterSeparator.into());
     }
     let header = Rc::new(header);
+    let records =
+        records.filter(|cells| !cells.as_ref().is_ok_and(|cells| cells.as_slice() == END_LINE.trim_start()));
     let rows = records.enumerate().map(move |(index, cells)| {
         if index >= ROWS_MAX {
             return Err(ReadErrorCause::TooManyRows.into());
         }
-        Ok(Row { header: Rc::clone(&header), cells: cells.map_err(|error| unreadable(&error))? })
+        let row = Row { header: Rc::clone(&header), cells: cells.map_err(|error| unreadable(&error))? };
+        if row.cells.as_slice().ends_with(END_LINE) {
+            return Err(ReadError { line: row.line(), key: None, cause: ReadErrorCause::Unclosed('"') });
+        }
+        Ok(row)
     });
     Ok(rows.filter(|row| !row.as_ref().is_ok_and(|row| row.cells.as_slice().trim().is_empty())))
 }
@@ -73,7 +86,7 @@ fn find_header<'a>(text: &'a str, columns: &[&str]) -> Result<(StringRecord, Rec
     for separator in SEPARATORS {
         let mut builder = ReaderBuilder::new();
         builder.has_headers(false).flexible(true).delimiter(separator);
-        let mut records = builder.from_reader(text.as_bytes()).into_records();
+        let mut records = builder.from_reader(text.as_bytes().chain(END_LINE.as_bytes())).into_records();
         for header in records.by_ref().take(HEADER_ROW_MAX) {
             let header = header.map_err(|error| unreadable(&error))?;
             if header.len() > COLUMNS_MAX {

@@ -1,6 +1,6 @@
 //! The CSV exports of Chrome and LastPass.
 
-use hyperion_vault_formats::{Tool, import};
+use hyperion_vault_formats::{Tool, Warning, import};
 use serde_json::{Value, json};
 
 use crate::texts;
@@ -65,8 +65,30 @@ fn a_file_that_would_lose_data_is_refused() {
         (Tool::Chrome, LAST_PASS, "not a recognized export"),
         (Tool::LastPass, CHROME, "not a recognized export"),
         (Tool::Chrome, "name,url,username,password\na,b,c,pass,word", "line 2: the row has more cells"),
+        (
+            Tool::Chrome,
+            "name,url,username,password\na,b,c,\"d\ne,f,g,h\n",
+            "line 2: the closing \" is missing",
+        ),
+        (
+            Tool::Bitwarden,
+            "name,login_username,login_password\na,b,\"cut",
+            "line 2: the closing \" is missing",
+        ),
+        (
+            Tool::LastPass,
+            "url,username,password,extra,name,grouping\na,b,c,one\ntwo,d,e",
+            "line 2: the row has fewer cells",
+        ),
     ] {
         let error = import(tool, text.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(cause), "{error}");
     }
+}
+
+#[test]
+fn last_pass_flags_html_escapes() {
+    let export = import(Tool::LastPass, LAST_PASS.as_bytes()).unwrap();
+    let warnings = |index: usize| export.secrets[index].fields.get("password").unwrap().warnings().to_vec();
+    assert_eq!([warnings(0), warnings(1)], [vec![Warning::HtmlEscape], vec![]]);
 }

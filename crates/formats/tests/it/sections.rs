@@ -87,6 +87,9 @@ fn ini_flags_the_values_that_programs_read_differently() {
         ("k = a\n[s]\nk = b", "b", Some(Warning::Repeated)),
         ("k # a: b", "", None),
         ("k = 007", "007", None),
+        ("k:a=b", "a=b", Some(Warning::IniColon)),
+        ("k: a=b", "a=b", None),
+        ("k =\u{a0}a", "\u{a0}a", Some(Warning::UnusualWhitespace)),
     ] {
         let entries = flat(&format!("[s] ; comment\n{line}\n"), Some(Ini));
         assert_eq!(texts(&entries), [("s.k", value)], "{line}");
