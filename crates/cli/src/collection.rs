@@ -108,6 +108,8 @@ impl Collection {
             Ok(Some(folder)) => Ok(folder),
             // The folder error is more informative than a missing secret.
             Err(folder_error) if error.status() == Some(NOT_FOUND) => Err(folder_error),
+            // An outage must not look like a denial.
+            Err(folder_error) if crate::watch::is_temporary(&folder_error.error) => Err(folder_error),
             Ok(None) if error.status() == Some(NOT_FOUND) => {
                 Err(read_error(not_found("no such secret, and no such folder")))
             }

@@ -1,7 +1,7 @@
 //! Resolves server addresses, TLS settings and credentials, and builds the client.
 
 use std::path::{Path, PathBuf};
-use std::sync::Once;
+use std::sync::{Once, OnceLock};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -287,7 +287,7 @@ fn token_for(addresses: &[String]) -> anyhow::Result<Option<SecretText>> {
     match (env_text("VAULT_TOKEN"), variable("VAULT_TOKEN_FILE")) {
         (Some(_), Some(_)) => bail!("VAULT_TOKEN and VAULT_TOKEN_FILE are both set; set only one of them"),
         (Some(token), None) => Ok(Some(SecretText::new(token))),
-        (None, Some(path)) => read_token_file(Path::new(&path)).map(Some),
+        (None, Some(path)) => configured_token(Path::new(&path)).map(Some),
         (None, None) => {
             let saved =
                 saved_token::file_path(None).map(|path| SavedToken::read(&path)).transpose()?.flatten();
@@ -308,6 +308,17 @@ pub(crate) fn saved_token_addresses() -> Option<String> {
     }
     let saved = SavedToken::read(&saved_token::file_path(None)?).ok()??;
     Some(allowed_addresses(&saved).join(","))
+}
+
+/// A file is read each time, because its token may be replaced. A pipe can be read only once.
+fn configured_token(path: &Path) -> anyhow::Result<SecretText> {
+    static PIPED: OnceLock<SecretText> = OnceLock::new();
+    let piped = match PIPED.get() {
+        Some(token) => token,
+        None if path.metadata().ok().is_none_or(|found| found.is_file()) => return read_token_file(path),
+        None => read_token_file(path).map(|token| PIPED.get_or_init(|| token))?,
+    };
+    Ok(SecretText::new(Zeroizing::new(piped.expose().to_owned())))
 }
 
 pub(crate) fn read_token_file(path: &Path) -> anyhow::Result<SecretText> {

@@ -221,7 +221,7 @@ pub(crate) fn run(args: &SecretArgs) -> anyhow::Result<ExitCode> {
         crate::project::warn_if_bypassed(&remote.connection);
     }
     if args.command.may_take_long() {
-        crate::token_renewer::renew_until_exit(&remote.connection)?;
+        crate::token_renewer::renew_if_slow(&remote.connection)?;
     }
     // A lagging follower must not decide what is changed, or that nothing needs to change.
     let client = if args.command.is_read_only() { client } else { client.linearizable() };

@@ -17,25 +17,47 @@ const RENEW_AT_PERCENT: u64 = 66;
 /// Limits the renewal rate, because the TTL shrinks as the token nears its maximum.
 const RENEW_INTERVAL_SECS_MIN: u64 = 1;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// A command that ends sooner makes no extra request.
+/// A command that ends sooner makes no extra request, which would count towards the token's use limit.
 const FIRST_LOOKUP_DELAY: Duration = Duration::from_secs(1);
+const SLOW_AFTER: Duration = Duration::from_secs(10);
 
 /// Renews the configured token until the process exits. An automatic login is repeated instead.
 pub(crate) fn renew_until_exit(remote: &Remote) -> anyhow::Result<()> {
-    let Some(token) = remote.token()? else { return Ok(()) };
-    let remote = remote.clone();
-    renew_with(move || remote.client_with(Some(&token)))
+    renew_configured(FIRST_LOOKUP_DELAY, remote)
 }
 
-/// Uses a thread, because a command may block on a prompt, an editor or a full pipe. The client must be a new one, whose
-/// connections do not depend on the command's runtime.
+/// Like [`renew_until_exit`], for a command that usually ends within seconds.
+pub(crate) fn renew_if_slow(remote: &Remote) -> anyhow::Result<()> {
+    renew_configured(SLOW_AFTER, remote)
+}
+
+fn renew_configured(delay: Duration, remote: &Remote) -> anyhow::Result<()> {
+    let Some(token) = remote.token()? else { return Ok(()) };
+    let remote = remote.clone();
+    spawn_renewer(delay, move || remote.client_with(Some(&token)))
+}
+
+/// The client must be a new one, whose connections do not depend on the command's runtime.
 pub(crate) fn renew_with(
+    connect: impl FnOnce() -> anyhow::Result<Client> + Send + 'static,
+) -> anyhow::Result<()> {
+    spawn_renewer(FIRST_LOOKUP_DELAY, connect)
+}
+
+/// Uses a thread, because a command may block on a prompt, an editor or a full pipe.
+fn spawn_renewer(
+    delay: Duration,
     connect: impl FnOnce() -> anyhow::Result<Client> + Send + 'static,
 ) -> anyhow::Result<()> {
     let renew = move || {
         block_on(async {
-            sleep(FIRST_LOOKUP_DELAY).await;
-            keep_alive(connect()?, None).await;
+            sleep(delay).await;
+            let client = connect()?;
+            if let Some(left) = renewable_lifetime(&client).await {
+                // Renewing at once would shorten a token that its owner has extended.
+                sleep(left / 2).await;
+                renew_repeatedly(&client, None).await;
+            }
             Ok(())
         })
     };
@@ -92,16 +114,24 @@ impl Drop for TokenRenewer {
 }
 
 /// Runs until the token is not renewable or the server rejects it.
-async fn keep_alive(client: Client, mut on_capped: Option<oneshot::Sender<CappedTtl>>) {
-    let mut usual_secs = 0;
+async fn keep_alive(client: Client, on_capped: Option<oneshot::Sender<CappedTtl>>) {
+    if renewable_lifetime(&client).await.is_some() {
+        renew_repeatedly(&client, on_capped).await;
+    }
+}
+
+async fn renewable_lifetime(client: &Client) -> Option<Duration> {
     loop {
         match client.token_life().await {
-            Ok(lifetime) if lifetime.is_renewable => break,
-            Ok(_) => return,
-            Err(error) if is_refusal(&error) => return,
+            Ok(life) => return life.is_renewable.then_some(Duration::from_secs(life.ttl_secs)),
+            Err(error) if is_refusal(&error) => return None,
             Err(_) => sleep(RETRY_DELAY).await,
         }
     }
+}
+
+async fn renew_repeatedly(client: &Client, mut on_capped: Option<oneshot::Sender<CappedTtl>>) {
+    let mut usual_secs = 0;
     loop {
         match client.renew_token().await {
             Ok(given) => {

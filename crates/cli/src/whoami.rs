@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::details;
 use crate::failure::{is_invalid_token, with_hint, with_token_hint};
-use crate::http_status::DENIED;
+use crate::http_status::{DENIED, NOT_FOUND};
 use crate::output::Format;
 use crate::remote::{Remote, block_on};
 
@@ -67,6 +67,10 @@ pub(crate) fn run(WhoamiArgs { format, remote }: &WhoamiArgs) -> anyhow::Result<
             let is_anonymous = error.status() == Some(DENIED) && !client.has_credentials();
             if is_anonymous || is_invalid_token(&error) {
                 with_token_hint(error).context("not logged in")
+            } else if error.status() == Some(NOT_FOUND) {
+                with_hint(error).context(
+                    "whoami requires the Vault-compatible API; check that VAULT_API_COMPAT is not false",
+                )
             } else {
                 with_hint(error)
             }

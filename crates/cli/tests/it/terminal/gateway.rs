@@ -8,8 +8,10 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy, copy_bidirectio
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::sleep;
 
-use super::layers::{cli, create, stdout};
+use super::layers::{cli, cli_as, create, stdout};
+use super::program::wait_for_text;
 use super::{command, expect_code, run_piped};
+use crate::callers::token_with_permissions;
 use crate::vault::Vault;
 
 /// Needs a runtime with a worker thread.
@@ -95,4 +97,39 @@ async fn retries_gateway_errors_only_where_safe() {
     gateway.fail_twice("POST");
     expect_code(&through("token create t --role admin"), 5, "may or may not have been applied");
     assert_eq!(gateway.remaining(), 1);
+}
+
+/// Regression test: these failures counted as refusals. The token may read the folder, but no secret of that name.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn cache_covers_failures_that_the_vault_did_not_decide() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    create(&vault, "app/key", json!("one")).await;
+    let token = token_with_permissions(&vault, "app", &[("read", "app/*")]).await;
+    let gateway = Gateway::start(&vault, Duration::ZERO).await;
+    let line =
+        format!("--address {} run --all app --cache 1h --cache-dir cache -- printenv KEY", gateway.address);
+    assert_eq!(stdout(cli_as(&vault, &token, &line)), "one\n");
+    for failure in [("app/key", 500), ("GET", 404), ("GET", 302)] {
+        *gateway.failures.lock().unwrap() = vec![failure; 1_000];
+        expect_code(&cli_as(&vault, &token, &line), 0, "values that were cached");
+    }
+}
+
+/// Regression test: `audit tail -f` exited once a request had failed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn audit_tail_outlasts_an_outage() {
+    let vault = Vault::start(&[]);
+    create(&vault, "app/early", json!("one")).await;
+    let (gateway, path) = (Gateway::start(&vault, Duration::ZERO).await, vault.home().join("tail"));
+    let out = std::fs::File::create(&path).unwrap();
+    let mut tail = command(&vault, &["audit", "tail", "-f", "--address", &gateway.address]);
+    let mut tail = tail.stderr(out.try_clone().unwrap()).stdout(out).spawn().unwrap();
+    wait_for_text(&path, "app/early").await;
+    *gateway.failures.lock().unwrap() = vec![("audit", 500); 1_000];
+    wait_for_text(&path, "reconnecting").await;
+    create(&vault, "app/late", json!("one")).await;
+    gateway.failures.lock().unwrap().clear();
+    wait_for_text(&path, "app/late").await;
+    tail.kill().unwrap();
+    tail.wait().unwrap();
 }

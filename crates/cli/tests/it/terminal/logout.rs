@@ -77,3 +77,9 @@ async fn logout_keeps_a_token_only_if_it_may_still_work() {
     expect_code(&logout.output().unwrap(), 5, "not revoked and is still saved");
     assert!(vault.home().join("config/hyperion-vault/token").exists());
 }
+
+#[tokio::test]
+async fn whoami_names_the_api_that_it_needs() {
+    let vault = Vault::start(&[("VAULT_API_COMPAT", "false")]);
+    expect_code(&run(&vault, &["whoami"]), 3, "VAULT_API_COMPAT");
+}

@@ -96,6 +96,9 @@ async fn needs_a_separate_key_and_holds_no_leases() {
     ] {
         expect_code(&tokenless(options).output().unwrap(), code, text);
     }
+    // Missing credentials are no refusal, so the entry stays.
+    let output = tokenless("--cache-key-file key").env("VAULT_JWT_FILE", "missing").output().unwrap();
+    expect_code(&output, 1, "failed to read login credentials");
     let mut offline = tokenless("--cache-key-file key");
     vault.kill();
     assert_eq!(stdout(offline.output().unwrap()), "value\n");

@@ -63,3 +63,41 @@ async fn long_running_commands_renew_their_token() {
         child.wait().unwrap();
     }
 }
+
+/// Regression test: the renewer read the pipe a second time, and found it empty.
+#[tokio::test]
+async fn renewing_commands_take_a_token_from_a_pipe() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    put(&vault, "app/a").await;
+    for line in ["secret export app/", "run --all app/ --cache 1h --cache-dir cache -- env"] {
+        let mut command = command(&vault, &Vec::from_iter(line.split(' ')));
+        command.env_remove("VAULT_TOKEN").env("VAULT_TOKEN_FILE", "/dev/stdin");
+        expect_code(&super::run_with_input(&mut command, crate::vault::ADMIN.as_bytes()), 0, "a=b");
+    }
+}
+
+/// Regression test: after a second, a command renewed its token, which spent its uses and undid an extension.
+#[tokio::test]
+async fn token_with_time_left_is_not_renewed() {
+    let vault = Vault::start(&[]);
+    let post = async |action: &str, body: Value| {
+        vault.expect(reqwest::Method::POST, &format!("/v1/auth/token/{action}"), body, 200).await
+    };
+    let mut children = Vec::new();
+    for (line, uses_left) in [("watch", 7), ("secret import - --into app --yes", 9)] {
+        let created = post("create", serde_json::json!({"ttl": "1m", "num_uses": 9})).await;
+        let token = created["auth"]["client_token"].as_str().unwrap().to_owned();
+        post("renew", serde_json::json!({"token": token, "increment": "2h"})).await;
+        let mut command = command(&vault, &Vec::from_iter(line.split(' ')));
+        command.env("VAULT_TOKEN", &token).stdin(std::process::Stdio::piped());
+        children.push((command.spawn().unwrap(), token, uses_left));
+    }
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    for (mut child, token, uses_left) in children {
+        child.kill().unwrap();
+        child.wait().unwrap();
+        let found = post("lookup", serde_json::json!({"token": token})).await;
+        let left = |field: &str| found["data"][field].as_u64().unwrap();
+        assert!(left("ttl") > 3_600 && left("num_uses") >= uses_left, "{found}");
+    }
+}
