@@ -48,7 +48,7 @@ pub(super) fn spelling(entry: &Entry, userattr: &str, name: &str) -> Option<Stri
 
 pub(super) fn is_disabled(entry: &Entry, now: Timestamp) -> bool {
     let [control, expires, lock, locked_at] = STATUS.map(|name| entry.texts(name).next().unwrap_or_default());
-    let secs_since_1601 = now.since(Timestamp::EPOCH).get() + SECS_FROM_1601_TO_1970;
+    let secs_since_1601 = now.as_unix_ms() / 1_000 + SECS_FROM_1601_TO_1970;
     control.parse::<u64>().is_ok_and(|flags| flags & DISABLED_FLAG != 0)
         || expires.parse::<u64>().is_ok_and(|ticks| ticks != 0 && ticks / TICKS_PER_SEC <= secs_since_1601)
         || lock.eq_ignore_ascii_case("true")
@@ -62,13 +62,11 @@ pub(super) fn stamp(entry: &Entry) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hyperion_vault_core::time::Seconds;
-
     use super::*;
 
     #[test]
     fn recognizes_disabled_and_expired_accounts() {
-        let in_2020 = Timestamp::EPOCH.plus(Seconds::new(1_600_000_000));
+        let in_2020 = Timestamp::from_unix_ms(1_600_000_000_500);
         for (attribute, usable, disabled) in [
             ("useraccountcontrol", "66048", "514"),
             ("accountexpires", "0", "132444735990000000"),

@@ -1,5 +1,10 @@
 //! Connects to LDAP servers.
 
+mod ber;
+mod insecure;
+mod transport;
+
+use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 
@@ -10,10 +15,12 @@ use hyperion_vault_trust::{Identity, client_config_with_versions, parse_certific
 use ldap3::adapters::{Adapter, EntriesOnly, PagedResults};
 use ldap3::{
     DerefAliases, Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, SearchOptions,
+    StdStream,
 };
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
-use tokio::task::AbortHandle;
+use tokio::net::UnixStream;
+use tokio::task::JoinSet;
 
 #[derive(Default)]
 pub struct LdapDirectory {
@@ -22,6 +29,9 @@ pub struct LdapDirectory {
 
 impl LdapDirectory {
     fn tls_config(&self, tls: Tls<'_>) -> Result<ClientConfig, String> {
+        if tls.danger_skips_verification {
+            return insecure::config().map_err(|error| error.to_string());
+        }
         let trusted = match tls.ca {
             "" => self.system_certificates.get_or_init(system_certificates).clone(),
             pem => parse_certificates(pem.as_bytes()).map_err(|error| format!("certificate: {error}"))?,
@@ -46,7 +56,11 @@ impl Directory for LdapDirectory {
         if tls.danger_skips_verification && (has_identity(tls) || tls.requires_version_1_3) {
             return Err("insecure_tls cannot be combined with a client certificate or tls13".to_owned());
         }
-        if tls.ca.is_empty() && !has_identity(tls) { Ok(()) } else { self.tls_config(tls).map(drop) }
+        if tls.ca.is_empty() && !has_identity(tls) {
+            Ok(())
+        } else {
+            self.tls_config(Tls { danger_skips_verification: false, ..tls }).map(drop)
+        }
     }
 
     fn is_filter(&self, filter: &str) -> bool {
@@ -54,44 +68,55 @@ impl Directory for LdapDirectory {
     }
 
     async fn connect(&self, url: &str, tls: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError> {
-        let mut settings = LdapConnSettings::new().set_starttls(tls.uses_starttls);
-        if tls.danger_skips_verification {
-            settings = settings.set_no_tls_verify(true);
-        } else if tls.uses_starttls || url.starts_with("ldaps:") {
-            settings =
-                settings.set_config(Arc::new(self.tls_config(tls).map_err(DirectoryError::Connection)?));
+        let tls = (tls.uses_starttls || url.starts_with("ldaps:")).then(|| self.tls_config(tls));
+        let tls = tls.transpose().map_err(DirectoryError::Connection)?;
+        match LdapConnection::open(url, tls).await {
+            Ok(connection) => Ok(Box::new(connection)),
+            Err(error) => Err(DirectoryError::Connection(error.to_string())),
         }
-        let (driver, ldap) =
-            guarded(LdapConnAsync::with_settings(settings, url)).await.map_err(|error| match error {
-                DirectoryError::Refused(_) => {
-                    DirectoryError::Connection("the server refused StartTLS".to_owned())
-                }
-                other => other,
-            })?;
-        Ok(Box::new(LdapConnection { ldap, driver: tokio::spawn(driver.drive()).abort_handle() }))
     }
 }
 
 struct LdapConnection {
     ldap: Ldap,
-    /// The task that owns the socket.
-    driver: AbortHandle,
+    /// Why the relay ended. It is set before `ldap3` sees its socket close.
+    failure: Arc<OnceLock<String>>,
+    /// They own the sockets, and are aborted on drop.
+    _tasks: JoinSet<()>,
 }
 
-impl Drop for LdapConnection {
-    fn drop(&mut self) {
-        self.driver.abort();
+impl LdapConnection {
+    /// `ldap3` accepts no stream other than a socket, so it reaches the relay through a socket pair.
+    async fn open(url: &str, tls: Option<ClientConfig>) -> io::Result<LdapConnection> {
+        let server = transport::open(url, tls).await?;
+        let (mut ours, theirs) = UnixStream::pair()?;
+        let settings = LdapConnSettings::new().set_std_stream(StdStream::Unix(theirs.into_std()?));
+        let (driver, ldap) =
+            LdapConnAsync::with_settings(settings, "ldapi:///").await.map_err(io::Error::other)?;
+        let (mut tasks, failure) = (JoinSet::new(), Arc::new(OnceLock::<String>::new()));
+        let reported = Arc::clone(&failure);
+        tasks.spawn(driver.drive().map(drop));
+        tasks.spawn(async move {
+            let ended = transport::relay(server, &mut ours).await;
+            if let Err(error) = ended {
+                reported.get_or_init(|| error.to_string());
+            }
+        });
+        Ok(LdapConnection { ldap, failure, _tasks: tasks })
     }
 }
 
 #[async_trait]
 impl Connection for LdapConnection {
     async fn bind(&mut self, name: &str, password: &str) -> Result<(), DirectoryError> {
-        guarded(async { self.ldap.simple_bind(name, password).await?.success().map(drop) }).await
+        let ldap = &mut self.ldap;
+        guarded(&self.failure, async { ldap.simple_bind(name, password).await?.success().map(drop) }).await
     }
 
     async fn search(&mut self, search: Search<'_>) -> Result<Vec<Entry>, DirectoryError> {
-        guarded(entries(&mut self.ldap, search).boxed()).await?.ok_or(DirectoryError::TooManyEntries)
+        guarded(&self.failure, entries(&mut self.ldap, search).boxed())
+            .await?
+            .ok_or(DirectoryError::TooManyEntries)
     }
 }
 
@@ -133,14 +158,17 @@ fn entry(found: SearchEntry) -> Entry {
 }
 
 /// `ldap3` panics on some malformed responses.
-async fn guarded<T>(operation: impl Future<Output = Result<T, LdapError>>) -> Result<T, DirectoryError> {
+async fn guarded<T>(
+    failure: &OnceLock<String>,
+    operation: impl Future<Output = Result<T, LdapError>>,
+) -> Result<T, DirectoryError> {
     let cause = match AssertUnwindSafe(operation).catch_unwind().await {
         Ok(Ok(value)) => return Ok(value),
         Ok(Err(LdapError::LdapResult { result })) => return Err(DirectoryError::Refused(result.rc)),
         Ok(Err(LdapError::Io { source })) => source.to_string(),
         Ok(Err(LdapError::OpSend { .. } | LdapError::ResultRecv { .. } | LdapError::EndOfStream))
-        | Err(_) => "the server closed the connection or does not speak LDAP".to_owned(),
+        | Err(_) => transport::CLOSED.to_owned(),
         Ok(Err(other)) => other.to_string(),
     };
-    Err(DirectoryError::Connection(cause))
+    Err(DirectoryError::Connection(failure.get().cloned().unwrap_or(cause)))
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use hyperion_vault_fixtures::port::free_port;
 use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use super::slapd::Slapd;
@@ -94,4 +96,34 @@ async fn an_outage_is_no_guess_and_delays_nothing_else() {
         mount.try_password(name, "wrong", 400).await;
     }
     mount.try_password("ada", "password-of-ada", 429).await;
+}
+
+#[tokio::test]
+async fn a_broken_server_is_an_outage_and_no_crash() {
+    let header = |tag: u8, length: u32| [[tag, 0x84].as_slice(), length.to_be_bytes().as_slice()].concat();
+    let nested = Vec::from_iter((0..50_000).rev().flat_map(|level| header(0x30, 6 * level)));
+    let wide = [header(0x30, 100_000), [4_u8, 0].repeat(50_000)].concat();
+    let unasked = [header(0x30, 500_009), vec![2, 1, 9], header(4, 500_000), vec![0; 500_000]].concat();
+    let refusal = b"\x30\x0c\x02\x01\x01\x78\x07\x0a\x01\x02\x04\0\x04\0".to_vec();
+    let (mount, listener) = (Mount::enable("2").await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let url = format!("ldap://{}", listener.local_addr().unwrap());
+    for (response, starttls, cause) in [
+        (nested.clone(), false, "scheme and port"),
+        (nested, true, "scheme and port"),
+        (b"SSH-2.0-OpenSSH\r\n".to_vec(), false, "scheme and port"),
+        (header(0x30, u32::MAX), false, "too large"),
+        (wide, false, "too large"),
+        (unasked.repeat(70), false, "too large"),
+        (refusal, true, "refused StartTLS"),
+    ] {
+        mount.configure(json!({"url": url, "userdn": "dc=org", "starttls": starttls})).await;
+        let serve = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            // The vault may hang up before the end.
+            let _ = stream.write_all(&response).await;
+            stream
+        };
+        tokio::join!(serve, mount.expect_outage(cause));
+    }
 }
