@@ -26,8 +26,10 @@ impl Collector<'_> {
                 continue;
             }
             let factors = member.map(|(entity, _)| Factors::of(entity)).transpose()?;
-            let is_missing =
-                factors.is_some_and(|factors| !constraints.values().all(|any| factors.has_any(any)));
+            // A person who has never logged in has no entity.
+            let is_missing = factors.map_or(matches!(subject.kind, SubjectKind::Person), |factors| {
+                !constraints.values().all(|any| factors.has_any(any))
+            });
             subject.description.push_str(if is_missing { ", MFA (not enrolled)" } else { ", MFA" });
         }
         Ok(())

@@ -27,7 +27,7 @@ use super::mount_keys::MountKeys;
 use super::restore::is_restored;
 use super::{BackupDependencies, RestoreRequest};
 use crate::error::AppError;
-use crate::logins::mfa::keep_live_factors;
+use crate::logins::mfa::LiveFactors;
 
 /// Maximum names listed per kind of change. Further names are only counted.
 pub const PLAN_NAMES_MAX: usize = 10_000;
@@ -126,7 +126,7 @@ fn compute(
         prefix: request.prefix.clone(),
         revive_tokens: request.revive_tokens,
     }))?;
-    let mut secrets = SecretComparison::new(&*view);
+    let (mut secrets, mut factors) = (SecretComparison::new(&*view), LiveFactors::default());
     let (mut mount_keys, runtime) =
         (MountKeys::new(dependencies, request), tokio::runtime::Handle::current());
     let input = checked.file.reader().map_err(FormatError::Io);
@@ -137,7 +137,7 @@ fn compute(
             dependencies.grants.keys()?.adopt(&mut record, &checked.keys)?;
             checked.retention.restart(&mut record, &*view)?;
             if !request.revive_tokens {
-                keep_live_factors(&mut record, &*view, &dependencies.grants)?;
+                factors.keep(&mut record, &*view, &dependencies.grants)?;
             }
             let records = runtime.block_on(mount_keys.convert(vec![record]))?;
             relist(&records, request.revive_tokens, &*view)?.map_or(Ok(()), |command| run.apply(&command))?;
@@ -149,7 +149,8 @@ fn compute(
     reader.verified().map_err(refused)?;
     if prefix.is_none() {
         let displaced = disable_displaced_mounts(&run.rows, now, &dependencies.grants)?;
-        displaced.into_iter().try_for_each(|record| run.stage(record))?;
+        let enrolled = factors.newer_entities(&*view, &dependencies.grants)?;
+        enrolled.into_iter().chain(displaced).try_for_each(|record| run.stage(record))?;
     }
     run.apply(&Command::SwitchRestore(SwitchRestore { id, chunks: run.chunks, caller: caller.fingerprint }))?;
 

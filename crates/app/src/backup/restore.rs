@@ -26,7 +26,7 @@ use super::rotations::{RotationSummary, rescheduled};
 use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::failpoint::reached;
-use crate::logins::mfa::keep_live_factors;
+use crate::logins::mfa::LiveFactors;
 use crate::roles::assignment::check_own_admin_role;
 
 /// How long to retry each step while the cluster is unavailable.
@@ -233,7 +233,7 @@ impl Backups {
         let (sender, mut chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         let request = request.clone();
         let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
-        let mut count = 0;
+        let (mut count, mut factors) = (0, LiveFactors::default());
         while let Some(chunk) = chunks.recv().await {
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
             let records = chunk.into_iter().map(|record| rescheduled(readability.with_live_key(record), now));
@@ -241,7 +241,7 @@ impl Backups {
             let records = records.map(|record| self.restart_retention(record?, retention));
             let mut records = records.collect::<Result<Vec<_>, _>>()?;
             for record in records.iter_mut().filter(|_| !revives) {
-                keep_live_factors(record, &*self.dependencies.replica.view(), &self.dependencies.grants)?;
+                factors.keep(record, &*self.dependencies.replica.view(), &self.dependencies.grants)?;
             }
             let records = mount_keys.convert(records).await?;
             let relisting = relist(&records, revives, &*self.dependencies.replica.view())?;
@@ -256,9 +256,30 @@ impl Backups {
         }
         let read_again = reading.await.map_err(AppError::internal)?.map_err(refused)?;
         match read_again {
-            Some(again) if again == verified => Ok(count),
+            Some(again) if again == verified => self.stage_enrolled(id, count, factors).await,
             _ => Err(AppError::internal("the uploaded backup changed on disk during staging")),
         }
+    }
+
+    /// Stages the newer entities that have second factors, starting at `chunk`. Returns the total number of chunks.
+    async fn stage_enrolled(
+        &self,
+        id: RestoreId,
+        mut chunk: u64,
+        factors: LiveFactors,
+    ) -> Result<u64, AppError> {
+        let (view, grants) = (self.dependencies.replica.view(), self.dependencies.grants.clone());
+        let finding = tokio::task::spawn_blocking(move || factors.newer_entities(&*view, &grants));
+        let enrolled = finding.await.map_err(AppError::internal)??;
+        let mut largest = 1_usize;
+        for record in &enrolled {
+            largest = largest.max(record.encode()?.len());
+        }
+        for records in enrolled.chunks((STAGED_BYTES_MAX / largest).clamp(1, STAGED_RECORDS_MAX)) {
+            self.step(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() })).await?;
+            chunk += 1;
+        }
+        Ok(chunk)
     }
 
     /// Proposes an idempotent command, retrying transient failures until the step times out.

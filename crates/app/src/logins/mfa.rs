@@ -24,7 +24,7 @@ pub use validate::Passcode;
 
 pub(crate) use config::Config;
 pub(crate) use factors::Factors;
-pub(crate) use restore::keep_live_factors;
+pub(crate) use restore::LiveFactors;
 
 use super::Logins;
 use crate::error::AppError;

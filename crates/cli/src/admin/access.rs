@@ -155,7 +155,11 @@ fn row(finding: &AccessFinding) -> [String; 3] {
 fn subjects_table(subjects: &[SubjectInfo]) -> String {
     let names = |names: &[String]| or_dash((!names.is_empty()).then(|| names.join(" ")));
     let rows = subjects.iter().map(|subject| {
-        let state = if subject.disabled { "disabled" } else { "active" };
+        let state = match (subject.disabled, subject.description.ends_with("MFA (not enrolled)")) {
+            (true, _) => "disabled",
+            (false, true) => "active, not enrolled",
+            (false, false) => "active",
+        };
         [
             subject.name.clone(),
             subject.kind.clone(),

@@ -274,3 +274,27 @@ async fn bad_input_leaves_the_enforcement_in_place() {
     office.0.0.admin(Method::DELETE, "/v1/sys/auth//mfa").send().await.unwrap();
     office.log_in("ada", "", 403).await;
 }
+
+#[tokio::test]
+async fn a_restore_keeps_the_factors_of_newer_entities_without_their_rights() {
+    let office = Office::start().await;
+    let ((lost, old), api) = (office.enroll("ada").await, &office.0);
+    let entity = |auth: &Value| format!("identity/entity/id/{}", auth["entity_id"].as_str().unwrap());
+    let file = backup(&api.0).await;
+    api.send(ADMIN, "DELETE", &entity(&old), Value::Null, 204).await;
+    let ((ada_key, ada), (bob_key, bob)) = (office.enroll("ada").await, office.enroll("bob").await);
+    api.set(&entity(&bob), json!({"name": "granted", "policies": "granted", "metadata": {"a": "granted"}}))
+        .await;
+    assert_eq!(restore(&api.0, "?dry_run=true", file.clone()).await.status(), 200);
+    for round in 0..2 {
+        assert_eq!(restore(&api.0, "", file.clone()).await.status(), 204);
+        for (user, key) in [("ada", &ada_key), ("bob", &bob_key)] {
+            office.anonymous(SELF_ENROLL, answer(&office.begin(user).await, ""), 403).await;
+            office.log_in(user, recovery(key, round), 200).await;
+        }
+    }
+    office.log_in("ada", recovery(&lost, 0), 403).await;
+    api.send(ADMIN, "GET", &entity(&ada), Value::Null, 404).await;
+    let kept = api.send(ADMIN, "GET", &entity(&bob), Value::Null, 200).await;
+    assert!(!kept.to_string().contains("granted"), "{kept}");
+}

@@ -22,7 +22,11 @@ fn requires_enrolls_replaces_and_resets() {
     let (_, screen) = run_in_pty(&vault, &words, &[("MFA code: ", "1"); 3]);
     assert!(screen.contains("█▀▀▀▀▀█") && screen.matches("is wrong").count() == 3, "{screen}");
 
+    cli.ok("user create bob --password-file password");
+    let unenrolled = || cli.ok("access people").matches("not enrolled").count();
+    assert_eq!(unenrolled(), 2);
     let key = cli.ok("mfa enroll ada");
+    assert_eq!(unenrolled(), 1);
     cli.expect(LOGIN, 1, "--code-file");
     let right = code(key.lines().nth(1).unwrap(), 0);
     let (status, screen) = run_in_pty(&vault, &words, &[("MFA code: ", "1"), ("MFA code: ", &right)]);
