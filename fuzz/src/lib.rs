@@ -18,7 +18,9 @@ pub mod dotenv;
 pub mod full_path;
 mod key_value;
 pub mod label_selector;
+pub mod ldap_messages;
 pub mod ldap_syntax;
+pub mod mfa_codes;
 pub mod password_policy;
 pub mod peer_frames;
 pub mod pki_documents;
@@ -32,10 +34,14 @@ pub mod x509_v1;
 
 pub use hyperion_vault_raft::fuzzing::log_segments;
 
-// This parser is private to its crate, so it is compiled from source.
+// These parsers are private to their crates, so they are compiled from source.
+#[path = "../../crates/server/src/adapters/ldap/ber.rs"]
+mod ber;
 #[path = "../../crates/sql/src/postgres/certificate.rs"]
 #[allow(dead_code)]
 mod certificate;
+#[path = "../../crates/compat/src/mfa/passcodes.rs"]
+mod passcodes;
 
 /// Defines a target's executable. Built without cargo-fuzz, it checks the files named on its command line.
 #[macro_export]
@@ -88,7 +94,9 @@ mod seeds_are_accepted {
         dotenv,
         full_path,
         label_selector,
+        ldap_messages,
         ldap_syntax,
+        mfa_codes,
         log_segments,
         password_policy,
         peer_frames,

@@ -1,8 +1,11 @@
-"""Terraform sets up login MFA, and HashiCorp's CLI logs in with it."""
+"""Login MFA with Terraform, HashiCorp's CLI and hvac."""
 
 import json
 import shutil
 from pathlib import Path
+
+import hvac
+import pytest
 
 from authenticator import code
 from caller import Caller
@@ -36,3 +39,32 @@ def test_terraform_enforces_mfa_and_the_cli_passes_it(root: Caller, tmp_path: Pa
 
     call("terraform destroy -auto-approve -var=digits=8")
     root.get(f"identity/mfa/method/totp/{method}").expect_missing()
+
+
+def test_hvac_enrolls_and_logs_in(python: hvac.Client) -> None:
+    methods, rule = "identity/mfa/method/totp", "identity/mfa/login-enforcement/desk"
+    python.sys.enable_auth_method("userpass", path="desk")
+    python.auth.userpass.create_or_update_user("ada", "example", mount_point="desk")
+    accessor = python.sys.list_auth_methods()["data"]["desk/"]["accessor"]
+    method = python.write_data(methods, data={"issuer": "Shop", "enable_self_enrollment": True})["data"]["method_id"]
+    python.write_data(rule, data={"mfa_method_ids": [method], "auth_method_accessors": [accessor]})
+
+    ada = hvac.Client(url=python.url, token="")
+    pending = ada.auth.userpass.login("ada", "example", mount_point="desk")["auth"]["mfa_requirement"]
+    assert not ada.is_authenticated()
+    request = {"mfa_request_id": pending["mfa_request_id"]}
+    url = ada.write_data(f"{methods}/self-enroll", data=request | {"mfa_method_id": method})["data"]["url"]
+    ada.login("/v1/sys/mfa/validate", json=request | {"mfa_payload": {method: [code(url)]}})
+    assert ada.is_authenticated()
+
+    ada.logout()
+    ada.session.headers["X-Vault-MFA"] = f"{method}:{code(url, 1)}"
+    ada.auth.userpass.login("ada", "example", mount_point="desk")
+    assert ada.is_authenticated()
+    with pytest.raises(hvac.exceptions.Forbidden, match="already used"):
+        ada.auth.userpass.login("ada", "example", mount_point="desk")
+
+    ada.adapter.close()
+    python.delete(rule)
+    python.delete(f"{methods}/{method}")
+    python.sys.disable_auth_method("desk")

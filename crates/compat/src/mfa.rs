@@ -1,6 +1,7 @@
 //! `identity/mfa/…`: MFA methods, login enforcements and second factors.
 
 pub(crate) mod login;
+mod passcodes;
 
 use std::collections::{BTreeMap, BTreeSet};
 

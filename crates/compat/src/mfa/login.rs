@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_api::text::SecretText;
 use hyperion_vault_app::logins::LoginError;
 use hyperion_vault_app::logins::mfa::{Challenge, Choice, Passcode};
 use hyperion_vault_pipeline::Call;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{enrollment_reply, text};
+use super::{enrollment_reply, passcodes, text};
 use crate::VaultApi;
 use crate::auth::login_reply;
 use crate::envelope::to_secret_json;
@@ -24,17 +23,12 @@ const NOT_ENROLLED: &str = "No second factor is enrolled for a required MFA meth
 
 /// Finishes the login if its request has codes. Otherwise, asks for them.
 pub(crate) async fn challenge(api: &VaultApi, challenge: &Challenge, call: &mut Call) -> HandlerResult {
-    let parse = |value: &str| {
-        let (method, code) = value.split_once(':').unwrap_or((value, ""));
-        Passcode::new(method.trim(), code)
-    };
-    // A proxy may join repeated headers with commas.
     let codes = Vec::from_iter(
         call.headers
             .get_all(HEADER)
             .iter()
-            .flat_map(|value| value.to_str().unwrap_or_default().split(','))
-            .map(parse),
+            .flat_map(|value| passcodes::in_header(value.to_str().unwrap_or_default()))
+            .map(|(method, code)| Passcode::new(method, code)),
     );
     if codes.is_empty() {
         Ok(requirement_reply(challenge))
@@ -48,17 +42,9 @@ pub(crate) async fn validate(api: &VaultApi, _: &RouteMatch, call: &mut Call) ->
     let fields = Fields::parse(&body)?;
     let request_id = text(&fields, "mfa_request_id")?;
     let payload = fields.object("mfa_payload")?.ok_or_else(|| invalid("missing mfa_payload"))?;
-    let code = |json: &str| {
-        serde_json::from_str::<SecretText>(json)
-            .or_else(|_| serde_json::from_str::<[SecretText; 1]>(json).map(|[code]| code))
-            .ok()
-    };
-    let codes: Option<Vec<_>> = payload
-        .iter()
-        .map(|(method, json)| Some(Passcode::new(method, code(json.get())?.expose())))
-        .collect();
-    let codes =
-        codes.ok_or_else(|| invalid("mfa_payload must map each method ID to one code, as a string"))?;
+    let codes = passcodes::in_payload(&payload)
+        .ok_or_else(|| invalid("mfa_payload must map each method ID to one code, as a string"))?;
+    let codes = Vec::from_iter(codes.iter().map(|(method, code)| Passcode::new(method, code.expose())));
     finish(api, &request_id, &codes, call).await
 }
 
