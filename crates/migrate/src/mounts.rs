@@ -220,6 +220,9 @@ pub(crate) async fn discover(run: &Run<'_>) -> Result<Vec<SourceMount>, Migratio
             let rename = renames.iter().find(|rename| rename.from == source);
             let destination = rename.map_or(&source, |rename| &rename.to).clone();
             mounts.push(SourceMount { engine, source, destination, mount });
+        } else if mount.kind() == "totp" {
+            let next_step = "Create a mount with the type totp, and enroll each key in it again.";
+            run.report(Category::Manual.at(&path, "The source does not return TOTP seeds.", next_step));
         } else if !SYSTEM_ENGINES.contains(&mount.kind()) {
             let problem = format!("The {} engine is not supported.", mount.kind());
             run.report(Category::Manual.at(&path, problem, "Keep the source running for it, or replace it."));

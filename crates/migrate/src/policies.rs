@@ -1,6 +1,7 @@
 //! Copies ACL policies.
 
 mod adapt;
+pub(crate) mod listing;
 mod rewrite;
 
 use hyperion_vault_core::policy::{DEFAULT_POLICY, Placeholder, Policy, ROOT_POLICY};
@@ -45,6 +46,7 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
     let Some(policy) = run.source.read::<Fields>(&path).await? else { return Ok(()) };
     // Only OpenBao has these fields. Go's zero time means that the policy doesn't expire.
     let accepts = |field| !policy.contains_key(field) || fields::is_set(&policy, field);
+    let is_from_vault = !policy.contains_key(ALLOWS_SLASHES);
     rules.source_accepts = (accepts(ALLOWS_SLASHES), accepts(ALLOWS_WILDCARDS));
     if fields::is_set(&policy, "expiration") && !fields::text(&policy, "expiration").starts_with("0001-") {
         rules.differences.push(Difference::Gain(format!("the policy {name} expires only at the source")));
@@ -87,6 +89,9 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
         run.report(Category::Manual.at(&path, problem, "Check that users can't choose those claims."));
     }
     let wanted = fields::object(json!({"policy": text, ALLOWS_SLASHES: rules.allows_slashes}));
+    if is_from_vault {
+        run.observed.borrow_mut().listings.policies.insert(name.to_owned(), text.clone());
+    }
     rules.text = text;
     let initial = (name == DEFAULT_POLICY)
         .then(|| fields::object(json!({"policy": Policy::built_in_default().text()})));

@@ -16,6 +16,7 @@ pub(crate) use self::logins::MethodReview;
 pub(crate) use self::settings::report_unused;
 use crate::error::Step;
 use crate::fields::Fields;
+use crate::policies::listing::Listings;
 use crate::report::Category;
 use crate::run::Run;
 
@@ -28,6 +29,7 @@ const NEXT_STEP: &str = "Remove the cause and run again, or accept the differenc
 pub(crate) struct Observed {
     /// The source's policies by name.
     pub(crate) policies: BTreeMap<String, Rules>,
+    pub(crate) listings: Listings,
     /// The source's entities and groups by path.
     pub(crate) identities: BTreeMap<String, Fields>,
     /// The names of the MFA enforcements that the destination has too.

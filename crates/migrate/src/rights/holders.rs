@@ -12,7 +12,7 @@ use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
 use crate::identity::without_namespace;
 use crate::mfa::ENFORCEMENTS as MFA_RULES;
-use crate::policies::{ENTITY_TEMPLATES, FOLDER};
+use crate::policies::{ENTITY_TEMPLATES, FOLDER, listing};
 use crate::report::Category;
 use crate::run::Run;
 
@@ -69,6 +69,7 @@ impl<'a> Comparison<'a> {
         };
         let differing = aliases.into_iter().filter(is_copied).filter_map(|alias| {
             let (differences, path) = (self.of_alias(alias), self.holder_path(alias));
+            listing::report(run, &path, self.source.holder(alias).names("policies"));
             let named: Differences =
                 differences.iter().map(|difference| difference.of_holder(&path)).collect();
             report(run, &path, "These have other rights than at the source", differences);

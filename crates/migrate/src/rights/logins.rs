@@ -11,6 +11,7 @@ use crate::auth::{self, Method};
 use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
 use crate::mounts::{self, AUTH_METHODS};
+use crate::policies::listing;
 use crate::run::Run;
 
 pub(crate) struct MethodReview<'a> {
@@ -88,7 +89,14 @@ impl<'a> MethodReview<'a> {
         copy: impl Future<Output = Step<()>>,
     ) -> Step<()> {
         let Some(role) = run.source.read(path).await?.map(auth::settings) else { return Ok(()) };
-        let mut differences = self.compare(&role, self.only_alias(run, path, &role).await?);
+        let only_alias = self.only_alias(run, path, &role).await?;
+        let mut policies = self.policies(&role);
+        if let Some(name) = only_alias.clone() {
+            let alias = AliasKey { method: self.method.path.clone(), is_group: false, name };
+            policies.extend(self.comparison.source.holder(&alias).names("policies"));
+        }
+        listing::report(run, path, policies);
+        let mut differences = self.compare(&role, only_alias);
         if differences.iter().any(Difference::is_gain) && !is_accepted(run, path) {
             let outcome = match run.destination.read::<Fields>(path).await? {
                 Some(_) => "These logins already work at the destination, and could have more rights there",

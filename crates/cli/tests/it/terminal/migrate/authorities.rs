@@ -1,4 +1,4 @@
-//! PKI and SSH roles, and the report's instructions for their CAs.
+//! PKI and SSH roles, and the report's instructions for keys that the source does not return.
 
 use hyperion_vault_fixtures::openbao::{OpenBao, ROOT_TOKEN};
 use hyperion_vault_fixtures::{prerequisite, tools};
@@ -17,6 +17,14 @@ async fn moves_certificate_roles_from_openbao() {
 #[ignore = "needs a large program from conda-forge: run `cargo xtask soak migration`"]
 async fn moves_certificate_roles_from_hashicorp_vault() {
     move_roles(Source::start(tools::installed("programs").join("bin/vault"))).await;
+}
+
+#[tokio::test]
+async fn reports_that_totp_seeds_stay_at_the_source() {
+    let source = Source::start(OpenBao::program());
+    source.post("sys/mounts/codes", json!({"type": "totp"})).await;
+    let report = Servers::start(source).await.migrate(&["--dry-run"], 0);
+    assert!(report.to_string().contains("The source does not return TOTP seeds."), "{report}");
 }
 
 async fn move_roles(source: Source) {
