@@ -1,5 +1,6 @@
 //! The tasks that run other tools.
 
+mod book;
 mod lint;
 pub(crate) mod needs;
 mod one_build;
@@ -20,16 +21,14 @@ use anyhow::Context;
 
 use crate::step::{Step, run_all};
 
-pub(crate) use lint::lint;
+pub(crate) use book::docs;
+pub(crate) use lint::{advisories, lint};
 pub(crate) use soak::soak;
 pub(crate) use test::test;
 
 const BUILD_RELEASE: Step = Step::cargo(&["build", "--locked", "--release", "--package", "hyperion-vault"]);
-const BUILD_DIST: Step =
-    Step::cargo(&["build", "--locked", "--profile", "dist", "--package", "hyperion-vault"]);
-/// Uses the `dist` profile to reuse the vault's compiled dependencies.
 const BUILD_BENCH: Step =
-    Step::cargo(&["build", "--locked", "--profile", "dist", "--package", "hyperion-vault-bench"]);
+    Step::cargo(&["build", "--locked", "--release", "--package", "hyperion-vault-bench"]);
 
 const FIX_CLIPPY: Step =
     Step::cargo(&["clippy", "--fix", "--allow-dirty", "--allow-staged", "--workspace", "--all-targets"]);
@@ -40,6 +39,9 @@ const SETTINGS_DOCUMENT_PATH: &str = "docs/settings.md";
 const OPENAPI_DOCUMENT: Step =
     Step::cargo(&["run", "--quiet", "--package", "hyperion-vault-native", "--example", "openapi_document"]);
 const OPENAPI_DOCUMENT_PATH: &str = "docs/openapi.json";
+const WRITE_REFERENCE: Step =
+    Step::cargo(&["test", "--quiet", "--package", "hyperion-vault", "--bins", "reference_is_up_to_date"])
+        .with_env(&[("VAULT_TEST_WRITE_REFERENCE", "docs/reference")]);
 
 const PICTURES: Step = Step::cargo(&[
     "nextest",
@@ -59,7 +61,7 @@ pub(crate) fn pictures(root: &Path) -> anyhow::Result<bool> {
 
 /// Applies automatic fixes and regenerates the generated documentation.
 pub(crate) fn fix(root: &Path) -> anyhow::Result<bool> {
-    let succeeded = run_all(&[FIX_CLIPPY, FIX_FORMAT], root)?;
+    let succeeded = run_all(&[FIX_CLIPPY, FIX_FORMAT, WRITE_REFERENCE], root)?;
     for (document, path) in
         [(SETTINGS_DOCUMENT, SETTINGS_DOCUMENT_PATH), (OPENAPI_DOCUMENT, OPENAPI_DOCUMENT_PATH)]
     {
@@ -74,16 +76,14 @@ pub(crate) fn setup(root: &Path) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Builds the vault and runs the benchmark with `arguments`. The headline measures the README's optimized build, and
-/// the other parts measure `dist`.
+/// Runs the benchmark with `arguments` on the README's optimized build.
 pub(crate) fn bench(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     needs::ensure_installed(needs::BENCH_NEEDS, root)?;
-    if !run_all(&[BUILD_RELEASE, BUILD_DIST, BUILD_BENCH], root)? {
+    if !run_all(&[BUILD_RELEASE, BUILD_BENCH], root)? {
         return Ok(false);
     }
-    let mut bench = Command::new(root.join("target/dist/hyperion-vault-bench"));
-    bench.arg("run").arg("--vault").arg(root.join("target/dist/hyperion-vault"));
-    bench.arg("--release").arg(root.join("target/release/hyperion-vault"));
+    let mut bench = Command::new(root.join("target/release/hyperion-vault-bench"));
+    bench.arg("run").arg("--vault").arg(root.join("target/release/hyperion-vault"));
     bench.arg("--folder").arg(root.join("target/bench")).arg("--json").arg(root.join("target/bench.json"));
     if let Some(peer) = peer(root) {
         bench.arg("--openbao").arg(peer);

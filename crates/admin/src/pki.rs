@@ -74,6 +74,8 @@ impl PkiSetup<'_> {
             ("allow_localhost", Value::Bool(false)),
             ("allow_ip_sans", Value::Bool(false)),
             ("allow_wildcard_certificates", Value::Bool(false)),
+            // cert-manager sends no common name by default.
+            ("require_cn", Value::Bool(false)),
             ("key_type", json!("ec")),
             ("ttl", json!(self.ttl_secs)),
             ("max_ttl", json!(self.ttl_secs)),
@@ -154,7 +156,7 @@ impl Admin {
             && !self.list(&format!("{mount}/issuers"), &[]).await?.keys.is_empty())
     }
 
-    /// The URLs name each issuer, so that they stay correct after a rotation.
+    /// The engine derives the URLs in certificates from the mount's address.
     async fn prepare_pki_mount(
         &self,
         mount: &str,
@@ -167,7 +169,7 @@ impl Admin {
             self.create_mount(mount, MountType::Engine(KIND), &settings).await?;
             created.push(format!("mount {mount}"));
         }
-        let (cluster, urls) = (format!("{mount}/config/cluster"), format!("{mount}/config/urls"));
+        let cluster = format!("{mount}/config/cluster");
         if text(&self.get(&cluster).await?.unwrap_or_default(), "path").is_empty() {
             self.put(
                 &cluster,
@@ -175,16 +177,6 @@ impl Admin {
             )
             .await?;
         }
-        let templates = [
-            ("issuing_certificates", "{{cluster_path}}/issuer/{{issuer_id}}/der"),
-            ("crl_distribution_points", "{{cluster_path}}/issuer/{{issuer_id}}/crl/der"),
-            ("ocsp_servers", "{{cluster_path}}/ocsp"),
-        ];
-        let stored: Fields = self.get(&urls).await?.unwrap_or_default();
-        if templates.iter().any(|(field, _)| !strings(&stored, field).is_empty()) {
-            return Ok(());
-        }
-        let body = Body::default().with("enable_templating", true);
-        self.put(&urls, &templates.into_iter().fold(body, |body, (field, url)| body.with(field, url))).await
+        Ok(())
     }
 }

@@ -115,6 +115,11 @@ pub(crate) async fn list_detailed(host: &dyn Host, fields: &Fields<'_>) -> Resul
 fn describe(host: &dyn Host, stored: &Stored) -> Result<Value, EngineError> {
     const DNS_NAMES_MAX: usize = 5;
     let certificate = Certificate::from_der(&stored.der.0)?;
+    let status = match revocation::under(host, &stored.authority, &certificate.serial)? {
+        Some(_) => "revoked",
+        None if stored.not_after < store::now(host) => "expired",
+        None => "valid",
+    };
     Ok(json!({
         "common_name": certificate.names.title(),
         "dns_names": Vec::from_iter(certificate.names.dns.iter().take(DNS_NAMES_MAX)),
@@ -125,6 +130,6 @@ fn describe(host: &dyn Host, stored: &Stored) -> Result<Value, EngineError> {
         "not_after": date(certificate.not_after).to_string(),
         "requested_by": stored.requester.name,
         "role": stored.role,
-        "revoked": revocation::under(host, &stored.authority, &certificate.serial)?.is_some(),
+        "status": status,
     }))
 }

@@ -20,7 +20,7 @@ use crate::x509::{Serial, extension, oid};
 
 const EXPIRY_SECONDS_MIN: u64 = 10;
 /// A verifier with a slow clock would reject a new CRL, and with it every certificate.
-const BACKDATING_SECONDS: u64 = 30;
+const BACKDATING_SECONDS: u64 = 300;
 
 inputs! {
     struct CrlSettings {

@@ -68,6 +68,8 @@ pub(crate) async fn handle(
 /// Base64 can end with slashes, which the path has lost. The length in the DER header tells how many.
 fn decode_path(path: &str) -> Vec<u8> {
     const LOST_SLASHES_MAX: usize = 32;
+    // Some clients add a slash even if the responder's URL ends with one.
+    let path = path.trim_start_matches('/');
     let mut candidates =
         (0..=LOST_SLASHES_MAX).flat_map(|lost| STANDARD.decode(path.to_owned() + &"/".repeat(lost)));
     candidates.find(|der| asn1::Element::parse(der).is_some()).unwrap_or_default()
@@ -91,6 +93,11 @@ fn respond(status: u8, content: &[u8]) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ignores_a_leading_slash() {
+        assert_eq!(decode_path("/MAEA"), [0x30, 1, 0]);
+    }
 
     #[test]
     fn restores_trailing_slashes() {

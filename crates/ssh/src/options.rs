@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_engine::EngineError;
-use hyperion_vault_engine::fields::Fields;
+use hyperion_vault_engine::fields::{Fields, InvalidFields};
+use serde_json::{Map, Value};
 
 use crate::{items, require};
 
@@ -16,7 +17,15 @@ pub(crate) type Options = BTreeMap<String, String>;
 pub(crate) fn read(fields: &Fields<'_>, field: &'static str) -> Result<Options, EngineError> {
     let options: Options = match fields.text(field) {
         Ok(text) => text.unwrap_or_default().lines().flat_map(parse_line).collect(),
-        Err(_) => fields.string_map(field)?.into_iter().flatten().collect(),
+        Err(_) => {
+            let pairs = object(fields, field)?.into_iter().map(|(name, value)| match value {
+                Value::String(text) => Ok((name, text)),
+                Value::Null => Ok((name, String::new())),
+                Value::Bool(_) | Value::Number(_) => Ok((name, value.to_string())),
+                _ => Err(InvalidFields::WrongType { field, expected: "expected an object of strings" }),
+            });
+            pairs.collect::<Result<_, _>>()?
+        }
     };
     let is_name =
         |name: &str| !name.is_empty() && name.chars().all(|ch| ch.is_ascii_graphic() && !",\"{".contains(ch));
@@ -27,6 +36,16 @@ pub(crate) fn read(fields: &Fields<'_>, field: &'static str) -> Result<Options, 
     let bytes: usize = options.iter().map(|(name, value)| name.len() + value.len()).sum();
     require(bytes <= BYTES_MAX, &format!("invalid {field}: the limit is {BYTES_MAX} bytes"))?;
     Ok(options)
+}
+
+/// As in Vault, a list of objects is merged. Many published roles have `[{"permit-pty": ""}]`.
+pub(crate) fn object(fields: &Fields<'_>, field: &'static str) -> Result<Map<String, Value>, InvalidFields> {
+    let json = fields.raw(field).map_or("{}", |value| value.get());
+    match serde_json::from_str::<Vec<Map<String, Value>>>(json) {
+        Ok(objects) => Ok(objects.into_iter().flatten().collect()),
+        Err(_) => serde_json::from_str(json)
+            .map_err(|_| InvalidFields::WrongType { field, expected: "expected an object" }),
+    }
 }
 
 fn parse_line(line: &str) -> Vec<(String, String)> {

@@ -158,11 +158,12 @@ impl Role {
 
 /// Each size is a number, a list of numbers, or either as text.
 fn key_lengths(fields: &Fields<'_>) -> Result<BTreeMap<String, Vec<u32>>, EngineError> {
-    let Some(object) = fields.object("allowed_user_key_lengths")? else { return Ok(BTreeMap::new()) };
-    let lengths = object.iter().map(|(name, value)| {
-        let sizes =
-            items(value.get().trim_matches(['[', ']', '"'])).map(|size| size.trim_matches('"').parse().ok());
-        Some((name.to_owned(), sizes.collect::<Option<Vec<u32>>>()?))
+    let lengths = options::object(fields, "allowed_user_key_lengths")?.into_iter().map(|(name, value)| {
+        let json = value.to_string();
+        let sizes: Option<Vec<u32>> = items(json.trim_matches(['[', ']', '"']))
+            .map(|size| size.trim_matches('"').parse().ok())
+            .collect();
+        Some((name, sizes?))
     });
     lengths.collect::<Option<_>>().ok_or_else(|| {
         EngineError::invalid(

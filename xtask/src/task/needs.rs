@@ -45,7 +45,9 @@ pub(crate) const NEEDS: &[Need] = &[
     debian("nano", "nano", "the tests of `secret edit`"),
     debian("bsdutils", "script", "the tests of prompts"),
     debian("openssh-client", "ssh-keygen", "the SSH tests"),
-    debian("openssh-server", "/usr/sbin/sshd", "the SSH tests"),
+    // Debian's server package would open this machine to SSH logins.
+    CONDA.tool("openssh", "crates/cli/tests/openssh.txt", "the SSH tests"),
+    debian("libnss-wrapper", "/usr/share/doc/libnss-wrapper/copyright", "the SSH tests"),
     debian("default-jdk-headless", "javac", "the tests of Java properties"),
     debian("nodejs", "node", "the tools from npm"),
     debian("git", "git", "the tests of ignore files and patches"),

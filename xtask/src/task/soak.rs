@@ -98,7 +98,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "clusters",
-        description: "clusters handle starts a minute apart, 100 MB of state, 20 leader failures and 100 interrupted rotations",
+        description: "clusters handle starts a minute apart, 100 MB of state, 20 leader failures, 100 interrupted rotations and certbot",
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "--no-capture", "cluster::"],

@@ -51,6 +51,8 @@ impl CertificateSource {
             "uri_sans": uris.join(","),
             "ttl": format!("{}s", ttl_secs.unwrap_or(0)),
             "private_key_format": "pkcs8",
+            // A role that allows any type requires a choice. Other roles ignore it.
+            "key_type": "ec",
         })
     }
 

@@ -49,9 +49,9 @@ const ACCOUNT_OUTPUTS: &[Field] = &[
 ];
 
 const ROLE: Field = Field::new("role", Text, "The role whose directory the client uses.").required();
-const ID: Field = Field::new("id", Text, "").required();
-const INDEX: Field = Field::new("index", Number, "").required();
-const TYPE: Field = Field::new("type", Text, "").required();
+const ID: Field = Field::new("id", Text, "The ID in a URL that the server returned.").required();
+const INDEX: Field = Field::new("index", Number, "The position of the name in its order.").required();
+const TYPE: Field = Field::new("type", Text, "The type of the challenge.").required();
 
 const NEW_BINDING: Route =
     Route::new(Verb::Write, "roles/{}/acme/new-eab", "pki.acme_eab_create", Effect::Change)

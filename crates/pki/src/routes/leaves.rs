@@ -114,7 +114,7 @@ pub(super) const ROUTES: &[Route] = &[
             COMMON_NAME,
             NOT_AFTER,
             Field::new("requested_by", Text, ""),
-            Field::new("revoked", Flag, ""),
+            Field::new("status", Text, ""),
         ]),
     Route::new(Verb::List, "certs", "pki.cert_list", Inspect)
         .titled("List serial numbers", "Returns those of the stored certificates.")

@@ -67,3 +67,13 @@ async fn lease_revokes_its_certificate_unless_that_has_expired() {
     }
     assert_eq!(mount.crl("default").await.serials, [text(&valid["serial_number"])]);
 }
+
+#[tokio::test]
+async fn new_crl_is_valid_on_a_clock_that_is_minutes_slow() {
+    let (mount, openssl) = (Mount::with_root(json!({})).await, Openssl::new());
+    let kept = mount.issue(json!({"ttl": "2h"})).await;
+    mount.advance(HOUR).await;
+    mount.revoke(&mount.issue(json!({})).await).await;
+    openssl.write("crl.pem", mount.raw("crl/pem").await);
+    openssl.verify(&kept, &format!("-crl_check -CRLfile crl.pem -attime {}", mount.now() - 290)).unwrap();
+}

@@ -5,6 +5,7 @@ use aws_lc_rs::rsa::{self, KeyPairComponents, PublicKeyComponents};
 use aws_lc_rs::signature::{EcdsaKeyPair, Ed25519KeyPair, KeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use der::{AnyRef, Decode};
 use hyperion_vault_engine::EngineError;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use ssh_key::private::{
@@ -12,7 +13,6 @@ use ssh_key::private::{
 };
 use ssh_key::public::{EcdsaPublicKey, Ed25519PublicKey, RsaPublicKey};
 use ssh_key::{LineEnding, Mpint};
-use x509_cert::der::{AnyRef, Decode};
 use zeroize::Zeroizing;
 
 use super::{Curve, P256, P384, P521, Pair, PrivateKey, failed};

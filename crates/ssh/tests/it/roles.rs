@@ -77,3 +77,19 @@ async fn identity_values_are_literal() {
     mount.host.set_identity(NAME, "ada");
     assert!(mount.describe(&mount.issue(json!({})).await.unwrap()).contains("Principals: ada Critical"));
 }
+
+#[tokio::test]
+async fn lists_of_objects_are_merged() {
+    let mount = Mount::start().await;
+    let role = json!({"default_extensions": [{"permit-pty": ""}, {"permit-user-rc": null}],
+        "default_critical_options": [], "allowed_user_key_lengths": [{"ec": 384}]});
+    mount.role(role).await.unwrap();
+    let request =
+        json!({"key_type": "ec", "key_bits": 384, "critical_options": [{"force-command": "uptime"}]});
+    let text = mount.describe(&mount.issue(request).await.unwrap());
+    assert!(text.ends_with("force-command uptime Extensions: permit-pty permit-user-rc"), "{text}");
+    assert_invalid(mount.issue(json!({"key_type": "ec"})).await, "key requirements");
+    for options in [json!(["force-command=uptime"]), json!([{"force-command": ["uptime"]}])] {
+        assert_invalid(mount.role(json!({"default_critical_options": options})).await, "expected an object");
+    }
+}

@@ -12,10 +12,11 @@ use tokio::process::Command;
 use super::load_balancer::HAPROXY;
 use super::network::Network;
 use super::{API_PORT, Cluster, until};
+use crate::test_env;
 use crate::validators::root;
 use crate::vault::ADMIN;
 
-/// Is slow because certbot starts six times and pauses before it polls.
+/// Only the long variant includes certbot, which starts six times and pauses before it polls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_clients_obtain_certificates_from_any_node() {
     if ![HAPROXY, "/usr/sbin/dnsmasq"].iter().all(|program| Path::new(program).exists()) {
@@ -50,6 +51,9 @@ async fn real_clients_obtain_certificates_from_any_node() {
         "--group",
         "acme",
     ]);
+    if !test_env::long() {
+        tests.args(["-k", "test_caddy"]);
+    }
     let output = tests
         .env("COMPAT_ADDR", format!("http://{address}"))
         .env("COMPAT_TOKEN", ADMIN)

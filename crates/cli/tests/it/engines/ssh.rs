@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use hyperion_vault_fixtures::prerequisite;
+use hyperion_vault_fixtures::{prerequisite, tools};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -12,7 +12,6 @@ use crate::backup::{backup, restore};
 use crate::terminal::{command, expect_code, run, shell_in_pty, shell_line};
 use crate::vault::{ADMIN, Vault, expect};
 
-const SSHD: &str = "/usr/sbin/sshd";
 const HOST: &str = "web.example.test";
 
 /// A server that is configured as the setup prints it, and a person who has the name of the test's account.
@@ -24,13 +23,10 @@ struct Site {
 
 impl Site {
     async fn start() -> Site {
-        prerequisite::require("openssh-server", fs::exists(SSHD).unwrap());
         let user = String::from_utf8(prerequisite::command("id").arg("-un").output().unwrap().stdout)
             .unwrap()
             .trim()
             .to_owned();
-        // Only root separates privileges, in a directory that the service would create.
-        prerequisite::require("/run/sshd", user != "root" || fs::create_dir_all("/run/sshd").is_ok());
         let (vault, password) = (Vault::start(&[]), "correct horse battery");
         send(&vault, ADMIN, "POST sys/auth/userpass", json!({"type": "userpass"}), 204).await;
         let output = run(&vault, &["setup", "ssh", "--names-from", "userpass", "--json"]);
@@ -45,7 +41,26 @@ impl Site {
         site
     }
 
+    fn sshd_command(&self) -> String {
+        let program = tools::installed("openssh").join("bin/sshd").display().to_string();
+        if self.user != "root" {
+            return program;
+        }
+        // Only root separates privileges, with a directory and an account that the system may lack.
+        prerequisite::require("/var/empty", fs::create_dir_all("/var/empty").is_ok());
+        prerequisite::require(
+            "libnss-wrapper",
+            fs::exists("/usr/share/doc/libnss-wrapper/copyright").unwrap(),
+        );
+        self.save("passwd", "root:*:0:0::/:/bin/sh\nsshd:*:65534:65534::/:/bin/false\n");
+        let home = self.vault.home().display();
+        format!(
+            "env LD_PRELOAD=libnss_wrapper.so NSS_WRAPPER_PASSWD={home}/passwd NSS_WRAPPER_GROUP=/etc/group {program}"
+        )
+    }
+
     async fn configure(&self, files: &Value) {
+        let sshd = self.sshd_command();
         let role = json!({"key_type": "ca", "allow_host_certificates": true, "allowed_domains": "example.test", "allow_subdomains": true});
         send(&self.vault, ADMIN, "POST ssh/roles/hosts", role, 204).await;
         self.issue(ADMIN, "hosts", "host", HOST).await;
@@ -59,7 +74,7 @@ impl Site {
         );
         self.save("sshd_config", &format!("{printed}HostKey {home}/host\nHostCertificate {home}/host-cert.pub\nAuthorizedKeysFile none\n"));
         self.save("ssh_config", &format!(
-            "ProxyCommand {SSHD} -i -e -f {home}/sshd_config\nUserKnownHostsFile {home}/known_hosts\nBatchMode yes\n\
+            "ProxyCommand {sshd} -i -e -f {home}/sshd_config\nUserKnownHostsFile {home}/known_hosts\nBatchMode yes\n\
              StrictHostKeyChecking yes\nIdentityAgent none\nKexAlgorithms curve25519-sha256\n"
         ));
         expect_code(&self.sync(), 0, "");

@@ -21,13 +21,17 @@ async fn renews_certificate_and_key_across_a_server_restart() {
     vault.expect(Method::POST, "/v1/sys/mounts/pki", json!({"type": "pki"}), 204).await;
     let root = json!({"common_name": "Root", "key_type": "ec", "ttl": "24h"});
     vault.expect(Method::POST, "/v1/pki/root/generate/internal", root, 200).await;
-    let role =
-        json!({"allowed_domains": "shop.test", "allow_subdomains": true, "key_type": "ec", "ttl": "1h"});
-    vault.expect(Method::POST, "/v1/pki/roles/web", role, 200).await;
+    let mut role = json!({"allowed_domains": "shop.test", "allow_subdomains": true, "ttl": "1h"});
     let token = policy_token(&vault, r#"path "pki/issue/web" { capabilities = ["update"] }"#).await;
     let once =
         |source: &str| cli_as(&vault, &token, &format!("run --certificate TLS={source} -- printenv TLS_KEY"));
-    expect_code(&once("/pki/issue/web:a.shop.test"), 0, "/TLS_KEY");
+    for key_type in ["ed25519", "any"] {
+        role["key_type"] = json!(key_type);
+        vault.expect(Method::POST, "/v1/pki/roles/web", role.clone(), 200).await;
+        let output = once("/pki/issue/web:a.shop.test");
+        expect_code(&output, 0, "/TLS_KEY");
+        assert!(!String::from_utf8_lossy(&output.stderr).contains("key_type"));
+    }
     expect_code(&once("/pki/issue/web:other.test"), 1, "other.test");
     expect_code(&once("/pki/issue/other:a.shop.test"), 4, "pki/issue/other");
 

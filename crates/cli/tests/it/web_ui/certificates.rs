@@ -46,13 +46,19 @@ async fn certificates_are_sorted_searched_and_revoked() {
     auditor.shows("Requested by").shows("bootstrap").shows("Root").lacks("<b>Root");
     assert_eq!(hosts(&mut auditor, "&order=name").await, Vec::from_iter(0..55));
     assert_eq!(hosts(&mut auditor, "&order=name&search=HOST5").await, [50, 51, 52, 53, 54]);
-    auditor.lacks(">yes<").open(&page).await.shows("BEGIN CERTIFICATE").lacks("do=revoke");
+    auditor
+        .shows(">valid<")
+        .lacks(">revoked<")
+        .open(&page)
+        .await
+        .shows("BEGIN CERTIFICATE")
+        .lacks("do=revoke");
     auditor.api.expect(&format!("POST {page}&do=revoke revoke="), 403).await;
 
     let mut admin = Tab::admin(&vault).await;
     admin.open(&page).await.shows("do=revoke");
     admin.open(&format!("{page}&do=revoke")).await.press("revoke", &[]).await.shows("<dt>Revoked</dt>");
-    auditor.open(&format!("{LIST}&search=host54")).await.shows(">yes<");
+    auditor.open(&format!("{LIST}&search=host54")).await.shows(">revoked<");
     let token = token_with(&vault, "issuer", &[("pki/issue/web", "update")]).await;
     Tab::new(&vault, &token).await.open(LIST).await.shows("not allowed to list").lacks("host54");
 }

@@ -37,6 +37,12 @@ fn creates_a_chain_that_openssl_accepts() {
         run_captured(openssl.current_dir(vault.home()).env("no_proxy", "127.0.0.1").args(verify.split(' ')));
     assert!(is_valid, "{output}");
 
+    cli.ok("write /pki/config/cluster aia_path=http://crl.test/pki");
+    cli.save("leaf.pem", service.ok("write /pki/issue/web alt_names=shop.example.com --field certificate"));
+    let (_, text) =
+        run_captured(command("openssl").current_dir(vault.home()).args(["x509", "-text", "-in", "leaf.pem"]));
+    assert_eq!(text.matches("URI:http://crl.test/pki/").count(), 3, "{text}");
+
     assert_eq!(cli.json("setup pki --domains example.com --role web --ttl 90d")["created"], json!([]));
     cli.expect("setup pki --domains example.org --role web", 1, "already exists with other settings");
     assert_eq!(cli.ok("setup pki --domains example.org --mount second"), root);
