@@ -1,9 +1,9 @@
 //! CSV rows with access by column name.
 
-use std::io::{Chain, Read};
 use std::rc::Rc;
 
 use csv::{ReaderBuilder, StringRecord, StringRecordsIntoIter};
+use zeroize::Zeroizing;
 
 use crate::limits::{COLUMNS_MAX, ROWS_MAX};
 use crate::read_error::{ReadError, ReadErrorCause};
@@ -13,10 +13,7 @@ const SEPARATORS: [u8; 3] = *b",;\t";
 /// A title, blank rows or Excel's `sep=;` line may precede the header.
 const HEADER_ROW_MAX: usize = 5;
 
-/// Appended to the text. The parser accepts a quote that is never closed, and this line then ends up in its cell.
-const END_LINE: &str = "\n\0";
-
-type Records<'a> = StringRecordsIntoIter<Chain<&'a [u8], &'a [u8]>>;
+type Records<'a> = StringRecordsIntoIter<&'a [u8]>;
 
 pub(super) struct Row {
     header: Rc<StringRecord>,
@@ -55,20 +52,20 @@ pub(super) fn rows<'a>(
     text: &'a str,
     columns: &[&str],
 ) -> Result<impl Iterator<Item = Result<Row, ReadError>> + 'a, ReadError> {
-    let (header, records) = find_header(text, columns)?;
+    let (header, separator, records) = find_header(text, columns)?;
     // Trimming could change a password, and a quote after a space is not a quote.
     if header.iter().skip(1).all(|name| name.starts_with(' ')) {
         return Err(ReadErrorCause::SpaceAfterSeparator.into());
     }
     let header = Rc::new(header);
-    let records =
-        records.filter(|cells| !cells.as_ref().is_ok_and(|cells| cells.as_slice() == END_LINE.trim_start()));
-    let rows = records.enumerate().map(move |(index, cells)| {
+    let mut records = records.peekable();
+    let records = std::iter::from_fn(move || Some((records.next()?, records.peek().is_none())));
+    let rows = records.enumerate().map(move |(index, (cells, is_last))| {
         if index >= ROWS_MAX {
             return Err(ReadErrorCause::TooManyRows.into());
         }
         let row = Row { header: Rc::clone(&header), cells: cells.map_err(|error| unreadable(&error))? };
-        if row.cells.as_slice().ends_with(END_LINE) {
+        if is_last && ends_inside_quotes(text, &row.cells, separator) {
             return Err(ReadError { line: row.line(), key: None, cause: ReadErrorCause::Unclosed('"') });
         }
         Ok(row)
@@ -81,12 +78,28 @@ pub(super) fn has_header(text: &str, columns: &[&str]) -> bool {
     find_header(text, columns).is_ok()
 }
 
-/// Returns the header and the records that follow it.
-fn find_header<'a>(text: &'a str, columns: &[&str]) -> Result<(StringRecord, Records<'a>), ReadError> {
+/// The parser accepts a quote that is never closed. An appended line then becomes part of the last record.
+fn ends_inside_quotes(text: &str, last: &StringRecord, separator: u8) -> bool {
+    let start = last.position().and_then(|position| usize::try_from(position.byte()).ok());
+    start.and_then(|start| text.get(start..)).is_some_and(|tail| {
+        let extended = Zeroizing::new([tail, "\nnext"].concat());
+        records(&extended, separator).nth(1).is_none()
+    })
+}
+
+fn records(text: &str, separator: u8) -> Records<'_> {
+    ReaderBuilder::new()
+        .has_headers(false)
+        .flexible(true)
+        .delimiter(separator)
+        .from_reader(text.as_bytes())
+        .into_records()
+}
+
+/// Returns the header, its separator and the records that follow it.
+fn find_header<'a>(text: &'a str, columns: &[&str]) -> Result<(StringRecord, u8, Records<'a>), ReadError> {
     for separator in SEPARATORS {
-        let mut builder = ReaderBuilder::new();
-        builder.has_headers(false).flexible(true).delimiter(separator);
-        let mut records = builder.from_reader(text.as_bytes().chain(END_LINE.as_bytes())).into_records();
+        let mut records = records(text, separator);
         for header in records.by_ref().take(HEADER_ROW_MAX) {
             let header = header.map_err(|error| unreadable(&error))?;
             if header.len() > COLUMNS_MAX {
@@ -95,7 +108,7 @@ fn find_header<'a>(text: &'a str, columns: &[&str]) -> Result<(StringRecord, Rec
             let has_column =
                 |column: &&str| header.iter().any(|name| name.trim().eq_ignore_ascii_case(column));
             if columns.iter().all(has_column) {
-                return Ok((header, records));
+                return Ok((header, separator, records));
             }
         }
     }
