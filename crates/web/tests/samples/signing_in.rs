@@ -74,7 +74,7 @@ fn sign_in(text: Text, problem: Option<SignInProblem>) -> SignIn {
     SignIn {
         vault: text("vault.internal, the secrets of the platform teams"),
         has_single_sign_on: true,
-        password_methods: vec!["userpass".to_owned(), "ldap".to_owned()],
+        password_methods: vec![text("userpass"), text("ldap")],
         method: String::new(),
         with: SignInWith::Token,
         username: text(""),
