@@ -65,8 +65,8 @@ async fn policies_decide_every_engine_request() {
 async fn mount_keeps_its_data_through_a_move_and_a_recovery() {
     let mut vault = Vault::start(&[]);
     mount(&vault, "old", "transit").await;
-    let refused = send(&vault, ADMIN, "POST sys/mounts/pki", json!({"type": "pki"}), 400).await;
-    assert!(refused.to_string().contains("kv, transit, totp, database"), "{refused}");
+    let refused = send(&vault, ADMIN, "POST sys/mounts/consul", json!({"type": "consul"}), 400).await;
+    assert!(refused.to_string().contains("kv, transit, totp, pki, ssh, database"), "{refused}");
     send(&vault, ADMIN, "POST sys/mounts/old/kv", json!({"type": "kv"}), 400).await;
     let encrypted = send(&vault, ADMIN, "POST old/encrypt/key", plaintext(), 200).await;
     let ciphertext = json!({"ciphertext": encrypted["data"]["ciphertext"]});

@@ -33,7 +33,7 @@ fn jwt_method(cli: &Cli<'_>) {
     assert_eq!(cli.json("auth show ci/a"), expected);
     assert_eq!((&expected["description"], &expected["config"]["bound_issuer"]), (&json!("CI"), &json!("x")));
     cli.expect("auth edit none --ttl 1h", 3, "does not exist");
-    cli.expect("auth edit none default_role=x", 3, "no auth method");
+    cli.expect("auth edit none default_role=x", 3, "auth method none does not exist");
     cli.expect("auth edit ci/a oidc_client_secret=hunter2", 1, "oidc_client_secret=-");
     cli.expect("auth list", 0, "CI");
 }
