@@ -34,7 +34,7 @@ use crate::engines::EngineApi;
 use crate::operation::Operation;
 use crate::query::is_list_query;
 use crate::reply::{HandlerResult, Reply};
-use crate::route::{Access, Endpoint, Mounted, resolve};
+use crate::route::{Access, Endpoint, Mounted, Verb, resolve};
 use crate::route_match::RouteMatch;
 use crate::{auth, constraints, error, revision, wrapping};
 
@@ -133,7 +133,12 @@ impl VaultApi {
             call.set_mount(cubbyhole(call.token()));
             let token = TokenRef::Token(call.token().unwrap_or_default());
             if let Err(refusal) = self.service_tokens.refuse_batch(&token, "use a cubbyhole") {
-                call.principal()?;
+                let caller = call.principal()?;
+                // OpenBao checks the policies first, except for a write.
+                if endpoint.verb != Verb::Write {
+                    let path = endpoint.path(call.mount(), &call.parameter);
+                    endpoint.requirement().check(&caller.acl, &path)?;
+                }
                 return Err(refusal.into());
             }
         }

@@ -46,3 +46,17 @@ async fn an_admin_finds_and_revokes_one() {
     );
     send(&vault, &token, LOOKUP, Value::Null, 403).await;
 }
+
+#[tokio::test]
+async fn cubbyhole_refuses_them_with_the_status_of_openbao() {
+    let api = super::Api::start().await;
+    for (no_default_policy, status) in [(false, 400), (true, 403)] {
+        let request = json!({"type": "batch", "policies": ["none"], "no_default_policy": no_default_policy});
+        let created = api.post(ADMIN, "auth/token/create", request, 200).await;
+        let batch = super::token(&created["auth"]);
+        for method in ["GET", "LIST", "DELETE"] {
+            api.send(batch, method, "cubbyhole/a", Value::Null, status).await;
+        }
+        api.post(batch, "cubbyhole/a", json!({"a": 1}), 400).await;
+    }
+}
