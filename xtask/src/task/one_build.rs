@@ -11,7 +11,9 @@ const TREE: Step = Step::cargo(&["tree", "--locked", "--prefix", "depth", "--for
 
 /// Compares `cargo run` and each `cargo test -p` with `cargo test --workspace`, and prints the differences.
 pub(super) fn check(root: &Path) -> anyhow::Result<bool> {
-    let shared = builds(root, &["--workspace"])?;
+    let mut shared = builds(root, &["--workspace"])?;
+    // If a package has the same features for macros and for the program, one tree shows the dependencies of only one.
+    shared.extend(builds(root, &["--workspace", "--edges", "no-proc-macro"])?);
     let mut commands = vec![("cargo run".to_owned(), builds(root, &["--edges", "no-dev"])?)];
     for member in members(root)?.iter().filter(|member| member.has_tests()) {
         commands.push((format!("cargo test -p {}", member.name), builds(root, &["-p", &member.name])?));
