@@ -26,7 +26,13 @@ const RECORD_INDEX_LABEL: &[u8] = b"hyperion-vault record index, v1\0";
 /// Computes and verifies MACs for a cluster's roles and tokens. Uses HMAC-SHA256 (RFC 2104) with a key derived from a
 /// data key by HKDF-SHA256. Zeroized on drop.
 #[derive(ZeroizeOnDrop)]
-pub struct IntegrityKey(KeyBytes);
+pub struct IntegrityKey {
+    bytes: KeyBytes,
+    /// Has absorbed the key, which takes half the time of a short MAC. Its hash states zeroize themselves.
+    #[zeroize(skip)]
+    keyed: Box<Hmac<Sha256>>,
+    record_key: RowKey,
+}
 
 impl IntegrityKey {
     #[must_use]
@@ -36,39 +42,46 @@ impl IntegrityKey {
         let fill = |key: &mut [u8; KEY_BYTES]| {
             hkdf.expand(MAC_KEY_LABEL, key).expect("output length is valid for HKDF");
         };
-        IntegrityKey(KeyBytes::init_with(fill))
+        IntegrityKey::new(KeyBytes::init_with(fill))
+    }
+
+    #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]
+    fn new(bytes: KeyBytes) -> IntegrityKey {
+        let keyed = Box::new(Hmac::new_from_slice(bytes.expose()).expect("HMAC accepts any key length"));
+        let record_key = RowKey::new(&derive(&keyed, RECORD_KEY_LABEL, &[]));
+        IntegrityKey { bytes, keyed, record_key }
     }
 
     /// Computes the MAC of an encoded grant.
     #[must_use]
     pub fn mac(&self, grant: &[u8]) -> GrantMac {
-        GrantMac::from_bytes(self.hmac(grant).finalize().into_bytes().into())
+        GrantMac::from_bytes(hmac(&self.keyed, grant).finalize().into_bytes().into())
     }
 
     /// Verifies the MAC of an encoded grant in constant time.
     #[must_use]
     pub fn verify(&self, grant: &[u8], mac: &GrantMac) -> bool {
-        self.hmac(grant).verify_slice(mac.as_bytes()).is_ok()
+        hmac(&self.keyed, grant).verify_slice(mac.as_bytes()).is_ok()
     }
 
     /// Derives the key that encrypts a credential for an external service, such as the Kubernetes TokenReview JWT. Each
     /// `context` yields a different key.
     #[must_use]
     pub fn derive_code(&self, context: &[u8]) -> OneTimeCode {
-        let derived = self.derive(SEALING_LABEL, &[context]);
+        let derived = derive(&self.keyed, SEALING_LABEL, &[context]);
         OneTimeCode::init_with(|code| code.copy_from_slice(derived.as_slice()))
     }
 
     /// Recreates a key from [`IntegrityKey::expose`].
     #[must_use]
     pub fn from_bytes(bytes: &[u8; KEY_BYTES]) -> IntegrityKey {
-        IntegrityKey(KeyBytes::init_with(|key| key.copy_from_slice(bytes)))
+        IntegrityKey::new(KeyBytes::init_with(|key| key.copy_from_slice(bytes)))
     }
 
     /// Returns the raw key, for encryption under its successor. Any copy must be zeroized after use.
     #[must_use]
     pub fn expose(&self) -> &[u8; KEY_BYTES] {
-        self.0.expose()
+        self.bytes.expose()
     }
 
     /// Encrypts the sensitive fields of a record in the format of [`RowKey`].
@@ -76,36 +89,35 @@ impl IntegrityKey {
     /// The nonce is a MAC of the arguments, as in the SIV construction. This reveals only whether a record has the same
     /// content as before, and lets a conversion recognize the rows that are done.
     pub fn seal_record(&self, context: &[u8], fields: &[u8]) -> Result<Vec<u8>, SealError> {
-        let mac = self.derive(RECORD_NONCE_LABEL, &[&(context.len() as u64).to_be_bytes(), context, fields]);
+        let mac = derive(
+            &self.keyed,
+            RECORD_NONCE_LABEL,
+            &[&(context.len() as u64).to_be_bytes(), context, fields],
+        );
         let nonce = mac.first_chunk::<NONCE_BYTES>().ok_or(SealError)?;
-        self.record_key().ok_or(SealError)?.seal(*nonce, context, fields)
+        self.record_key.seal(*nonce, context, fields)
     }
 
     /// Authenticates and decrypts the output of [`IntegrityKey::seal_record`].
     pub fn open_record(&self, context: &[u8], sealed: &[u8]) -> Result<Zeroizing<Vec<u8>>, OpenError> {
-        self.record_key().ok_or(OpenError::Refused)?.open(context, sealed)
+        self.record_key.open(context, sealed)
     }
 
     /// Returns the hash by which an encrypted value is looked up.
     #[must_use]
     pub fn index_hash(&self, value: &[u8]) -> [u8; 32] {
-        *self.derive(RECORD_INDEX_LABEL, &[value])
+        *derive(&self.keyed, RECORD_INDEX_LABEL, &[value])
     }
+}
 
-    fn record_key(&self) -> Option<RowKey> {
-        RowKey::from_bytes(self.derive(RECORD_KEY_LABEL, &[]).as_slice())
-    }
+fn derive(keyed: &Hmac<Sha256>, label: &[u8], parts: &[&[u8]]) -> Zeroizing<[u8; KEY_BYTES]> {
+    let mut hmac = hmac(keyed, label);
+    parts.iter().for_each(|part| hmac.update(part));
+    Zeroizing::new(hmac.finalize().into_bytes().into())
+}
 
-    fn derive(&self, label: &[u8], parts: &[&[u8]]) -> Zeroizing<[u8; KEY_BYTES]> {
-        let mut hmac = self.hmac(label);
-        parts.iter().for_each(|part| hmac.update(part));
-        Zeroizing::new(hmac.finalize().into_bytes().into())
-    }
-
-    #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]
-    fn hmac(&self, grant: &[u8]) -> Hmac<Sha256> {
-        let mut hmac = Hmac::<Sha256>::new_from_slice(self.0.expose()).expect("HMAC accepts any key length");
-        hmac.update(grant);
-        hmac
-    }
+fn hmac(keyed: &Hmac<Sha256>, message: &[u8]) -> Hmac<Sha256> {
+    let mut hmac = keyed.clone();
+    hmac.update(message);
+    hmac
 }

@@ -23,7 +23,11 @@ impl RowKey {
     /// Returns `None` unless there are exactly [`KEY_BYTES`].
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<RowKey> {
-        (bytes.len() == KEY_BYTES).then(|| RowKey(KeyBytes::init_with(|key| key.copy_from_slice(bytes))))
+        bytes.try_into().ok().map(RowKey::new)
+    }
+
+    pub(crate) fn new(bytes: &[u8; KEY_BYTES]) -> RowKey {
+        RowKey(KeyBytes::init_with(|key| key.copy_from_slice(bytes)))
     }
 
     /// Encrypts `value` and binds it to `context`. `nonce` must be random.
