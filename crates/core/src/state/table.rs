@@ -161,28 +161,6 @@ pub(super) fn is_slotted(key: &[u8]) -> bool {
         || (tag == Tag::Meta as u8 && meta::is_slotted(rest))
 }
 
-/// Returns whether the key is in a frequently read table: cluster metadata or access control.
-#[must_use]
-pub fn is_frequently_read(key: &[u8]) -> bool {
-    const TAGS: [Tag; 13] = [
-        Tag::Meta,
-        Tag::KvMountPaths,
-        Tag::AccessCounts,
-        Tag::WrapEpochs,
-        Tag::Roles,
-        Tag::Tokens,
-        Tag::TokenFingerprints,
-        Tag::Policies,
-        Tag::ServiceTokens,
-        Tag::ServiceTokenFingerprints,
-        Tag::RevocationList,
-        Tag::AuthSettings,
-        Tag::Identities,
-    ];
-    let tag = key.first().map(|first| first & !OTHER_SLOT);
-    TAGS.iter().any(|often| Some(*often as u8) == tag)
-}
-
 /// Returns the key ranges of the inactive slot.
 pub(super) fn inactive_slot_ranges() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let tables = Tag::SLOTTED

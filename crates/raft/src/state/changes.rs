@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
+use foldhash::fast::RandomState;
 use hyperion_vault_core::state::ChangedRow;
 
 use crate::fault::Fault;
@@ -30,7 +31,7 @@ pub(super) struct Changes {
 #[derive(Default)]
 struct ChangedRows {
     /// The versions of each key, oldest first.
-    versions: HashMap<Arc<[u8]>, Vec<Change>>,
+    versions: HashMap<Arc<[u8]>, Vec<Change>, RandomState>,
     keys: BTreeSet<Arc<[u8]>>,
 }
 

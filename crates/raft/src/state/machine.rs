@@ -65,10 +65,11 @@ impl StateMachine {
         }
     }
 
-    fn complete_pending(&self, response: &Response) {
-        if let Some(AppliedProposal { origin: Some(origin), outcome }) = &response.proposal {
-            let applied = Applied { log_index: response.log_index, outcome: outcome.clone() };
-            self.pending.complete(*origin, applied);
+    /// Moves the outcome to its proposer, which takes only the index from openraft's response.
+    fn complete_pending(&self, response: &mut Response) {
+        if let Some(AppliedProposal { origin: Some(origin), outcome }) = response.proposal.take() {
+            let applied = Applied { log_index: response.log_index, outcome };
+            self.pending.complete(origin, applied);
         }
     }
 
@@ -155,8 +156,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             }
             self.bytes_since_snapshot = self.bytes_since_snapshot.saturating_add(batch.bytes as u64);
             let responses = self.state.apply(batch.entries).await.map_err(Fault::into_io)?;
-            for (responder, response) in batch.responders.into_iter().zip(responses) {
-                self.complete_pending(&response);
+            for (responder, mut response) in batch.responders.into_iter().zip(responses) {
+                self.complete_pending(&mut response);
                 if let Some(responder) = responder {
                     responder.send(response);
                 }

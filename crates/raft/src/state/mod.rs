@@ -13,6 +13,7 @@ mod health;
 mod live;
 mod machine;
 mod pending;
+mod row_cache;
 mod rows;
 mod verify;
 mod view;
