@@ -1,6 +1,9 @@
 //! CBOR encoding for MAC input, log entries and backup records.
 
+use std::convert::Infallible;
+
 use minicbor::Encode;
+use minicbor::encode::Write;
 
 use super::{StateFault, row};
 
@@ -22,8 +25,28 @@ impl From<EncodeError> for StateFault {
 pub(crate) fn encode_after(prefix: &[u8], value: &impl Encode<()>) -> Result<Vec<u8>, EncodeError> {
     let mut bytes = Vec::with_capacity(BUFFER_BYTES);
     bytes.extend_from_slice(prefix);
-    minicbor::encode(value, &mut bytes).map_err(|_| EncodeError)?;
+    encode_into(&mut bytes, value)?;
     Ok(bytes)
+}
+
+pub(super) fn encode_into(bytes: &mut Vec<u8>, value: &impl Encode<()>) -> Result<(), EncodeError> {
+    minicbor::encode(value, Appender(bytes)).map_err(|_| EncodeError)
+}
+
+/// Most writes are single bytes, and minicbor's own writer for `Vec` is not inlined.
+struct Appender<'a>(&'a mut Vec<u8>);
+
+impl Write for Appender<'_> {
+    type Error = Infallible;
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
+        match bytes {
+            [byte] => self.0.push(*byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 use minicbor::{Decode, Decoder, Encode};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
+use super::encode::encode_into;
 use super::rows::{Rows, RowsMut, StateFault};
 use super::slot::OTHER_SLOT;
 use super::table::{Tag, is_slotted};
@@ -78,7 +79,7 @@ fn checksum(key: &[u8], body: &[u8]) -> [u8; CHECKSUM_BYTES] {
 fn encode<T: Encode<()>>(key: &[u8], record: &T) -> Result<Vec<u8>, CorruptRow> {
     let mut bytes = Vec::with_capacity(BUFFER_BYTES);
     bytes.push(ROW_FORMAT);
-    minicbor::encode(record, &mut bytes).map_err(|_| corrupt(key, "record can't be encoded"))?;
+    encode_into(&mut bytes, record).map_err(|_| corrupt(key, "record can't be encoded"))?;
     bytes.extend_from_slice(&checksum(key, &bytes));
     Ok(bytes)
 }

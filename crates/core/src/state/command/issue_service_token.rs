@@ -101,7 +101,9 @@ impl IssueServiceToken {
         else {
             return Ok(false);
         };
-        Ok(identities::find(rows, IdentityKind::Entity, UniqueKey::Id(id))?.is_none())
+        // Only the lookup of a merged entity needs to decode a record.
+        Ok(!identities::contains(rows, IdentityKind::Entity, id)?
+            && identities::find(rows, IdentityKind::Entity, UniqueKey::Id(id))?.is_none())
     }
 
     fn limit_refusal(&self, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {

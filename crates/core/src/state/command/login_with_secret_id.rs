@@ -7,6 +7,7 @@ use super::add_secret_id::is_role;
 use super::remove_secret_id::end;
 use crate::auth::{AppRoleId, AuthName};
 use crate::service_token::Accessor;
+use crate::state::sealed::AsStored;
 use crate::state::table::secret_ids;
 use crate::state::{Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
@@ -33,9 +34,11 @@ impl LoginWithSecretId {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let found = secret_ids::get(rows, self.role_id, &self.accessor)?.filter(|found| found.is_live(now));
+        // A preview has keys, but needs none of the sealed fields.
+        let stored = &AsStored(rows);
+        let found = secret_ids::get(stored, self.role_id, &self.accessor)?.filter(|found| found.is_live(now));
         let Some(mut secret_id) = found else { return Ok(Refusal::SecretIdGone.outcome()) };
-        if !is_role(rows, &self.mount, &self.role, self.role_id)? {
+        if !is_role(stored, &self.mount, &self.role, self.role_id)? {
             return Ok(Refusal::SecretIdGone.outcome());
         }
         let outcome = self.issue.apply(now, rows)?;

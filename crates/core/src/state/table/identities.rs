@@ -24,7 +24,8 @@ pub enum UniqueKey<'a> {
 
 impl UniqueKey<'_> {
     /// Only ASCII letters are folded, because Unicode's case mappings differ between builds.
-    fn to_key(self, kind: IdentityKind) -> Vec<u8> {
+    #[must_use]
+    pub fn to_key(self, kind: IdentityKind) -> Vec<u8> {
         let (index, value) = match self {
             UniqueKey::Id(id) => (0, id.as_bytes().to_vec()),
             UniqueKey::Name(name) => (1, name.as_bytes().to_ascii_lowercase()),
