@@ -8,13 +8,12 @@ use std::sync::Arc;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, MethodSetting};
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::mount::enclosing_paths;
 use hyperion_vault_core::state::command::{DeleteAuthSetting, PutAuthSetting};
 use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Refusal};
 
-use crate::derived::{DerivedCache, Recording};
+use crate::derived::DerivedCache;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica, request};
@@ -24,7 +23,6 @@ use crate::revision;
 const PAGE_SETTINGS: usize = 1_000;
 /// Maximum attempts at a write that conflicts with concurrent changes.
 const PUT_TRIES_MAX: usize = 5;
-const MOUNT_CACHE_BYTES_MAX: usize = 256 * 1024;
 
 /// Settings storage shared by mounts and auth methods.
 pub struct AuthSettings {
@@ -36,7 +34,7 @@ pub struct AuthSettings {
 impl AuthSettings {
     #[must_use]
     pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>) -> AuthSettings {
-        AuthSettings { replica, grants, verified_mounts: DerivedCache::new(MOUNT_CACHE_BYTES_MAX) }
+        AuthSettings { replica, grants, verified_mounts: DerivedCache::default() }
     }
 
     pub(crate) fn replica(&self) -> &Replica {
@@ -65,20 +63,13 @@ impl AuthSettings {
 
     /// Returns the auth method mounted at or above `path`, and its name.
     pub(crate) fn mount_containing(&self, path: &str) -> Result<Option<(AuthName, AuthMount)>, AppError> {
-        let view = self.replica.view();
-        for enclosing in enclosing_paths(path) {
-            if let Some(cached) = self.verified_mounts.get(enclosing, &view)? {
-                return Ok(Some((*cached).clone()));
-            }
-        }
-        // The lookup stops at the mount, so it reads the same rows for every path below it.
-        let recording = Recording::of(&view);
-        let found = self.grants.verified(auth_settings::mount_containing(&*recording.view(), path)?)?;
-        let Some(StoredSetting { mount: name, setting: AuthSetting::Mount(mount), .. }) = found else {
-            return Ok(None);
-        };
-        self.verified_mounts.insert(name.to_string(), Arc::new((name.clone(), mount.clone())), recording);
-        Ok(Some((name, mount)))
+        self.verified_mounts.mount_containing(path, &self.replica.view(), |rows| {
+            let found = self.grants.verified(auth_settings::mount_containing(rows, path)?)?;
+            let Some(StoredSetting { mount: name, setting: AuthSetting::Mount(mount), .. }) = found else {
+                return Ok(None);
+            };
+            Ok(Some((name.to_string(), (name, mount))))
+        })
     }
 
     /// Like [`AuthSettings::get`], with the kind given as a type.

@@ -182,13 +182,6 @@ impl Authenticator {
         }
     }
 
-    /// Returns whether the token is valid and its rule for `path` has parameter constraints.
-    #[must_use]
-    pub fn has_constraints_on(&self, token: Option<&[u8]>, client: IpAddr, path: &str) -> bool {
-        let principal = token.and_then(|token| self.principal(token, client).ok());
-        principal.is_some_and(|principal| principal.acl.constraints(path).is_some())
-    }
-
     /// Returns whether `token` is the bootstrap token, valid or not.
     pub fn is_bootstrap_token(&self, token: &[u8]) -> Result<bool, AppError> {
         let name = token_fingerprints::get(&*self.replica.view(), &TokenFingerprint::of(token))?;

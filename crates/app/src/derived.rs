@@ -12,13 +12,18 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use hyperion_vault_core::state::StateFault;
+use hyperion_vault_core::mount::enclosing_paths;
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::{Rows, StateFault};
 
 use self::recording::Read;
 pub(crate) use self::recording::Recording;
+use crate::error::AppError;
 use crate::ports::View;
 use crate::weak_view::WeakView;
 
+/// Enough for several hundred small records.
+const DEFAULT_BYTES_MAX: usize = 1024 * 1024;
 /// Estimated memory per entry, excluding its rows.
 const ENTRY_OVERHEAD_BYTES: usize = 512;
 
@@ -27,6 +32,7 @@ pub(crate) struct DerivedCache<K, V> {
     entries: RwLock<Entries<K, V>>,
     /// The cache is cleared when its entries have recorded this much. A value takes about as much again.
     bytes_max: usize,
+    entry_overhead_bytes: usize,
 }
 
 struct Entries<K, V> {
@@ -44,7 +50,13 @@ struct Entry<V> {
 
 impl<K: Eq + Hash, V> DerivedCache<K, V> {
     pub(crate) fn new(bytes_max: usize) -> DerivedCache<K, V> {
-        DerivedCache { entries: RwLock::new(Entries { by_key: HashMap::new(), bytes: 0 }), bytes_max }
+        let entries = RwLock::new(Entries { by_key: HashMap::new(), bytes: 0 });
+        DerivedCache { entries, bytes_max, entry_overhead_bytes: ENTRY_OVERHEAD_BYTES }
+    }
+
+    /// For values that are large even if their rows are not.
+    pub(crate) fn with_entry_overhead(self, entry_overhead_bytes: usize) -> DerivedCache<K, V> {
+        DerivedCache { entry_overhead_bytes, ..self }
     }
 
     /// Returns the cached value if computing it from `view` would give the same result.
@@ -60,8 +72,10 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
 
     /// Caches a value that was computed from the view of `recording`.
     pub(crate) fn insert(&self, key: K, value: Arc<V>, recording: Recording) {
+        // Every value also depends on this row: the same bytes are no longer authentic once their key is retired.
+        let Ok(_) = meta::integrity_key(&*recording.view()) else { return };
         let Some((view, reads)) = recording.finish() else { return };
-        let bytes = ENTRY_OVERHEAD_BYTES + reads.iter().map(Read::bytes).sum::<usize>();
+        let bytes = self.entry_overhead_bytes + reads.iter().map(Read::bytes).sum::<usize>();
         if bytes > self.bytes_max {
             return;
         }
@@ -79,6 +93,51 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
         // Free the evicted entries without blocking lookups.
         drop(entries);
         drop(evicted);
+    }
+}
+
+impl<K: Eq + Hash, V: Clone> DerivedCache<K, V> {
+    /// Returns the record that `find` opens and verifies. A missing record is not cached, so guesses evict nothing.
+    pub(crate) fn record<E: From<StateFault>>(
+        &self,
+        key: K,
+        view: &View,
+        find: impl FnOnce(&dyn Rows) -> Result<Option<V>, E>,
+    ) -> Result<Option<V>, E> {
+        if let Some(cached) = self.get(&key, view)? {
+            return Ok(Some(V::clone(&cached)));
+        }
+        let recording = Recording::of(view);
+        let Some(found) = find(&*recording.view())? else { return Ok(None) };
+        self.insert(key, Arc::new(found.clone()), recording);
+        Ok(Some(found))
+    }
+}
+
+impl<K: Eq + Hash, V> Default for DerivedCache<K, V> {
+    fn default() -> DerivedCache<K, V> {
+        DerivedCache::new(DEFAULT_BYTES_MAX)
+    }
+}
+
+impl<V: Clone> DerivedCache<String, V> {
+    /// Returns the mount at or above `path`. `find` returns a mount with its own path, and must read the same rows for
+    /// every path below it.
+    pub(crate) fn mount_containing(
+        &self,
+        path: &str,
+        view: &View,
+        find: impl FnOnce(&dyn Rows) -> Result<Option<(String, V)>, AppError>,
+    ) -> Result<Option<V>, AppError> {
+        for enclosing in enclosing_paths(path) {
+            if let Some(cached) = self.get(enclosing, view)? {
+                return Ok(Some(V::clone(&cached)));
+            }
+        }
+        let recording = Recording::of(view);
+        let Some((mount_path, mount)) = find(&*recording.view())? else { return Ok(None) };
+        self.insert(mount_path, Arc::new(mount.clone()), recording);
+        Ok(Some(mount))
     }
 }
 

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
 
 use hyperion_vault_core::grant::GrantMac;
+use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 
@@ -27,6 +28,7 @@ pub(crate) use signed_row::SignedRow;
 
 use hyperion_vault_telemetry::throttle::LogThrottle;
 
+use crate::derived::DerivedCache;
 use crate::error::AppError;
 use crate::ports::{Consensus, View};
 use crate::replica::request;
@@ -45,6 +47,8 @@ pub struct GrantVerifier {
     fault: Mutex<Option<String>>,
     altered: AtomicU64,
     throttle: LogThrottle,
+    /// The verified entities of recent clients, by the key of their lookup.
+    pub(crate) entities: DerivedCache<Vec<u8>, StoredIdentity>,
 }
 
 /// Identifies a row that failed MAC verification.

@@ -60,7 +60,7 @@ impl Identities {
     pub fn inherited_by(&self, grant: &TokenGrant) -> Result<(Vec<PolicyName>, Vec<RoleName>), AppError> {
         let Some(id) = grant.entity else { return Ok(Default::default()) };
         let view = self.replica.view();
-        let reader = IdentityReader::new(&view, &self.grants);
+        let reader = IdentityReader::caching(&view, &self.grants);
         match reader.resolve(id) {
             Ok(resolved) => {
                 let resolved = reader.for_token(resolved, grant)?;

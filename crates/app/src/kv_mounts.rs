@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
-use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId, enclosing_paths};
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Permit, Principal, call};
 use hyperion_vault_core::ports::Entropy;
@@ -19,13 +19,10 @@ pub use manage::{Disabled, KvMountChange, NewKvMount};
 pub use resolve::Resolved;
 
 use crate::auth_settings::AuthSettings;
-use crate::derived::{DerivedCache, Recording};
+use crate::derived::DerivedCache;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::Replica;
-
-/// Enough for several hundred mounts.
-const VERIFIED_BYTES_MAX: usize = 1024 * 1024;
 
 /// The built-in mount and the additional ones. Records that fail MAC verification are rejected.
 pub struct KvMounts {
@@ -37,6 +34,7 @@ pub struct KvMounts {
     retention: Seconds,
     /// Verified records by path, because routing looks them up for every request.
     verified: DerivedCache<String, KvMount>,
+    by_id: DerivedCache<[u8; 16], KvMount>,
 }
 
 impl KvMounts {
@@ -54,7 +52,8 @@ impl KvMounts {
             settings,
             entropy,
             retention,
-            verified: DerivedCache::new(VERIFIED_BYTES_MAX),
+            verified: DerivedCache::default(),
+            by_id: DerivedCache::default(),
         }
     }
 
@@ -81,20 +80,10 @@ impl KvMounts {
 
     /// Returns the record of the additional KV or engine mount at or above `path`.
     pub fn record_containing(&self, path: &str) -> Result<Option<KvMount>, AppError> {
-        let view = self.replica.view();
-        for enclosing in enclosing_paths(path) {
-            if let Some(cached) = self.verified.get(enclosing, &view)? {
-                return Ok(Some(KvMount::clone(&cached)));
-            }
-        }
-        // The lookup stops at the mount, so it reads the same rows for every path below it.
-        let recording = Recording::of(&view);
-        let found = kv_mounts::containing(&*recording.view(), path)?;
-        let found = self.grants.verified(found)?.and_then(into_mount);
-        if let Some(found) = &found {
-            self.verified.insert(found.path.as_str().to_owned(), Arc::new(found.clone()), recording);
-        }
-        Ok(found)
+        self.verified.mount_containing(path, &self.replica.view(), |rows| {
+            let found = self.grants.verified(kv_mounts::containing(rows, path)?)?.and_then(into_mount);
+            Ok(found.map(|found| (found.path.as_str().to_owned(), found)))
+        })
     }
 
     fn mount_containing(
@@ -136,7 +125,9 @@ impl KvMounts {
 
     /// Looks up an additional mount, even if it is disabled.
     pub fn record(&self, id: &[u8; 16]) -> Result<Option<KvMount>, AppError> {
-        Ok(self.grants.verified(kv_mounts::get(&*self.replica.view(), id)?)?.and_then(into_mount))
+        self.by_id.record(*id, &self.replica.view(), |rows| {
+            Ok(self.grants.verified(kv_mounts::get(rows, id)?)?.and_then(into_mount))
+        })
     }
 
     /// Returns the settings of a mount.

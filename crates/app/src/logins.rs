@@ -21,6 +21,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyperion_vault_auth::Method;
+use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthName};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::time::Seconds;
@@ -39,6 +40,7 @@ pub(crate) use sealed_text::reencrypt_credentials;
 
 use crate::auth_settings::AuthSettings;
 use crate::authentication::ServiceAcls;
+use crate::derived::DerivedCache;
 use crate::error::AppError;
 use crate::grants::GrantVerifier;
 use crate::replica::{ChangeError, Replica};
@@ -47,6 +49,10 @@ use crate::sealing::Sealing;
 /// Configures auth methods and handles logins.
 pub struct Logins {
     acls: ServiceAcls,
+    /// Roles with their names, by mount and role ID.
+    app_roles: DerivedCache<(AuthName, AuthName), (AuthName, AppRole)>,
+    /// By the role's internal ID and the fingerprint.
+    secret_ids: DerivedCache<([u8; 16], [u8; 32]), AppRoleSecretId>,
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     settings: Arc<AuthSettings>,
@@ -127,6 +133,8 @@ impl Logins {
     ) -> Logins {
         Logins {
             acls: ServiceAcls::default(),
+            app_roles: DerivedCache::default(),
+            secret_ids: DerivedCache::default(),
             source: None,
             refusals: LogThrottle::default(),
             replica,

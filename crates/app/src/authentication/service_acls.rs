@@ -22,8 +22,10 @@ use crate::identity::{IdentityReader, identity_policies};
 use crate::ports::View;
 use crate::roles::mounts_of;
 
-/// Enough for 500 combinations with 32 KiB of policies each.
+/// Enough for 500 combinations with 16 KiB of policies each.
 const COMPILED_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// An allowance for the rules of the built-in `default` policy, which has no row.
+const COMPILED_OVERHEAD_BYTES: usize = 16 * 1024;
 
 pub(crate) struct ServiceAcls {
     compiled: DerivedCache<Names, Compiled>,
@@ -32,7 +34,8 @@ pub(crate) struct ServiceAcls {
 
 impl Default for ServiceAcls {
     fn default() -> ServiceAcls {
-        ServiceAcls { compiled: DerivedCache::new(COMPILED_BYTES_MAX), templated: TemplatedAcls::default() }
+        let compiled = DerivedCache::new(COMPILED_BYTES_MAX).with_entry_overhead(COMPILED_OVERHEAD_BYTES);
+        ServiceAcls { compiled, templated: TemplatedAcls::default() }
     }
 }
 

@@ -36,7 +36,8 @@ impl Authenticator {
         let Some(limited) = self.use_limited(&TokenFingerprint::of(token))? else { return Ok(None) };
         let Ok(principal) = self.principal(token, client) else { return Ok(None) };
         let command = Command::UseServiceToken(UseServiceToken { accessor: limited.grant.accessor });
-        match self.replica.propose_recorded(command).await? {
+        // Boxed, because this future is part of every request.
+        match Box::pin(self.replica.propose_recorded(command)).await? {
             Outcome::Applied(Effect::ServiceToken(row)) => Ok(Some(UsedToken { principal, row: *row })),
             _ => Err(AppError::Unauthenticated {
                 detail: "token use limit reached",

@@ -78,6 +78,13 @@ impl Authenticator {
         }
     }
 
+    /// Returns whether the token is valid and its rule for `path` has parameter constraints.
+    #[must_use]
+    pub fn has_constraints_on(&self, token: Option<&[u8]>, client: IpAddr, path: &str) -> bool {
+        let verified = token.and_then(|token| self.verify_cached(token, client).ok());
+        verified.is_some_and(|(verified, _)| verified.principal.acl.constraints(path).is_some())
+    }
+
     fn verify_cached(&self, token: &[u8], client: IpAddr) -> Result<(Arc<Verified>, Timestamp), TokenError> {
         self.grants.ensure_ready()?;
         let view = self.replica.view();

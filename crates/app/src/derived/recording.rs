@@ -11,6 +11,7 @@ use crate::ports::View;
 const ROW_OVERHEAD_BYTES: usize = 128;
 
 /// A read and its result.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Read {
     Get { key: Vec<u8>, found: Option<Vec<u8>> },
     Scan { from: Vec<u8>, to: Option<Vec<u8>>, limit: usize, found: Vec<RawRow> },
@@ -55,9 +56,11 @@ impl Recording {
         Arc::clone(&self.0) as View
     }
 
-    /// Returns the wrapped view and the reads, unless one failed.
+    /// Returns the wrapped view and the distinct reads, unless one failed.
     pub(super) fn finish(self) -> Option<(View, Vec<Read>)> {
-        let reads = self.0.reads().take()?;
+        let mut reads = self.0.reads().take()?;
+        reads.sort_unstable();
+        reads.dedup();
         Some((Arc::clone(&self.0.view), reads))
     }
 }

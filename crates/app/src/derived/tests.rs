@@ -95,3 +95,19 @@ fn value_inherits_the_reads_of_a_cached_value_that_it_uses() {
         assert_eq!(outer.get(&key, &view_of(&[("a", "2")])).unwrap(), None);
     }
 }
+
+#[test]
+fn large_values_from_small_rows_are_bounded() {
+    let (cache, view) = (DerivedCache::new(100_000).with_entry_overhead(10_000), view_of(&[]));
+    (0..100).for_each(|key| derive(&cache, key, &view));
+    assert!((1..10).contains(&(0..100).filter(|key| cache.get(key, &view).unwrap().is_some()).count()));
+}
+
+#[test]
+fn repeated_read_counts_once() {
+    let (cache, view) = (DerivedCache::new(10_000), view_of(&[("a", &"x".repeat(1_000))]));
+    let recording = Recording::of(&view);
+    (0..100).for_each(|_| drop(recording.view().get(b"a")));
+    cache.insert(7, Arc::new(7), recording);
+    assert_eq!(cache.get(&7, &view).unwrap().as_deref(), Some(&7));
+}

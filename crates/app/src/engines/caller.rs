@@ -13,7 +13,7 @@ impl MountHost<'_> {
     /// Returns `None` if the caller has no entity. Fails if it was disabled or deleted since the request began.
     pub(super) fn caller_entity(&self) -> Result<Option<ResolvedEntity>, AppError> {
         let Some(entity) = self.caller().and_then(|caller| caller.entity.as_ref()) else { return Ok(None) };
-        match IdentityReader::new(&self.view(), &self.engines.auth_settings.grants).resolve(entity.id) {
+        match IdentityReader::caching(&self.view(), &self.engines.auth_settings.grants).resolve(entity.id) {
             Ok(resolved) if !resolved.entity.is_disabled => Ok(Some(resolved)),
             Err(ResolveError::Failed(error)) => Err(error),
             _ => Err(Denied.into()),

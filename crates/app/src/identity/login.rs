@@ -83,7 +83,7 @@ impl<'a> EntityLogin<'a> {
         if meta::feature_level(&*view)? < IDENTITY_SINCE {
             return Ok((None, None));
         }
-        let mut draft = Draft::new(IdentityReader::new(&view, grants), entropy, replica.now(&view)?);
+        let mut draft = Draft::new(IdentityReader::caching(&view, grants), entropy, replica.now(&view)?);
         let (old, mut entity) = self.find(&draft)?;
         self.update_metadata(&mut entity, &draft);
         if old.as_ref().is_none_or(|old| old.identity != entity) {

@@ -16,6 +16,8 @@ use crate::ports::View;
 pub(crate) struct IdentityReader<'a> {
     pub(super) rows: &'a dyn Rows,
     pub(super) grants: &'a GrantVerifier,
+    /// The view of `rows`, if entities are cached.
+    cached_in: Option<&'a View>,
 }
 
 /// An entity's policies could not be determined. Using only some of them could drop a `deny` rule.
@@ -40,13 +42,20 @@ impl From<StateFault> for ResolveError {
 
 impl<'a> IdentityReader<'a> {
     pub(crate) fn new(view: &'a View, grants: &'a GrantVerifier) -> IdentityReader<'a> {
-        IdentityReader { rows: &**view, grants }
+        IdentityReader { rows: &**view, grants, cached_in: None }
+    }
+
+    /// Caches the entities that it finds. Use it for the client of a request, and not for visiting many.
+    pub(crate) fn caching(view: &'a View, grants: &'a GrantVerifier) -> IdentityReader<'a> {
+        IdentityReader { cached_in: Some(view), ..IdentityReader::new(view, grants) }
     }
 
     /// Returns a token's entity with its groups. If the entity was merged into another, returns that one.
     pub(crate) fn resolve(&self, id: IdentityId) -> Result<ResolvedEntity, ResolveError> {
-        let found = identities::find(self.rows, IdentityKind::Entity, UniqueKey::Id(id))?;
-        let entity = self.authentic(found.ok_or(ResolveError::Missing)?)?;
+        let found = self.find_verified(IdentityKind::Entity, UniqueKey::Id(id), |found| {
+            found.map(|found| self.authentic(found)).transpose()
+        })?;
+        let entity = found.ok_or(ResolveError::Missing)?.identity;
         Ok(ResolvedEntity { groups: self.groups_of(&entity)?, entity })
     }
 
@@ -58,7 +67,7 @@ impl<'a> IdentityReader<'a> {
             if seen.insert(id)
                 && let Some(stored) = identities::get(self.rows, IdentityKind::Group, id)?
             {
-                let group = self.authentic(stored)?;
+                let group = self.authentic(stored)?.identity;
                 pending.extend(&group.groups);
                 groups.push(group);
             }
@@ -69,9 +78,21 @@ impl<'a> IdentityReader<'a> {
         Ok(groups)
     }
 
-    fn authentic(&self, stored: StoredIdentity) -> Result<Identity, ResolveError> {
-        let stored = self.grants.authentic(stored)?;
-        stored.map(|stored| stored.identity).ok_or(ResolveError::Unusable("altered identity row"))
+    fn authentic(&self, stored: StoredIdentity) -> Result<StoredIdentity, ResolveError> {
+        self.grants.authentic(stored)?.ok_or(ResolveError::Unusable("altered identity row"))
+    }
+
+    fn find_verified<E: From<StateFault>>(
+        &self,
+        kind: IdentityKind,
+        key: UniqueKey<'_>,
+        verify: impl FnOnce(Option<StoredIdentity>) -> Result<Option<StoredIdentity>, E>,
+    ) -> Result<Option<StoredIdentity>, E> {
+        let find = |rows: &dyn Rows| verify(identities::find(rows, kind, key)?);
+        match self.cached_in.filter(|_| kind == IdentityKind::Entity) {
+            Some(view) => self.grants.entities.record(key.to_key(kind), view, find),
+            None => find(self.rows),
+        }
     }
 
     /// Like the other lookups, fails with [`AppError::Internal`] if the row was altered.
@@ -89,7 +110,7 @@ impl<'a> IdentityReader<'a> {
         kind: IdentityKind,
         key: UniqueKey<'_>,
     ) -> Result<Option<StoredIdentity>, AppError> {
-        self.grants.verified(identities::find(self.rows, kind, key)?)
+        self.find_verified(kind, key, |found| self.grants.verified(found))
     }
 
     pub(super) fn select(

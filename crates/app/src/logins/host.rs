@@ -90,9 +90,11 @@ impl Host for MountHost<'_> {
 
     fn role_by_id(&self, role_id: &str) -> Result<Option<(AuthName, AppRole)>, AuthError> {
         let Ok(role_id) = AuthName::parse(role_id) else { return Ok(None) };
-        let found = auth_settings::by_role_id(&*self.logins.replica.view(), self.mount, &role_id);
-        let found = self.logins.grants.verified(found.map_err(AppError::from)?)?;
-        Ok(found.and_then(|found| Some((found.name, AppRole::from_setting(found.setting)?))))
+        let Logins { app_roles, replica, grants, .. } = self.logins;
+        Ok(app_roles.record::<AppError>((self.mount.clone(), role_id.clone()), &replica.view(), |rows| {
+            let found = grants.verified(auth_settings::by_role_id(rows, self.mount, &role_id)?)?;
+            Ok(found.and_then(|found| Some((found.name, AppRole::from_setting(found.setting)?))))
+        })?)
     }
 
     fn secret_id(&self, role: &AppRole, secret_id: &str) -> Result<Option<AppRoleSecretId>, AuthError> {

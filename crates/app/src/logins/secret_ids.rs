@@ -51,8 +51,11 @@ impl Logins {
     ) -> Result<Option<AppRoleSecretId>, AppError> {
         let fingerprint = TokenFingerprint::of(secret_id.as_bytes());
         let now = self.replica.now(view)?;
-        let found = table::by_fingerprint(&**view, role.id, &fingerprint)?.filter(|found| found.is_live(now));
-        found.map(|found| self.grants.authentic(found)).transpose().map(Option::flatten)
+        let found = self.secret_ids.record((*role.id.as_bytes(), *fingerprint.as_bytes()), view, |rows| {
+            table::by_fingerprint(rows, role.id, &fingerprint)?
+                .map_or(Ok(None), |found| self.grants.authentic(found))
+        })?;
+        Ok(found.filter(|found| found.is_live(now)))
     }
 
     /// Issues a secret ID. Returns `None` if the role does not exist.

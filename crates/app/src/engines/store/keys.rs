@@ -55,7 +55,7 @@ impl EngineStore {
     pub(super) async fn key(&self, mount: &[u8; 16]) -> Result<Arc<OpenedKey>, AppError> {
         match self.keys.get(mount) {
             Some(key) => Ok(key),
-            None => self.reload_key(mount).await,
+            None => Box::pin(self.reload_key(mount)).await,
         }
     }
 
