@@ -1,4 +1,4 @@
-//! Caches of parsed issuers and signed CRLs. Each key names the state that its entry came from, so none is stale.
+//! Caches of parsed issuers and roles, and of signed CRLs. Each key names the state that its entry came from, so none is stale.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -8,9 +8,13 @@ use hyperion_vault_engine::{EngineError, Host, Revision};
 use parking_lot::Mutex;
 
 use crate::catalog::Catalog;
-use crate::store::{self, DEFAULTS, ONLY_ROW};
+use crate::role::Role;
+use crate::store::{self, DEFAULTS, ONLY_ROW, ROLES};
 
 const CATALOGS_MAX: usize = 64;
+const ROLES_MAX: usize = 64;
+/// A larger role is parsed for each request.
+const ROLE_BYTES_MAX: usize = 16 * 1024;
 const CRLS_MAX: usize = 256;
 /// The latest CRL is kept even if it is larger.
 const CRL_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -31,6 +35,8 @@ pub(crate) struct CrlVersion {
 #[derive(Default)]
 pub(crate) struct Cache {
     catalogs: Mutex<BTreeMap<[u8; 16], CachedCatalog>>,
+    /// By the content of their row.
+    roles: Mutex<BTreeMap<Vec<u8>, Arc<Role>>>,
     /// The newest is first.
     crls: Mutex<VecDeque<(CrlVersion, Arc<[u8]>)>>,
     /// Held while a CRL is built, which bounds the work and memory that anonymous clients can cause.
@@ -51,6 +57,23 @@ impl Cache {
         }
         catalogs.insert(mount, CachedCatalog { version, catalog: Arc::clone(&catalog) });
         Ok(catalog)
+    }
+
+    pub(crate) fn role(&self, host: &dyn Host, name: &str) -> Result<Arc<Role>, EngineError> {
+        let row = host.get(&ROLES, name)?.ok_or_else(|| Role::unknown(name))?;
+        if let Some(cached) = self.roles.lock().get(row.value.as_slice()) {
+            return Ok(Arc::clone(cached));
+        }
+        let role = Arc::new(row.decode::<Role>()?);
+        if row.value.len() > ROLE_BYTES_MAX {
+            return Ok(role);
+        }
+        let mut roles = self.roles.lock();
+        if roles.len() >= ROLES_MAX {
+            roles.clear();
+        }
+        roles.insert(row.value.to_vec(), Arc::clone(&role));
+        Ok(role)
     }
 
     /// Removes the private keys from memory. A busy mount loads its own again.

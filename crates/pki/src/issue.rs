@@ -1,6 +1,7 @@
 //! Issues leaf certificates. Storing one adds a single new row, so concurrent requests never conflict.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
@@ -57,7 +58,7 @@ struct Details<'a> {
 struct Order<'a> {
     fields: &'a Fields<'a>,
     role_name: &'a str,
-    role: Role,
+    role: Arc<Role>,
     warnings: Vec<String>,
 }
 
@@ -66,7 +67,7 @@ pub(crate) async fn issue(
     cache: &Cache,
     request: &Request<'_>,
 ) -> Result<Response, EngineError> {
-    let mut order = Order::read(host, request)?;
+    let mut order = Order::read(host, cache, request)?;
     let (role, choice) = (&order.role, KeyChoice::read(request.fields)?);
     let names = RequestedNames::read(request.fields)?.for_leaf(role, None, &mut order.warnings)?;
     let kind = if role.key_type == "any" {
@@ -94,7 +95,7 @@ pub(crate) async fn sign(
     cache: &Cache,
     request: &Request<'_>,
 ) -> Result<Response, EngineError> {
-    let (mut order, csr) = (Order::read(host, request)?, read_csr(request.fields)?);
+    let (mut order, csr) = (Order::read(host, cache, request)?, read_csr(request.fields)?);
     let names =
         RequestedNames::read(request.fields)?.for_leaf(&order.role, Some(&csr), &mut order.warnings)?;
     order.fill(host, cache, Subject::Named(&names, &csr.key), None).await
@@ -106,8 +107,8 @@ pub(crate) async fn sign_verbatim(
     cache: &Cache,
     request: &Request<'_>,
 ) -> Result<Response, EngineError> {
-    let (order, csr) = (Order::read(host, request)?, read_csr(request.fields)?);
-    let (named, input) = (order.role, Verbatim::read(request.fields)?);
+    let (order, csr) = (Order::read(host, cache, request)?, read_csr(request.fields)?);
+    let (named, input) = (Arc::unwrap_or_clone(order.role), Verbatim::read(request.fields)?);
     let role = Role {
         issuer_ref: named.issuer_ref,
         ttl: named.ttl,
@@ -125,7 +126,7 @@ pub(crate) async fn sign_verbatim(
         use_pss: input.use_pss,
         ..Role::unrestricted()
     };
-    Order { role, ..order }.fill(host, cache, Subject::Verbatim(&csr), None).await
+    Order { role: Arc::new(role), ..order }.fill(host, cache, Subject::Verbatim(&csr), None).await
 }
 
 pub(crate) fn read_csr(fields: &Fields<'_>) -> Result<Csr, EngineError> {
@@ -134,13 +135,13 @@ pub(crate) fn read_csr(fields: &Fields<'_>) -> Result<Csr, EngineError> {
 
 impl<'a> Order<'a> {
     /// Only the path can choose another issuer than the role's, because policies apply to paths.
-    fn read(host: &dyn Host, request: &Request<'a>) -> Result<Order<'a>, EngineError> {
+    fn read(host: &dyn Host, cache: &Cache, request: &Request<'a>) -> Result<Order<'a>, EngineError> {
         let mut parameters = request.parameters.iter().copied();
         let issuer = if request.route.pattern.starts_with("issuer/") { parameters.next() } else { None };
         let role_name = parameters.next().unwrap_or_default();
-        let mut role = if role_name.is_empty() { Role::default() } else { Role::require(host, role_name)? };
+        let mut role = if role_name.is_empty() { Arc::default() } else { cache.role(host, role_name)? };
         if let Some(issuer) = issuer {
-            role.issuer_ref = issuer.to_owned();
+            Arc::make_mut(&mut role).issuer_ref = issuer.to_owned();
         }
         Ok(Order { fields: request.fields, role_name, role, warnings: Vec::new() })
     }

@@ -124,7 +124,11 @@ impl Role {
     }
 
     pub(crate) fn require(host: &dyn Host, name: &str) -> Result<Role, EngineError> {
-        Role::load(host, name)?.ok_or_else(|| EngineError::Invalid(format!("unknown role: {name}")))
+        Role::load(host, name)?.ok_or_else(|| Role::unknown(name))
+    }
+
+    pub(crate) fn unknown(name: &str) -> EngineError {
+        EngineError::Invalid(format!("unknown role: {name}"))
     }
 
     /// The role of the routes for administrators. It allows every well-formed name, and sets no purpose.
