@@ -320,6 +320,10 @@ impl Route {
     /// Returns the path parameters if `path` matches. It is decoded, and has no leading or trailing slash.
     #[must_use]
     pub fn parameters<'a>(&self, path: &'a str) -> Option<Vec<&'a str>> {
+        // A request is compared with each route in turn, and most differ in the first letter.
+        if !self.pattern.starts_with('{') && self.pattern.bytes().next() != path.bytes().next() {
+            return None;
+        }
         let count = if self.pattern.ends_with("{*}") { self.pattern.split('/').count() } else { usize::MAX };
         let (mut segments, mut parameters) = (path.splitn(count, '/'), Vec::new());
         for expected in self.pattern.split('/') {
