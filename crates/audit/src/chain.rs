@@ -206,7 +206,7 @@ struct AsciiFormatter;
 impl Formatter for AsciiFormatter {
     fn write_string_fragment<W: ?Sized + Write>(&mut self, to: &mut W, text: &str) -> io::Result<()> {
         let mut rest = text;
-        while let Some(at) = rest.find(|c: char| !matches!(c, ' '..='~')) {
+        while let Some(at) = rest.bytes().position(|byte| !matches!(byte, b' '..=b'~')) {
             let (plain, special) = rest.split_at(at);
             to.write_all(plain.as_bytes())?;
             let mut chars = special.chars();

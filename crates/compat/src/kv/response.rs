@@ -68,8 +68,11 @@ pub(super) fn metadata_map(metadata: &CustomMetadata) -> Option<BTreeMap<&str, &
 /// Serializes a version and its value. The value is `null` if the version is deleted or destroyed.
 pub(super) fn version_with_data(found: &FoundVersion) -> Json {
     let metadata = to_json(&Version::new(found));
-    let data = found.payload.as_ref().map(data);
-    let data: &[u8] = data.as_ref().map_or(b"null", |data| data.as_slice());
+    let data: &[u8] = match &found.payload {
+        Some(SecretPayload::Map(map)) => map.expose(),
+        Some(other) => &data(other),
+        None => b"null",
+    };
     let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + data.len() + metadata.len()));
     json.extend_from_slice(b"{\"data\":");
     json.extend_from_slice(data);
