@@ -61,7 +61,7 @@ pub(crate) fn peak_resident_bytes(pid: u32) -> anyhow::Result<f64> {
     Ok(field(pid, "status", "VmHWM:")? * 1024.0)
 }
 
-/// Waits until the processes have finished the requests that their clients abandoned.
+/// Waits until the processes have finished their flushes, and the requests that their clients abandoned.
 pub(crate) async fn wait_until_idle(pids: &[u32]) -> anyhow::Result<()> {
     for _ in 0..IDLE_POLLS_MAX {
         let before = Usage::read(pids)?;

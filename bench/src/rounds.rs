@@ -158,9 +158,8 @@ impl Case {
                 };
                 let (stats, ()) = futures::future::try_join(load.run(script, seconds), other).await?;
                 let (after, requests) = (Usage::read(pids)?, stats.requests as f64);
-                if background.is_some() {
-                    wait_until_idle(pids).await?;
-                }
+                // Otherwise the next case, which may measure another server, would pay for the remaining work.
+                wait_until_idle(pids).await?;
                 Ok(Metrics::from(stats).with_usage(before, after, requests))
             }
         }
