@@ -39,7 +39,7 @@ impl Call {
                 self.audit.caller(&used.principal);
                 used.principal.clone()
             }
-            None => self.guard.access.authenticate(self.token.as_deref(), self.client, &mut self.audit)?,
+            None => self.guard.access.authenticate(self.token.as_ref(), self.client, &mut self.audit)?,
         };
         Ok(self.check_parameters(self.in_mount(principal))?)
     }
@@ -52,7 +52,7 @@ impl Call {
     /// because such routes are also served to locked-out addresses.
     pub fn optional_principal(&mut self) -> Result<Option<Principal>, RequestError> {
         let guard = Arc::clone(&self.guard);
-        let token = self.token.as_deref();
+        let token = self.token.as_ref();
         match guard.access.authenticate(token, self.client, &mut self.audit) {
             Ok(principal) => {
                 if !guard.access.is_valid_generated_token(token, self.client)? {
@@ -80,7 +80,7 @@ impl Call {
             self.check_reader_address()?;
             return Ok(Reader::Token(Box::new(self.principal()?)));
         }
-        let reader = self.guard.access.admit_reader(self.token.as_deref(), self.client, &mut self.audit)?;
+        let reader = self.guard.access.admit_reader(self.token.as_ref(), self.client, &mut self.audit)?;
         if matches!(reader, Reader::Address) {
             self.check_host()?;
         }

@@ -94,7 +94,7 @@ impl Pipeline {
         if self.replica.is_single_node() {
             return Ok(Basis::Current);
         }
-        let token_needs_current = self.guard.access.needs_current_state(call.token())?;
+        let token_needs_current = self.guard.access.needs_current_state(call.token.as_ref())?;
         match strategy {
             Strategy::Optimistic if !token_needs_current && self.replica.supports_conditions()? => {
                 Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })

@@ -24,7 +24,7 @@ impl Call {
             {
                 Ok(())
             }
-            _ if access.is_valid_generated_token(self.token(), self.client)? => Ok(()),
+            _ if access.is_valid_generated_token(self.token.as_ref(), self.client)? => Ok(()),
             // Vault's clients log in again after this error, but not after a 429.
             _ if self.token().is_some_and(is_foreign_token) => {
                 Err(AppError::Unauthenticated { detail: "unknown token", token: TokenProblem::Unknown })
@@ -39,7 +39,7 @@ impl Call {
         if self.guard.lockouts.allows_bootstrap_token(self.client) {
             return Ok(false);
         }
-        if let Some(token) = self.token()
+        if let Some(token) = &self.token
             && self.guard.access.is_bootstrap_token(token)?
         {
             let prefix = if is_foreign_token(token) { "hvs." } else { "hvt_" };

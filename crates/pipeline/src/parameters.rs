@@ -17,7 +17,7 @@ impl Call {
     pub fn has_constraints_on(&self, path: &str) -> bool {
         match &self.used_token {
             Some(used) => used.principal.acl.constraints(path).is_some(),
-            None => self.guard.access.has_constraints_on(self.token(), self.client, path),
+            None => self.guard.access.has_constraints_on(self.token.as_ref(), self.client, path),
         }
     }
 

@@ -96,7 +96,7 @@ impl Pipeline {
         let address = client.as_ref().copied().unwrap_or(peer.ip());
         let audit = AuditContext::for_request(Arc::clone(&self.audit_log), request_id.to_owned(), address);
         let token = frontend.token(&request.0.headers);
-        let memory = self.memory.account(self.guard.access.memory_owner(token.as_deref(), address));
+        let memory = self.memory.account(self.guard.access.memory_owner(token.as_ref(), address));
         let mut call =
             Call::new(Arc::clone(&self.guard), address, audit, token, Arc::clone(&memory), request);
         let route = routing.map(|matched| call.set_route(matched));
@@ -187,7 +187,7 @@ impl Pipeline {
         call: &mut Call,
     ) -> Result<Response, RequestError> {
         if call.used_token.is_none() && frontend.spends_token_use(endpoint) {
-            call.used_token = self.guard.access.count_use(call.token.as_deref(), call.client).await?;
+            call.used_token = self.guard.access.count_use(call.token.as_ref(), call.client).await?;
         }
         let result = AssertUnwindSafe(frontend.handle(endpoint, call)).catch_unwind().await;
         result.unwrap_or_else(|_| Err(AppError::internal("a handler panicked").into()))

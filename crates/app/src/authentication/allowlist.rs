@@ -7,7 +7,7 @@ use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Principal, SecretPermit, permit_tokenless_read};
 
-use super::{Authenticator, ReadAuth, TokenError};
+use super::{Authenticator, PresentedToken, ReadAuth, TokenError};
 use crate::error::AppError;
 
 /// The audit `detail` for a rejected client address.
@@ -58,7 +58,7 @@ impl Authenticator {
     /// token. See [`Authenticator::authenticate`] for token errors.
     pub fn admit_reader(
         &self,
-        token: Option<&[u8]>,
+        token: Option<&PresentedToken>,
         client: IpAddr,
         audit: &mut AuditContext,
     ) -> Result<Reader, AppError> {
@@ -81,7 +81,7 @@ impl Authenticator {
     /// Records an optional token as the audit actor. Returns whether the token could be verified.
     fn record_optional_actor(
         &self,
-        token: Option<&[u8]>,
+        token: Option<&PresentedToken>,
         client: IpAddr,
         audit: &mut AuditContext,
     ) -> Result<bool, AppError> {

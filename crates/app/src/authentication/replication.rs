@@ -1,9 +1,8 @@
 //! Tokens that can't be judged from a possibly stale state.
 
 use hyperion_vault_core::state::table::{service_tokens, token_fingerprints};
-use hyperion_vault_core::token::TokenFingerprint;
 
-use super::Authenticator;
+use super::{Authenticator, PresentedToken};
 use crate::error::AppError;
 use crate::tokens::was_issued;
 
@@ -13,9 +12,9 @@ impl Authenticator {
     ///
     /// # Errors
     /// [`AppError`] if the state can't be read.
-    pub fn needs_current_state(&self, token: Option<&[u8]>) -> Result<bool, AppError> {
+    pub fn needs_current_state(&self, token: Option<&PresentedToken>) -> Result<bool, AppError> {
         let Some(token) = token else { return Ok(false) };
-        let (view, fingerprint) = (self.replica.view(), TokenFingerprint::of(token));
+        let (view, fingerprint) = (self.replica.view(), *token.fingerprint());
         if let Some(verified) = self.verified.get(fingerprint.as_bytes(), &view)? {
             return Ok(verified.has_use_limit());
         }

@@ -10,7 +10,7 @@ use hyperion_vault_core::state::table::service_tokens;
 use hyperion_vault_core::state::{Command, Effect, Outcome, StateFault};
 use hyperion_vault_core::token::TokenFingerprint;
 
-use super::Authenticator;
+use super::{Authenticator, PresentedToken};
 use crate::error::{AppError, TokenProblem};
 
 /// A token whose use has been counted for the current request.
@@ -29,11 +29,11 @@ impl Authenticator {
     /// use cannot be committed.
     pub async fn count_use(
         &self,
-        token: Option<&[u8]>,
+        token: Option<&PresentedToken>,
         client: IpAddr,
     ) -> Result<Option<UsedToken>, AppError> {
         let Some(token) = token else { return Ok(None) };
-        let Some(limited) = self.use_limited(&TokenFingerprint::of(token))? else { return Ok(None) };
+        let Some(limited) = self.use_limited(token.fingerprint())? else { return Ok(None) };
         let Ok(principal) = self.principal(token, client) else { return Ok(None) };
         let command = Command::UseServiceToken(UseServiceToken { accessor: limited.grant.accessor });
         // Boxed, because this future is part of every request.

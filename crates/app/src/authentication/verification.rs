@@ -18,7 +18,9 @@ use hyperion_vault_core::state::{
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::TokenFingerprint;
 
-use super::{Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, REVOKED_OR_EXPIRED, TokenError, entities};
+use super::{
+    Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, PresentedToken, REVOKED_OR_EXPIRED, TokenError, entities,
+};
 use crate::derived::Recording;
 use crate::error::AppError;
 use crate::memory::MemoryOwner;
@@ -58,7 +60,7 @@ impl Verified {
 }
 
 impl Authenticator {
-    pub(super) fn principal(&self, token: &[u8], client: IpAddr) -> Result<Principal, TokenError> {
+    pub(super) fn principal(&self, token: &PresentedToken, client: IpAddr) -> Result<Principal, TokenError> {
         let (verified, now) = self.verify_cached(token, client)?;
         if let Bearer::Named(token) = &verified.found.bearer {
             self.uses.note(token, now);
@@ -69,7 +71,7 @@ impl Authenticator {
     /// Returns whose share of the memory budget a request uses. The bootstrap token has none of its own, which would
     /// reveal a correct guess during a lockout.
     #[must_use]
-    pub fn memory_owner(&self, token: Option<&[u8]>, client: IpAddr) -> MemoryOwner {
+    pub fn memory_owner(&self, token: Option<&PresentedToken>, client: IpAddr) -> MemoryOwner {
         match token.and_then(|token| self.verify_cached(token, client).ok()) {
             Some((verified, _)) if verified.principal.token.as_str() != BOOTSTRAP_TOKEN_NAME => {
                 verified.memory_owner
@@ -80,16 +82,19 @@ impl Authenticator {
 
     /// Returns whether the token is valid and its rule for `path` has parameter constraints.
     #[must_use]
-    pub fn has_constraints_on(&self, token: Option<&[u8]>, client: IpAddr, path: &str) -> bool {
+    pub fn has_constraints_on(&self, token: Option<&PresentedToken>, client: IpAddr, path: &str) -> bool {
         let verified = token.and_then(|token| self.verify_cached(token, client).ok());
         verified.is_some_and(|(verified, _)| verified.principal.acl.constraints(path).is_some())
     }
 
-    fn verify_cached(&self, token: &[u8], client: IpAddr) -> Result<(Arc<Verified>, Timestamp), TokenError> {
+    fn verify_cached(
+        &self,
+        token: &PresentedToken,
+        client: IpAddr,
+    ) -> Result<(Arc<Verified>, Timestamp), TokenError> {
         self.grants.ensure_ready()?;
         let view = self.replica.view();
-        let attempt =
-            Attempt { fingerprint: TokenFingerprint::of(token), client, now: self.replica.now(&view)? };
+        let attempt = Attempt { fingerprint: *token.fingerprint(), client, now: self.replica.now(&view)? };
         let cached = self.verified.get(attempt.fingerprint.as_bytes(), &view)?;
         let verified = match cached.filter(|verified| verified.admits(attempt)) {
             Some(verified) => verified,

@@ -8,6 +8,7 @@
 
 use std::net::IpAddr;
 
+use hyperion_vault_app::authentication::PresentedToken;
 use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_app::ports::Consensus;
 use hyperion_vault_app::worker::Job;
@@ -380,7 +381,7 @@ async fn authentication_error_reports_altered_row() {
     let result = fixture.node.authenticate(&fixture.worker);
     assert_eq!(result.unwrap_err(), AppError::Unauthenticated { detail: ROLE, token: TokenProblem::Invalid });
     let reader = fixture.node.access.admit_reader(
-        Some(fixture.worker.as_bytes()),
+        Some(&PresentedToken::new(fixture.worker.as_bytes())),
         CLIENT,
         &mut fixture.node.audit_context(),
     );
@@ -402,7 +403,7 @@ async fn genuine_grants_survive_restart() {
     assert!(!restarted.may(&fixture.worker, Right::Update, "app/x"));
     let elsewhere = IpAddr::from([127, 0, 0, 2]);
     let result = restarted.access.authenticate(
-        Some(fixture.worker.as_bytes()),
+        Some(&PresentedToken::new(fixture.worker.as_bytes())),
         elsewhere,
         &mut restarted.audit_context(),
     );

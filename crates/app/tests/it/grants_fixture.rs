@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use hyperion_vault_app::authentication::{Authenticator, ReadAuth, TokenUses};
+use hyperion_vault_app::authentication::{Authenticator, PresentedToken, ReadAuth, TokenUses};
 use hyperion_vault_app::bootstrap::ClusterBootstrap;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::grants::GrantVerifier;
@@ -221,7 +221,11 @@ impl Node {
     }
 
     pub(crate) fn authenticate(&self, token: &str) -> Result<Principal, AppError> {
-        self.access.authenticate(Some(token.as_bytes()), CLIENT, &mut self.audit_context())
+        self.access.authenticate(
+            Some(&PresentedToken::new(token.as_bytes())),
+            CLIENT,
+            &mut self.audit_context(),
+        )
     }
 
     /// Returns whether `token` has `right` on `secret`.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyperion_vault_app::authentication::Reader;
+use hyperion_vault_app::authentication::{PresentedToken, Reader};
 use hyperion_vault_app::bootstrap::BootstrapError;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::Consensus;
@@ -40,10 +40,17 @@ async fn assert_closed(node: &Node, reason: &str) {
         let result = node.authenticate(token).unwrap_err();
         assert_eq!(result.to_string(), CLOSED);
         assert!(matches!(result, AppError::Unavailable { .. }), "{result:?}");
-        let reader = node.access.admit_reader(Some(token.as_bytes()), CLIENT, &mut node.audit_context());
+        let reader = node.access.admit_reader(
+            Some(&PresentedToken::new(token.as_bytes())),
+            CLIENT,
+            &mut node.audit_context(),
+        );
         assert!(matches!(reader, Ok(Reader::Address)));
-        let reader =
-            node.access_by_token.admit_reader(Some(token.as_bytes()), CLIENT, &mut node.audit_context());
+        let reader = node.access_by_token.admit_reader(
+            Some(&PresentedToken::new(token.as_bytes())),
+            CLIENT,
+            &mut node.audit_context(),
+        );
         assert!(matches!(reader, Err(AppError::Unavailable { .. })));
     }
     let none = node.access.authenticate(None, CLIENT, &mut node.audit_context());

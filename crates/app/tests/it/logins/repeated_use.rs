@@ -1,5 +1,6 @@
 //! A credential that was accepted before is held to every rule again, although its verification is cached.
 
+use hyperion_vault_app::authentication::PresentedToken;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::restore::{EndedRestore, Restore};
@@ -58,7 +59,13 @@ fn remove_table(rows: &mut Table, table: Tag) {
 async fn checks_address_and_expiry() {
     let fixture = Fixture::new().await;
     let (token, _) = fixture.used_token(json!({"token_ttl": 60, "token_bound_cidrs": CLIENT})).await;
-    assert!(fixture.node.access.reauthenticate(token.as_bytes(), [127, 0, 0, 2].into()).is_err());
+    assert!(
+        fixture
+            .node
+            .access
+            .reauthenticate(&PresentedToken::new(token.as_bytes()), [127, 0, 0, 2].into())
+            .is_err()
+    );
     fixture.advance(59);
     assert!(fixture.is_admitted(&token));
     fixture.advance(1);
@@ -71,7 +78,15 @@ async fn counts_every_use() {
     let (token, _) = fixture.used_token(json!({"token_num_uses": 2})).await;
     for _ in 0..2 {
         assert!(fixture.is_admitted(&token));
-        assert!(fixture.node.access.count_use(Some(token.as_bytes()), CLIENT).await.unwrap().is_some());
+        assert!(
+            fixture
+                .node
+                .access
+                .count_use(Some(&PresentedToken::new(token.as_bytes())), CLIENT)
+                .await
+                .unwrap()
+                .is_some()
+        );
     }
     assert!(!fixture.is_admitted(&token));
 }
