@@ -58,6 +58,12 @@ def deleted_entity(case: Case) -> bool:
     return is_gone and subject(case.step) in case.world.entityless
 
 
+@_rule("Revocation by prefix", discard)
+def revoked_batch_token(case: Case) -> bool:
+    is_revoked = subject(case.step) in case.world.batch_logins_revoked_by(case.world.last_step)
+    return is_revoked and not case.world.last_error and case.at("auth/token/lookup") and case.statuses(200, 403)
+
+
 @_rule("Renewal", discard)
 def renewal_after_change(case: Case) -> bool:
     if not (case.at(RENEWAL) and case.statuses(200, 400) and case.world.source_changed(subject(case.step))):

@@ -49,6 +49,8 @@ def _affected_tokens(exchange: Exchange, world: World) -> Iterator[str]:
     # These come first: the `deleted_source` rule matches only a parent, and then revokes its children on OpenBao.
     if response.ok and step.method == "DELETE":
         yield from world.with_descendants({token for token in world.tokens if world.source(token) == step.path})
+    if response.ok:
+        yield from world.batch_logins_revoked_by(step)
     if step.caller in world.tokens and world.issued[step.caller]["num_uses"]:
         yield step.caller
     if (token := response.section("auth").get("client_token")) and token != ROOT:

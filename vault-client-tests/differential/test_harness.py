@@ -184,6 +184,18 @@ def test_a_deleted_users_token_is_probed_before_the_child_that_deleted_the_user(
     assert lookups == ["parent", "child"]
 
 
+@pytest.mark.parametrize(
+    ("kind", "prefix", "is_deliberate"),
+    [("batch", "auth/approle", True), ("service", "auth/approle", False), ("batch", "auth/jwt", False)],
+)
+def test_only_a_batch_token_may_outlast_its_prefix_on_openbao(kind: str, prefix: str, is_deliberate: bool) -> None:
+    world = World(last_step=Step("POST", f"sys/leases/revoke-prefix/{prefix}"))
+    issued = Response(200, {"auth": {"client_token": "a", "token_type": kind, "metadata": {"role_name": "web"}}})
+    world.observe(Exchange(Step("POST", "auth/approle/login"), issued, issued))
+    lookup = Exchange(Step("POST", "auth/token/lookup", {"token": "a"}), Response(200, {}), Response(403, {}))
+    assert _is_explained(Case(lookup, world, "status", 200, 403)) == is_deliberate
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)

@@ -81,6 +81,12 @@ class World:
         if step.path in ("sys/wrapping/unwrap", "sys/wrapping/rewrap") and response.ok:
             self.retire(subject(step))
 
+    def batch_logins_revoked_by(self, step: Step | None) -> list[str]:
+        """Returns the batch tokens that were issued below the prefix that a step revokes."""
+        _, is_revocation, prefix = (step.path if step else "").partition("sys/leases/revoke-prefix/")
+        below = (token for token in self.tokens if is_revocation and self.origins[token].path.startswith(prefix))
+        return [token for token in below if self.issued[token]["token_type"] == "batch"]
+
     def source(self, token: str) -> str:
         """Returns the path of the role or user that a token was issued for, or an empty string."""
         path = self.origins[token].path if token in self.origins else ""
