@@ -7,18 +7,26 @@ use std::sync::{PoisonError, RwLock};
 
 use foldhash::fast::RandomState;
 
-/// The cache starts again when it is full, so rows that are read only once can't keep others out.
-const BYTES_MAX: usize = 4 * 1024 * 1024;
+const STORED_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Absent rows have their own capacity, because clients can request arbitrary keys.
+const ABSENT_BYTES_MAX: usize = 1024 * 1024;
 /// Copying a larger row costs more than finding it.
 const ROW_BYTES_MAX: usize = 16 * 1024;
 /// Estimated memory per row, excluding its key and value.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Default)]
-pub(super) struct RowCache(RwLock<Entries>);
+pub(super) struct RowCache(RwLock<Pools>);
 
 #[derive(Default)]
-struct Entries {
+struct Pools {
+    stored: Pool,
+    absent: Pool,
+}
+
+/// A pool starts again when it is full, so rows that are read only once can't keep others out.
+#[derive(Default)]
+struct Pool {
     rows: HashMap<Vec<u8>, Option<Vec<u8>>, RandomState>,
     bytes: usize,
 }
@@ -26,7 +34,8 @@ struct Entries {
 impl RowCache {
     /// Returns `Some(None)` for a row that is known to be absent, such as a setting that has its default.
     pub(super) fn get(&self, key: &[u8]) -> Option<Option<Vec<u8>>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).rows.get(key).cloned()
+        let pools = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        pools.stored.rows.get(key).or_else(|| pools.absent.rows.get(key)).cloned()
     }
 
     pub(super) fn insert(&self, key: &[u8], value: Option<&[u8]>) {
@@ -35,13 +44,16 @@ impl RowCache {
             return;
         }
         // Caching a row is not worth making other readers wait.
-        let Ok(mut entries) = self.0.try_write() else { return };
-        let evicted =
-            (entries.bytes.saturating_add(bytes) > BYTES_MAX).then(|| std::mem::take(&mut *entries));
-        entries.bytes = entries.bytes.saturating_add(bytes);
-        entries.rows.insert(key.to_vec(), value.map(<[u8]>::to_vec));
+        let Ok(mut pools) = self.0.try_write() else { return };
+        let (pool, bytes_max) = match value {
+            Some(_) => (&mut pools.stored, STORED_BYTES_MAX),
+            None => (&mut pools.absent, ABSENT_BYTES_MAX),
+        };
+        let evicted = (pool.bytes.saturating_add(bytes) > bytes_max).then(|| std::mem::take(pool));
+        pool.bytes = pool.bytes.saturating_add(bytes);
+        pool.rows.insert(key.to_vec(), value.map(<[u8]>::to_vec));
         // Free the evicted rows without blocking lookups.
-        drop(entries);
+        drop(pools);
         drop(evicted);
     }
 }
@@ -52,7 +64,7 @@ mod tests {
 
     #[test]
     fn size_is_bounded_and_new_rows_always_fit() {
-        for value in [None, Some(vec![0; 4_000])] {
+        for (value, bytes_max) in [(None, ABSENT_BYTES_MAX), (Some(vec![0; 4_000]), STORED_BYTES_MAX)] {
             let (cache, keys) =
                 (RowCache::default(), (0..2_000_u32).map(|key| key.to_be_bytes().repeat(1_000)));
             for key in keys.clone() {
@@ -60,8 +72,18 @@ mod tests {
                 assert_eq!(cache.get(&key), Some(value.clone()));
             }
             let row_bytes = 4_000 + value.map_or(0, |value| value.len());
-            assert!(keys.filter(|key| cache.get(key).is_some()).count() <= BYTES_MAX / row_bytes);
+            assert!(keys.filter(|key| cache.get(key).is_some()).count() <= bytes_max / row_bytes);
         }
+    }
+
+    #[test]
+    fn absent_rows_do_not_displace_stored_ones() {
+        let cache = RowCache::default();
+        cache.insert(b"a", Some(b"b"));
+        for key in 0..2_000_u32 {
+            cache.insert(&key.to_be_bytes().repeat(1_000), None);
+        }
+        assert_eq!(cache.get(b"a"), Some(Some(b"b".to_vec())));
     }
 
     #[test]
