@@ -2,12 +2,13 @@
 
 mod adapt;
 pub(crate) mod listing;
+pub(crate) mod precedence;
 mod rewrite;
 
 use hyperion_vault_core::policy::{DEFAULT_POLICY, Placeholder, Policy, ROOT_POLICY};
 use serde_json::json;
 
-use self::rewrite::Rewritten;
+use self::rewrite::{ANY_NAME, Rewritten};
 use crate::auth::{MethodCopy, Methods};
 use crate::error::{MigrationError, Step};
 use crate::fields::{self, Fields};
@@ -78,6 +79,11 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
             .push(Difference::Other(format!("the policy {name} denies more if a template has no value")));
         let problem = "A templated deny rule without a value denies every path that it could match. The source ignores it.";
         run.report(Category::Manual.at(&path, problem, "Check that every holder has the value."));
+    }
+    if let Some(rule) = precedence::higher_ranked_rule(&text, ANY_NAME) {
+        let reason =
+            format!("the source ranks \"{rule}\" in the policy {name} lower because of its literal +");
+        rules.differences.push(Difference::Gain(reason));
     }
     rules.placeholders = policy.placeholders().cloned().collect();
     note_identities(run, name, &text, rules);

@@ -7,12 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::policy::{Acl, Capability, Policy};
 
-use super::rewrite::replace_paths;
+use super::rewrite::{ANY_NAME, fill_templates, replace_paths};
 use crate::report::Category;
 use crate::run::Run;
 
-/// Stands for the value of a `+` or a template.
-const ANY_NAME: &str = "NAME";
 const NEXT_STEP: &str = "Check the access. A rule for the folder's exact path means the same on both sides.";
 
 /// Whether the destination allows the listing, by folder.
@@ -48,16 +46,13 @@ fn differing<'a>(texts: impl Iterator<Item = &'a String>) -> Folders {
     let mut paths = BTreeSet::new();
     let acl = compile(texts.map(|text| {
         replace_paths(text, |path| {
-            let filled = without_templates(path.trim_start_matches('/'));
+            let filled = fill_templates(path.trim_start_matches('/'), ANY_NAME);
             paths.insert(filled.clone());
             Some(filled)
         })
     }));
     let any_rule = compile(paths.iter().map(|path| rule(path, "list")));
-    let folders = paths.iter().flat_map(|path| {
-        [path.trim_end_matches(['*', '/']), path.trim_end_matches(['*', '/', '+'])]
-            .map(|stem| stem.replace('+', ANY_NAME))
-    });
+    let folders = paths.iter().flat_map(|path| folders_of(path));
     folders
         .filter(|folder| !folder.is_empty() && any_rule.permits(folder, Capability::List))
         .filter(|folder| acl.capabilities(folder).contains(&"list") != acl.can_list(folder))
@@ -75,9 +70,13 @@ fn compile(texts: impl Iterator<Item = String>) -> Acl {
     Acl::compile(&[], &policies.iter().collect::<Vec<_>>())
 }
 
-fn without_templates(path: &str) -> String {
-    let literals = path.split("{{").map(|part| part.split_once("}}").map_or(part, |(_, rest)| rest));
-    literals.collect::<Vec<_>>().join(ANY_NAME)
+/// Returns the folder that a rule names, with and without its trailing wildcard segments.
+fn folders_of(path: &str) -> [String; 2] {
+    let stem = path.trim_end_matches(['*', '/']);
+    [stem, stem.trim_end_matches("/+")].map(|folder| {
+        let segments = folder.split('/').map(|segment| if segment == "+" { ANY_NAME } else { segment });
+        segments.collect::<Vec<_>>().join("/")
+    })
 }
 
 #[cfg(test)]
@@ -90,6 +89,7 @@ mod tests {
             ("kv/a/*", "kv/*", vec![("kv/a/", true)]),
             ("kv/a/+", "kv/a*", vec![("kv/a/", true), ("kv/a/NAME/", false)]),
             ("kv/{{identity.entity.id}}/*", "kv/*", vec![("kv/NAME/", true)]),
+            ("kv/c++/*", "kv/*", vec![("kv/c++/", true)]),
             ("kv/*", "kv/a/*", vec![("kv/a/", false)]),
             ("kv/a/", "kv/*", vec![]),
             ("kv/a/*", "kv/a", vec![]),

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use crate::mounts::Rename;
 
+/// Stands for the value of a `+` or a template.
+pub(super) const ANY_NAME: &str = "NAME";
 /// What may precede a mount's path in an API path.
 const MOUNT_PREFIXES: [&str; 12] = [
     "",
@@ -51,6 +53,15 @@ pub(super) fn replace_paths(policy: &str, mut replacement: impl FnMut(&str) -> O
         }
     }
     text + policy.get(copied..).unwrap_or_default()
+}
+
+pub(super) fn paths(policy: &str) -> impl Iterator<Item = &str> {
+    rule_paths(policy).into_iter().filter_map(|range| policy.get(range))
+}
+
+pub(super) fn fill_templates(path: &str, value: &str) -> String {
+    let literals = path.split("{{").map(|part| part.split_once("}}").map_or(part, |(_, rest)| rest));
+    literals.collect::<Vec<_>>().join(value)
 }
 
 /// Returns `None` unless the pattern names the mount literally.

@@ -12,7 +12,7 @@ use crate::error::{MigrationError, Step, Stop};
 use crate::fields::{self, Fields};
 use crate::identity::without_namespace;
 use crate::mfa::ENFORCEMENTS as MFA_RULES;
-use crate::policies::{ENTITY_TEMPLATES, FOLDER, listing};
+use crate::policies::{ENTITY_TEMPLATES, FOLDER, listing, precedence};
 use crate::report::Category;
 use crate::run::Run;
 
@@ -174,6 +174,9 @@ impl<'a> Comparison<'a> {
                     || (!accepts_wildcards && old.contains(['*', '+']));
                 let is_own_record =
                     !rules.depends_on_entity && ENTITY_TEMPLATES.contains(&placeholder.to_string().as_str());
+                let ranks_higher = !is_own_record
+                    && old.contains('+')
+                    && precedence::higher_ranked_rule(&rules.text, old).is_some();
                 let reason = |what: &str| format!("a template in the policy {name} {what}");
                 found.extend(match (method, placeholder.login_metadata_key()) {
                     // OpenBao fails every request of such a token, while the destination applies its other rules.
@@ -183,6 +186,9 @@ impl<'a> Comparison<'a> {
                     _ if is_refused && name == DEFAULT_POLICY => Some(Other(reason(REFUSES))),
                     // The rule then no longer overrides a wider one.
                     _ if is_refused => Some(Gain(reason(REFUSES))),
+                    _ if ranks_higher => {
+                        Some(Gain(reason("gets a +, for which the source ranks its rule lower")))
+                    }
                     // An entity that a login has created on only one side would get its own ID and name on the other.
                     _ if old == new
                         || is_own_record

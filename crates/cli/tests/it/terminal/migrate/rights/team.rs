@@ -8,7 +8,8 @@ use crate::terminal::migrate::source::Source;
 
 /// Every password and secret ID.
 pub(super) const CREDENTIAL: &str = "credential-of-the-test";
-pub(super) const SECRETS: [&str; 6] = ["prod/db", "dev/db", "dev/shared", "org/shop/db", "org/db", "top"];
+pub(super) const SECRETS: [&str; 7] =
+    ["c++/db", "prod/db", "dev/db", "dev/shared", "org/shop/db", "org/db", "top"];
 const PATTERNS: [&str; 7] = ["*", "prod/*", "+/db", "dev/db", "d*", "*/shared", "org/+/db"];
 const CAPABILITIES: [&str; 4] = [r#""read""#, r#""read", "delete""#, r#""list""#, r#""deny""#];
 const PORTABLE: [&str; 7] = ["wide", "guard", "team", "p0", "p1", "p2", "p3"];
@@ -47,6 +48,7 @@ impl Team<'_> {
         team.add_methods().await;
         team.add_policies().await;
         team.add_known_cases().await;
+        team.add_plus_signs().await;
         let mut groups = Vec::new();
         for number in 0..4 {
             let mut members = Vec::new();
@@ -174,6 +176,22 @@ impl Team<'_> {
         let method = self.source.post("identity/mfa/method/duo", duo).await;
         let rule = json!({"mfa_method_ids": [method["data"]["method_id"]], "identity_entity_ids": [entity]});
         self.source.post("identity/mfa/login-enforcement/rule", rule).await;
+    }
+
+    /// The source ranks `c++/+` below `c++/*`, and the destination above it.
+    async fn add_plus_signs(&mut self) {
+        let [read, _, _, deny] = CAPABILITIES;
+        for (name, exception, must_be_equal) in [
+            ("plus-in-rule", "c++/+", false),
+            ("plus-in-value", "{{identity.entity.metadata.team}}/+", false),
+            ("plus-without-wildcard", "{{identity.entity.metadata.team}}/d*", true),
+        ] {
+            let text = rule("c++/*", deny) + &rule(exception, read);
+            let policy = json!({"policy": text, "allow_wildcards_in_identity_templates": true});
+            self.source.post(&format!("sys/policies/acl/{name}"), policy).await;
+            self.add_login("userpass", name, json!({"token_policies": name}), must_be_equal).await;
+            self.add_identity("entity", json!({"metadata": {"team": "c++"}}), &[("userpass", name)]).await;
+        }
     }
 
     async fn add_identity(&self, kind: &str, fields: Value, aliases: &[(&str, &str)]) -> Value {
