@@ -25,7 +25,11 @@ def _capabilities(draw: Draw, probability: float) -> list[str]:
 
 
 def _pattern(draw: Draw) -> str:
-    path = "/".join("+" if draw.chance(0.12) else segment for segment in draw.path().split("/"))
+    segments = ["+" if draw.chance(0.12) else segment for segment in draw.path().split("/")]
+    if "+" in segments:
+        # A literal `+` before the first wildcard would show the deliberate difference "Rule precedence".
+        segments[next(index for index, segment in enumerate(segments) if "+" in segment)] = "+"
+    path = "/".join(segments)
     patterns = (path, path, path, f"{path}/", f"{path}/*", f"{path}*", f"{path[:-1]}*", f"{path.rpartition('/')[0]}/*")
     return draw.one(*patterns).replace("+*", "*")
 

@@ -423,3 +423,12 @@ fn listing_a_version_1_secret_needs_list_and_read() {
         .map(|rules| policy_acl(rules).allows_in(&mount, Operation::List, &name));
     assert_eq!(listed, [true, false, false]);
 }
+
+/// OpenBao and Vault apply the wider rule in these cases.
+#[test]
+fn literal_plus_does_not_lower_the_precedence_of_a_rule() {
+    for (wide, narrow, path) in [("kv/c++/*", "kv/c++/+", "kv/c++/a"), ("kv/+/a", "kv/+49/*", "kv/+49/a")] {
+        assert_eq!(policy_acl(&[(wide, "read"), (narrow, "deny")]).capabilities(path), ["deny"]);
+        assert_eq!(policy_acl(&[(wide, "deny"), (narrow, "read")]).capabilities(path), ["read"]);
+    }
+}
