@@ -334,7 +334,8 @@ def period_above_maximum(case: Case) -> bool:
 def role_limits_of_batch_token(case: Case) -> bool:
     if case.name != "auth.lease_duration" or case.exchange.vault.section("auth").get("token_type") != "batch":
         return False
-    return case.vault in (case.token_role.get("token_period"), case.token_role.get("token_explicit_max_ttl"))
+    limits = (case.token_role.get("token_period"), case.token_role.get("token_explicit_max_ttl"))
+    return case.vault in limits and bool(0 < (case.vault or 0) < case.openbao)
 
 
 @_rule("Token roles", end_sequence)

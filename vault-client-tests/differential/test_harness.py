@@ -196,6 +196,14 @@ def test_only_a_batch_token_may_outlast_its_prefix_on_openbao(kind: str, prefix:
     assert _is_explained(Case(lookup, world, "status", 200, 403)) == is_deliberate
 
 
+@pytest.mark.parametrize(("openbao", "is_deliberate"), [(10800, True), (3600, False)])
+def test_a_role_may_only_shorten_a_batch_token(openbao: int, is_deliberate: bool) -> None:
+    world = World(settings={"auth/token/roles/ci": {"token_period": 7200}})
+    issued = Response(200, {"auth": {"token_type": "batch"}})
+    exchange = Exchange(Step("POST", "auth/token/create/ci"), issued, issued)
+    assert _is_explained(Case(exchange, world, "auth.lease_duration", openbao, 7200)) == is_deliberate
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)

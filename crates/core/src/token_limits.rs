@@ -115,6 +115,13 @@ impl LimitSources<'_> {
     }
 }
 
+/// Returns a token role's settings as they apply to a batch token. It is never renewed, so a period limits its TTL
+/// instead of replacing it.
+#[must_use]
+pub fn for_batch_token(role: TokenSettings) -> TokenSettings {
+    TokenSettings { max_ttl: tightest([role.max_ttl, role.period]), period: None, ..role }
+}
+
 /// The smallest limit that is set and not zero.
 fn tightest<T: Ord + Default, const N: usize>(limits: [Option<T>; N]) -> Option<T> {
     limits.into_iter().flatten().filter(|limit| *limit != T::default()).min()
@@ -179,6 +186,16 @@ mod tests {
         assert_eq!(ttl_at(100, sources), Ok(secs(60)));
         sources.request.explicit_max_ttl = secs(110);
         assert_eq!(ttl_at(100, sources), Ok(secs(10)));
+    }
+
+    #[test]
+    fn period_only_shortens_a_batch_token() {
+        for (period, requested, expected) in [(90, 30, 30), (90, 200, 90), (DAY, 0, 3_600), (0, 200, 200)] {
+            let role = for_batch_token(TokenSettings { period: secs(period), ..Default::default() });
+            let mut sources = sources(&role);
+            sources.request.ttl = secs(requested);
+            assert_eq!(ttl_at(0, sources), Ok(secs(expected)));
+        }
     }
 
     #[test]

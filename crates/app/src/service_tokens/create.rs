@@ -15,7 +15,9 @@ use hyperion_vault_core::state::table::{meta, policies};
 use hyperion_vault_core::state::{Bearer, Command, Effect, Refusal, ancestors, owners};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
-use hyperion_vault_core::token_limits::{LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX};
+use hyperion_vault_core::token_limits::{
+    LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX, for_batch_token,
+};
 
 use super::{IssuedServiceToken, ServiceTokens, capped_warning, entity_alias};
 use crate::auth_settings::auth_name;
@@ -71,12 +73,12 @@ impl Issuer<'_> {
     }
 
     /// Authentication enforces the CIDRs of all ancestors. A child copies its parent's so that lookups show them.
-    fn bound_cidrs(&self, role: TokenRole) -> Option<Vec<String>> {
+    fn bound_cidrs(&self, role: &TokenRole) -> Option<Vec<String>> {
         match (self.kind, self.parent) {
             (TokenKind::Child, Bearer::Service(parent)) if !role.is_orphan => {
                 parent.grant.allowed_ips.clone()
             }
-            _ => role.token.allowed_ips,
+            _ => role.token.allowed_ips.clone(),
         }
     }
 }
@@ -139,8 +141,12 @@ impl ServiceTokens {
         audit: &mut AuditContext,
     ) -> Result<IssuedServiceToken, AppError> {
         let token = marked_token(&self.grants, &self.sealing.generate())?;
-        let (grant, warning) = self.grant(issuer, request, TokenFingerprint::of(token.as_bytes()))?;
-        let kind = TokenType::of_creation(&self.role_for(issuer.kind, request)?, request.token_type);
+        let mut role = self.role_for(issuer.kind, request)?;
+        let kind = TokenType::of_creation(&role, request.token_type);
+        if kind == TokenType::Batch {
+            role.token = for_batch_token(role.token);
+        }
+        let (grant, warning) = self.grant(issuer, &role, request, TokenFingerprint::of(token.as_bytes()))?;
         let grant = self.with_type(grant, kind, request.limits).await?;
         if issuer.path != SESSION_PATH {
             // Offboarding finds a person's orphan tokens through this.
@@ -153,7 +159,7 @@ impl ServiceTokens {
             }
         }
         let charge = self.charge(issuer, &grant)?;
-        let alias = entity_alias::requested(&self.role_for(issuer.kind, request)?, request, &mut warnings)?;
+        let alias = entity_alias::requested(&role, request, &mut warnings)?;
         let issued = if let Some(alias) = alias {
             Box::pin(self.issue_for_alias(alias, (grant, charge), audit)).await
         } else {
@@ -190,13 +196,13 @@ impl ServiceTokens {
     fn grant(
         &self,
         issuer: &Issuer<'_>,
+        role: &TokenRole,
         request: &TokenRequest,
         fingerprint: TokenFingerprint,
     ) -> Result<(TokenGrant, Option<String>), AppError> {
         let now = self.now()?;
-        let role = self.role_for(issuer.kind, request)?;
         let Permissions { policies, roles } = issuer.permissions(
-            &role,
+            role,
             request,
             RoleReader { rows: &*self.replica.view(), grants: &self.grants },
         )?;
@@ -218,7 +224,7 @@ impl ServiceTokens {
         let grant = TokenGrant {
             policies,
             roles,
-            path: issuer.token_path(&role)?,
+            path: issuer.token_path(role)?,
             identity: display_name.clone(),
             display_name,
             metadata: TokenMetadata::parse(metadata)

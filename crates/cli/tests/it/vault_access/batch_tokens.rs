@@ -47,6 +47,18 @@ async fn an_admin_finds_and_revokes_one() {
     send(&vault, &token, LOOKUP, Value::Null, 403).await;
 }
 
+/// The period used to replace the requested TTL, so a token for five minutes lasted a day.
+#[tokio::test]
+async fn period_of_a_role_does_not_extend_them() {
+    let api = super::Api::start().await;
+    api.post(ADMIN, "auth/token/roles/ci", json!({"token_period": "24h"}), 204).await;
+    for (kind, ttl, expected) in [("batch", "5m", 300), ("batch", "48h", 86_400), ("service", "5m", 86_400)] {
+        let request = json!({"type": kind, "ttl": ttl, "policies": ["default"]});
+        let created = api.post(ADMIN, "auth/token/create/ci", request, 200).await;
+        assert_eq!(created["auth"]["lease_duration"], expected, "{kind} token for {ttl}");
+    }
+}
+
 #[tokio::test]
 async fn cubbyhole_refuses_them_with_the_status_of_openbao() {
     let api = super::Api::start().await;
