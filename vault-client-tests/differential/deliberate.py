@@ -54,8 +54,15 @@ def deleted_source(case: Case) -> bool:
 @_rule("Deleted source", discard)
 def deleted_entity(case: Case) -> bool:
     # Both servers refuse the token at once. The vault also removes it, in the background.
-    is_gone = case.vault_says("bad token|token not found|invalid (accessor|token)")
+    is_gone = case.vault_says("bad token|token (to revoke )?not found|invalid (accessor|token)")
     return is_gone and subject(case.step) in case.world.entityless
+
+
+@_rule("Deleted source", discard)
+def removed_batch_token(case: Case) -> bool:
+    # Revoking an unknown token succeeds on both servers.
+    is_refused = case.openbao_says("batch tokens cannot be revoked") and case.statuses(400, 204)
+    return case.at("auth/token/revoke") and is_refused and subject(case.step) in case.world.entityless
 
 
 @_rule("Revocation by prefix", discard)

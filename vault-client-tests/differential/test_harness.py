@@ -196,6 +196,13 @@ def test_only_a_batch_token_may_outlast_its_prefix_on_openbao(kind: str, prefix:
     assert _is_explained(Case(lookup, world, "status", 200, 403)) == is_deliberate
 
 
+@pytest.mark.parametrize("entityless", [{"a"}, set()])
+def test_revoking_a_batch_token_may_succeed_only_if_its_entity_was_deleted(entityless: set[str]) -> None:
+    refusal = Response(400, {"errors": ["batch tokens cannot be revoked"]})
+    exchange = Exchange(Step("POST", "auth/token/revoke", {"token": "a"}), refusal, Response(204, {}))
+    assert _is_explained(Case(exchange, World(entityless=entityless), "status", 400, 204)) == bool(entityless)
+
+
 @pytest.mark.parametrize(("openbao", "is_deliberate"), [(10800, True), (3600, False)])
 def test_a_role_may_only_shorten_a_batch_token(openbao: int, is_deliberate: bool) -> None:
     world = World(settings={"auth/token/roles/ci": {"token_period": 7200}})
