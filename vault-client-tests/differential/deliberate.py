@@ -262,10 +262,21 @@ def deleted_parent_group(case: Case) -> bool:
 
 
 @_rule("Identity", end_sequence)
+def merged_members(case: Case) -> bool:
+    last = case.world.last_step
+    is_after_merge = last is not None and last.path == "identity/entity/merge"
+    is_count = case.name.endswith(".num_member_entities")
+    return is_after_merge and is_count and bool(case.vault) and case.openbao == case.vault + 1
+
+
+@_rule("Identity", end_sequence)
 def refused_alias_write(case: Case) -> bool:
     of_alias = case.at("identity/entity-alias.*") or ".aliases." in case.name
     is_written_field = re.fullmatch(r".*\.(name|mount_\w+|custom_metadata\.\w+)", case.name) is not None
-    return case.world.alias_write_refused and of_alias and is_written_field
+    # A write returns the IDs only if it changes something, which depends on the part that OpenBao applied.
+    is_write_result = case.step.method == "POST" and case.name in ("data.id", "data.canonical_id")
+    is_unchanged_on_one = is_write_result and None in (case.openbao, case.vault)
+    return case.world.alias_write_refused and of_alias and (is_written_field or is_unchanged_on_one)
 
 
 @_rule("Responses")

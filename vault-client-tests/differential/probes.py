@@ -38,6 +38,8 @@ def probes(exchange: Exchange, world: World) -> Iterator[Step]:
         if secret_id in secret_ids and role in world.role_ids:
             yield Step("POST", f"{role}/secret-id/lookup", {"secret_id": secret_id}, number=step.number)
     yield from engine_probes(exchange, world)
+    if response.ok and step.path == "identity/entity/merge":
+        yield Step("LIST", "identity/group/id", number=step.number)
     if response.ok and step.method not in ("GET", "LIST"):
         for written, read in READ_BACK:
             if match := written.fullmatch(step.path):

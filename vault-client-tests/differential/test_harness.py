@@ -211,6 +211,26 @@ def test_a_role_may_only_shorten_a_batch_token(openbao: int, is_deliberate: bool
     assert _is_explained(Case(exchange, world, "auth.lease_duration", openbao, 7200)) == is_deliberate
 
 
+@pytest.mark.parametrize(
+    ("path", "counts", "is_deliberate"),
+    [("merge", (2, 1), True), ("merge", (1, None), False), ("batch-delete", (2, 1), False)],
+)
+def test_only_a_merge_may_duplicate_a_member(path: str, counts: tuple[int, int | None], is_deliberate: bool) -> None:
+    world = World(last_step=Step("POST", f"identity/entity/{path}"))
+    listing = Exchange(Step("LIST", "identity/group/id"), Response(200, {}), Response(200, {}))
+    assert _is_explained(Case(listing, world, "data.key_info.a.num_member_entities", *counts)) == is_deliberate
+
+
+@pytest.mark.parametrize(
+    ("was_refused", "vault", "is_deliberate"), [(True, None, True), (True, "b", False), (False, None, False)]
+)
+def test_only_a_refused_write_may_change_an_alias_on_openbao_alone(
+    was_refused: bool, vault: str | None, is_deliberate: bool
+) -> None:
+    write = Exchange(Step("POST", "identity/entity-alias"), Response(200, {}), Response(204, {}))
+    assert _is_explained(Case(write, World(alias_write_refused=was_refused), "data.id", "a", vault)) == is_deliberate
+
+
 def test_elapsed_time_is_no_difference() -> None:
     early, late = (Response(200, {"data": {"ttl": ttl}}) for ttl in (3600, 3000))
     assert not _unexplained("auth/token/lookup", early, late)
