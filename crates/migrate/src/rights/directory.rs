@@ -25,6 +25,8 @@ pub(crate) struct Rules {
     pub(crate) depends_on_entity: bool,
     /// Whether the source fills in values with slashes, and with wildcards.
     pub(crate) source_accepts: (bool, bool),
+    /// HashiCorp Vault 2.0.1 drops a rule whose template value contains a `+`. Every version is assumed to.
+    pub(crate) source_drops_plus: bool,
     /// How even an exact copy behaves differently.
     pub(crate) differences: Vec<Difference>,
 }

@@ -174,9 +174,7 @@ impl<'a> Comparison<'a> {
                     || (!accepts_wildcards && old.contains(['*', '+']));
                 let is_own_record =
                     !rules.depends_on_entity && ENTITY_TEMPLATES.contains(&placeholder.to_string().as_str());
-                let ranks_higher = !is_own_record
-                    && old.contains('+')
-                    && precedence::higher_ranked_rule(&rules.text, old).is_some();
+                let has_plus = !is_own_record && old.contains('+');
                 let reason = |what: &str| format!("a template in the policy {name} {what}");
                 found.extend(match (method, placeholder.login_metadata_key()) {
                     // OpenBao fails every request of such a token, while the destination applies its other rules.
@@ -186,7 +184,10 @@ impl<'a> Comparison<'a> {
                     _ if is_refused && name == DEFAULT_POLICY => Some(Other(reason(REFUSES))),
                     // The rule then no longer overrides a wider one.
                     _ if is_refused => Some(Gain(reason(REFUSES))),
-                    _ if ranks_higher => {
+                    _ if has_plus && rules.source_drops_plus => {
+                        Some(Gain(reason("gets a +, for which the source may ignore its rule")))
+                    }
+                    _ if has_plus && precedence::higher_ranked_rule(&rules.text, old).is_some() => {
                         Some(Gain(reason("gets a +, for which the source ranks its rule lower")))
                     }
                     // An entity that a login has created on only one side would get its own ID and name on the other.

@@ -10,6 +10,7 @@ use crate::terminal::migrate::source::Source;
 pub(super) const CREDENTIAL: &str = "credential-of-the-test";
 pub(super) const SECRETS: [&str; 7] =
     ["c++/db", "prod/db", "dev/db", "dev/shared", "org/shop/db", "org/db", "top"];
+const ALLOWS_WILDCARDS: &str = "allow_wildcards_in_identity_templates";
 const PATTERNS: [&str; 7] = ["*", "prod/*", "+/db", "dev/db", "d*", "*/shared", "org/+/db"];
 const CAPABILITIES: [&str; 4] = [r#""read""#, r#""read", "delete""#, r#""list""#, r#""deny""#];
 const PORTABLE: [&str; 7] = ["wide", "guard", "team", "p0", "p1", "p2", "p3"];
@@ -178,16 +179,18 @@ impl Team<'_> {
         self.source.post("identity/mfa/login-enforcement/rule", rule).await;
     }
 
-    /// The source ranks `c++/+` below `c++/*`, and the destination above it.
+    /// The source ranks `c++/+` below `c++/*`, and the destination above it. Unlike OpenBao, HashiCorp Vault also drops a
+    /// rule whose template value has a `+`.
     async fn add_plus_signs(&mut self) {
         let [read, _, _, deny] = CAPABILITIES;
+        let is_openbao = self.source.read("sys/policies/acl/wide").await.get(ALLOWS_WILDCARDS).is_some();
         for (name, exception, must_be_equal) in [
             ("plus-in-rule", "c++/+", false),
             ("plus-in-value", "{{identity.entity.metadata.team}}/+", false),
-            ("plus-without-wildcard", "{{identity.entity.metadata.team}}/d*", true),
+            ("plus-without-wildcard", "{{identity.entity.metadata.team}}/d*", is_openbao),
         ] {
             let text = rule("c++/*", deny) + &rule(exception, read);
-            let policy = json!({"policy": text, "allow_wildcards_in_identity_templates": true});
+            let policy = json!({"policy": text, ALLOWS_WILDCARDS: true});
             self.source.post(&format!("sys/policies/acl/{name}"), policy).await;
             self.add_login("userpass", name, json!({"token_policies": name}), must_be_equal).await;
             self.add_identity("entity", json!({"metadata": {"team": "c++"}}), &[("userpass", name)]).await;
