@@ -49,7 +49,7 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
     let accepts = |field| !policy.contains_key(field) || fields::is_set(&policy, field);
     let is_from_vault = !policy.contains_key(ALLOWS_SLASHES);
     rules.source_accepts = (accepts(ALLOWS_SLASHES), accepts(ALLOWS_WILDCARDS));
-    rules.source_drops_plus = !policy.contains_key(ALLOWS_WILDCARDS);
+    rules.source_drops_plus = is_from_vault;
     if fields::is_set(&policy, "expiration") && !fields::text(&policy, "expiration").starts_with("0001-") {
         rules.differences.push(Difference::Gain(format!("the policy {name} expires only at the source")));
     }
