@@ -14,6 +14,9 @@ use crate::rotation::expired;
 use crate::secret::{SealedVersion, Secret, SecretKind, Version, VersionNumber};
 use crate::time::{Seconds, Timestamp};
 
+/// The author of scheduled rotations. No token can appear under this name.
+const SCHEDULER: &str = "system:rotation";
+
 /// An invalid history setting. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum HistoryError {
@@ -230,7 +233,7 @@ pub struct VersionMetadata {
     /// The user who deleted or destroyed the version.
     #[n(8)]
     pub deleted_by: Option<Author>,
-    /// Set if a user supplied this value of an automatic secret. It may exist nowhere else.
+    /// Whether a user supplied this value of an automatic secret, so that it may exist nowhere else. `None` if unknown.
     #[n(9)]
     pub is_supplied: Option<bool>,
 }
@@ -325,6 +328,12 @@ impl VersionMetadata {
         self.number < secret.current && (self.is_destroyed || self.has_expired || is_out_of_grace)
     }
 
+    /// Earlier releases recorded only the author, which is the same for a typed value and a requested rotation.
+    fn may_be_supplied(&self) -> bool {
+        self.is_supplied
+            .unwrap_or_else(|| self.author.as_ref().is_none_or(|author| author.as_str() != SCHEDULER))
+    }
+
     /// Returns the end of the grace period, unless the expiry has already been processed.
     pub(crate) fn due_at(&self) -> Option<Timestamp> {
         self.expires_at.filter(|_| !self.has_expired)
@@ -354,17 +363,18 @@ impl History {
         self.versions.iter().map(|version| version.ciphertext_bytes).fold(0, u64::saturating_add)
     }
 
-    /// Returns the past versions that exceed the retention limit. Supplied values are counted separately, so that
-    /// generated ones never displace them.
+    /// Returns the past versions that exceed the retention limit. With `keeps_supplied`, values that a user may have
+    /// supplied are counted separately, so that generated ones never displace them.
     pub(crate) fn surplus(
         &self,
         secret: &Secret,
         mount: &SecretsMount,
+        keeps_supplied: bool,
         now: Timestamp,
     ) -> Vec<VersionNumber> {
         let past = self.versions.iter().filter(|version| version.is_past(secret, now));
         let (mut supplied, mut others): (Vec<_>, Vec<_>) =
-            past.partition(|version| version.is_supplied == Some(true) && secret.keeps_supplied_values());
+            past.partition(|version| keeps_supplied && version.may_be_supplied());
         let limit = |kind| usize::from(self.versions_max(kind, mount).get());
         let kept = supplied.len().min(limit(SecretKind::Manual).max(1));
         let room = usize::from(PAST_VERSIONS_MAX) - kept;

@@ -36,8 +36,8 @@ impl Secrets {
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
         self.replica.check_state(|view| check_name_available(view, name)).await?;
-        let is_supplied = new.rotates_supplied_value()
-            && meta::feature_level(&*self.replica.view())? >= OPTIONAL_ROTATION_SINCE;
+        let level = meta::feature_level(&*self.replica.view())?;
+        let is_supplied = new.is_supplied().filter(|_| level >= OPTIONAL_ROTATION_SINCE);
         let payload =
             new.payload.complete(new.kind, || self.envelopes.generate_with(new.generator.as_ref()))?;
         self.check_new_accounts(new.target.as_ref(), &payload, audit).await?;
@@ -57,7 +57,7 @@ impl Secrets {
             generator: new.generator,
             author: self.author(audit)?,
             history: new.history,
-            is_supplied: is_supplied.then_some(true),
+            is_supplied,
         });
         let secret = changed_secret(self.replica.change(command, audit).await?)?;
         Ok(OpenedSecret { version: secret.current, created_at: secret.updated_at, secret, payload })

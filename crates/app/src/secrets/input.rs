@@ -145,13 +145,13 @@ impl NewSecret {
         }
     }
 
-    /// Whether rotation will replace a value that may exist nowhere else.
-    pub(super) fn rotates_supplied_value(&self) -> bool {
+    /// Whether the caller supplied the value, or `None` if that does not affect how long it is kept.
+    pub(super) fn is_supplied(&self) -> Option<bool> {
         let is_generated = matches!(
             self.payload,
             NewSecretValue::Opaque(None) | NewSecretValue::UserPass { password: None, .. }
         );
-        self.kind == SecretKind::Automatic && self.target.is_none() && !is_generated
+        (self.kind == SecretKind::Automatic && self.target.is_none()).then_some(!is_generated)
     }
 
     /// Sets the version limit and custom metadata.

@@ -26,6 +26,9 @@ mod hidden;
 #[path = "model_tests.rs"]
 mod model;
 
+#[path = "supplied_tests.rs"]
+mod supplied;
+
 #[path = "watch_tests.rs"]
 mod watch;
 
@@ -288,6 +291,7 @@ fn automatic_secret_keeps_supplied_values_from_level_15() {
         let create = |create: &mut CreateSecret| {
             automatic(create);
             create.history = history;
+            create.is_supplied = (level == 15).then_some(false);
         };
         vault.create_as(name, 1, create).unwrap();
         for mark in 2..=9 {

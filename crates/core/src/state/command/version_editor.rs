@@ -326,9 +326,13 @@ impl<'a> VersionEditor<'a> {
         (!version.is_destroyed && number <= current).then_some(version)
     }
 
+    fn keeps_supplied(&self) -> bool {
+        self.has_reached(OPTIONAL_ROTATION_SINCE) && self.secret.keeps_supplied_values()
+    }
+
     /// Protects the versions from `first` on from being displaced by generated ones.
     pub(super) fn mark_supplied(&mut self, first: VersionNumber) {
-        if self.has_reached(OPTIONAL_ROTATION_SINCE) && self.secret.keeps_supplied_values() {
+        if self.keeps_supplied() {
             let versions = self.edit.iter_mut().flat_map(|edit| &mut edit.history.versions);
             versions
                 .filter(|version| version.number >= first)
@@ -378,13 +382,18 @@ impl<'a> VersionEditor<'a> {
             let done = RotationProgress { last_attempt_at: Some(self.now), ..RotationProgress::default() };
             self.secret.rotation = Some(done);
         }
+        if self.has_reached(OPTIONAL_ROTATION_SINCE)
+            && let Some(version) = self.settled_version(self.secret.current)
+        {
+            version.is_supplied = Some(false);
+        }
     }
 
     /// Writes the secret and its history. If the edit produced a past version, first prunes to the retention limit.
     pub(super) fn save(mut self) -> Result<Secret, StateFault> {
         let surplus = match &self.edit {
             Some(edit) if edit.added_past_version => {
-                edit.history.surplus(&self.secret, &edit.mount, self.now)
+                edit.history.surplus(&self.secret, &edit.mount, self.keeps_supplied(), self.now)
             }
             _ => Vec::new(),
         };
