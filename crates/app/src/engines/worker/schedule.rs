@@ -46,15 +46,17 @@ pub(super) struct Task {
     /// When the item was added.
     pub added_at: Instant,
     lane: Lane,
+    is_retry: bool,
 }
 
 #[derive(Default)]
 struct Queue {
-    /// Items that have not failed. They go first, so that items that always fail cannot block them.
+    /// Items that have not been tried.
     fresh: VecDeque<Arc<Item>>,
     /// The failure count of other items, by the time of their next attempt.
     retries: BTreeMap<(Instant, Arc<Item>), u32>,
     running: usize,
+    running_retries: usize,
     /// Consecutive failures of any items.
     failures: u32,
     not_before: Option<Instant>,
@@ -75,8 +77,23 @@ impl Queue {
             }
             Lane::Leases { .. } => self.running == 0 && self.not_before <= Some(now),
         };
-        has_capacity
-            && (!self.fresh.is_empty() || self.retries.keys().next().is_some_and(|(at, _)| *at <= now))
+        has_capacity && (!self.fresh.is_empty() || self.has_due_retry(now))
+    }
+
+    fn has_due_retry(&self, now: Instant) -> bool {
+        self.retries.keys().next().is_some_and(|(at, _)| *at <= now)
+    }
+
+    /// While fresh items wait and succeed, retries get one of the running tasks. So neither a backlog nor items that
+    /// always fail can block the other kind.
+    fn is_turn_of_retry(&self, now: Instant) -> bool {
+        let has_place = self.failures == 0 && self.running_retries == 0 && self.not_before <= Some(now);
+        self.has_due_retry(now) && (self.fresh.is_empty() || has_place)
+    }
+
+    fn release(&mut self, task: &Task) {
+        self.running -= 1;
+        self.running_retries -= usize::from(task.is_retry);
     }
 }
 
@@ -117,20 +134,25 @@ impl Schedule {
         let mut lanes = self.lanes.range((from, Bound::Unbounded)).chain(&self.lanes);
         let lane = lanes.find(|(lane, queue)| queue.is_ready(lane, now))?.0.clone();
         let queue = self.lanes.get_mut(&lane)?;
-        let fresh = queue.fresh.pop_front().map(|item| (item, 0));
-        let (item, failures) =
-            fresh.or_else(|| queue.retries.pop_first().map(|((_, item), count)| (item, count)))?;
+        let is_retry = queue.is_turn_of_retry(now);
+        let (item, failures) = if is_retry {
+            queue.retries.pop_first().map(|((_, item), failures)| (item, failures))?
+        } else {
+            (queue.fresh.pop_front()?, 0)
+        };
         queue.running += 1;
+        queue.running_retries += usize::from(is_retry);
         self.running += 1;
         self.last_served = Some(lane.clone());
         let added_at = self.items.get(&item).copied().unwrap_or(now);
-        Some(Task { item, failures, added_at, lane })
+        Some(Task { item, failures, added_at, lane, is_retry })
     }
 
     /// Runs a task that succeeded again at `at`.
     pub(super) fn repeat(&mut self, task: Task, at: Instant) {
         let Some(queue) = self.lanes.get_mut(&task.lane) else { return };
-        (queue.running, queue.failures) = (queue.running - 1, 0);
+        queue.release(&task);
+        queue.failures = 0;
         self.running -= 1;
         queue.retries.insert((at, task.item), task.failures);
     }
@@ -146,7 +168,7 @@ impl Schedule {
 
     pub(super) fn finish(&mut self, task: Task, is_done: bool, now: Instant) {
         let Some(queue) = self.lanes.get_mut(&task.lane) else { return };
-        queue.running -= 1;
+        queue.release(&task);
         self.running -= 1;
         if is_done {
             queue.failures = 0;
@@ -220,6 +242,32 @@ mod tests {
         add(&mut schedule, "db", ["new"].iter());
         assert!(run(&mut schedule, &mut now, 6, |key| key == "db/new").contains(&"db/new".to_owned()));
         assert_eq!(schedule.items.len(), 50);
+    }
+
+    #[test]
+    fn backlog_does_not_block_retries() {
+        let mut schedule = Schedule::default();
+        let mut now = Instant::now();
+        add(&mut schedule, "db", 0..10);
+        run(&mut schedule, &mut now, 20, |_| false);
+        add(&mut schedule, "db", 10..4_000);
+        let attempts = run(&mut schedule, &mut now, 40, |_| true);
+        assert!((0..10).all(|name| attempts.contains(&format!("db/{name}"))));
+        assert!(!schedule.items.is_empty(), "the backlog must outlast the retries");
+    }
+
+    #[test]
+    fn retries_leave_the_other_tasks_to_a_backlog() {
+        let mut schedule = Schedule::default();
+        let mut now = Instant::now();
+        add(&mut schedule, "db", 0..10);
+        run(&mut schedule, &mut now, 60, |_| false);
+        add(&mut schedule, "db", 10..20);
+        now += Duration::from_secs(60);
+        let probe = schedule.start(now).unwrap();
+        schedule.finish(probe, true, now);
+        let started = Vec::from_iter(std::iter::from_fn(|| schedule.start(now)).map(|task| task.is_retry));
+        assert_eq!(started, [true, false, false, false]);
     }
 
     #[test]

@@ -160,7 +160,7 @@ async fn run(scale: &'static Scale, mode: KeyMode, steps: &[Step], random: fastr
     soak.judge_requests();
     soak.recover().await;
     let overdue = soak.accounts.wait_until_all_are_dropped().await;
-    soak.violations.extend(overdue);
+    soak.report(overdue);
     assert!(
         soak.violations.is_empty(),
         "{} violations, of which the first are listed above",
@@ -207,10 +207,14 @@ impl Soak {
 
     /// Judges the requests that have ended since the last call. A run continues after a violation, to report the rest.
     fn judge_requests(&mut self) {
-        const LISTED_MAX: usize = 10;
         let verdict = self.history.judge(&self.allowances, |period| self.leadership.was_stable(period));
         println!("  {verdict}");
-        verdict.violations.iter().take(LISTED_MAX).for_each(|violation| println!("    {violation}"));
-        self.violations.extend(verdict.violations);
+        self.report(verdict.violations);
+    }
+
+    fn report(&mut self, violations: Vec<String>) {
+        const LISTED_MAX: usize = 10;
+        violations.iter().take(LISTED_MAX).for_each(|violation| println!("    {violation}"));
+        self.violations.extend(violations);
     }
 }
