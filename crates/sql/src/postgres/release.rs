@@ -12,6 +12,8 @@ use super::transaction::{Step, WAIT_BRIEFLY, transact};
 use crate::DatabaseError;
 use crate::accounts::{Call, Rendered};
 
+const HAS_DEPENDENTS: &str =
+    "EXISTS (SELECT FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass AND refobjid = pg_roles.oid)";
 const OTHER_DATABASES: &str = "SELECT DISTINCT d.datname::text FROM pg_shdepend s \
      JOIN pg_database d ON d.oid = s.dbid JOIN pg_roles r ON r.oid = s.refobjid \
      WHERE s.refclassid = 'pg_authid'::regclass AND r.rolname = $1 AND d.datname <> current_database()";
@@ -52,15 +54,9 @@ pub(super) async fn drop_role(
     call: Call<'_>,
     custom: &[Rendered],
 ) -> Result<(), DatabaseError> {
-    keep_memberships(session, call).await?;
-    let mut outcome = Ok(());
-    for database in session.texts(OTHER_DATABASES, call.username).await? {
-        let released = release_database(session, call, &database, custom).await;
-        outcome =
-            outcome.and(released.map_err(|error| error.with_context(&format!("in database {database}"))));
+    if session.role_is(call.username, HAS_DEPENDENTS).await? {
+        release_everywhere(session, call, custom).await?;
     }
-    outcome?;
-    release(session, call).await?;
     let Err(error) = run(session, call, format!("DROP ROLE IF EXISTS {}", quoted(call.username))).await
     else {
         return Ok(());
@@ -74,6 +70,22 @@ pub(super) async fn drop_role(
             format!("{}; revoke those on {}", error.detail, objects.join(", ").escape_debug()),
         ),
     })
+}
+
+async fn release_everywhere(
+    session: &mut Session,
+    call: Call<'_>,
+    custom: &[Rendered],
+) -> Result<(), DatabaseError> {
+    keep_memberships(session, call).await?;
+    let mut outcome = Ok(());
+    for database in session.texts(OTHER_DATABASES, call.username).await? {
+        let released = release_database(session, call, &database, custom).await;
+        outcome =
+            outcome.and(released.map_err(|error| error.with_context(&format!("in database {database}"))));
+    }
+    outcome?;
+    release(session, call).await
 }
 
 /// Ensures that a custom `DROP OWNED` removes only the role's own privileges.
