@@ -53,7 +53,8 @@ fn read(prompt: &str, bytes_max: usize, is_visible: bool) -> anyhow::Result<Zero
 }
 
 fn fill(keyboard: &mut Keyboard, entry: &mut Entry, is_visible: bool) -> io::Result<()> {
-    let mut buffer = Zeroizing::new([0; 4096]);
+    // On Windows, a smaller read would go through the standard library's buffer, which is never wiped.
+    let mut buffer = Zeroizing::new([0; 16 * 1024]);
     let mut shown = String::new();
     loop {
         let pause = entry.final_pause_tenths();
@@ -105,6 +106,7 @@ mod tests {
     fn applies_editing_keys_outside_pastes() {
         for (keys, text) in [
             ("größ\x7f\x7fab\r", "grab\n"),
+            ("a\r\x1b[12;40Rb\r", "a\nb\n"),
             ("no\x15one two \x17x\r", "one x\n"),
             ("a\x1b[D\x1bOA\x1b[1;5Cb\x1b\r", "ab\n"),
             ("\x1b[200~a\x15\r\n\tb\r\rc\x1b[201~\r", "a\x15\n\tb\n\nc\n"),

@@ -8,6 +8,8 @@ pub mod hardening;
 pub mod private;
 pub mod process;
 pub mod terminal;
+#[cfg(any(windows, test))]
+mod timed_read;
 mod wiped_folder;
 
 #[cfg(unix)]

@@ -11,6 +11,10 @@ pub use crate::os::stdin_peer_name;
 use crate::os::streams::INTERRUPTIONS;
 pub use crate::os::streams::{from_background, is_foreground, stdin_has_data, width};
 
+/// Turn xterm's bracketed paste mode on and off.
+pub(crate) const MARK_PASTES: &[u8] = b"\x1b[?2004h";
+pub(crate) const UNMARK_PASTES: &[u8] = b"\x1b[?2004l";
+
 /// Handlers for the signals that would end this process before it has cleaned up.
 pub struct Interruptions {
     may_terminate: Arc<AtomicBool>,

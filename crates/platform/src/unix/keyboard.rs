@@ -10,9 +10,7 @@ use rustix::termios::{
     InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcgetpgrp, tcsetattr,
 };
 
-/// Turn xterm's bracketed paste mode on and off.
-const MARK_PASTES: &[u8] = b"\x1b[?2004h";
-const UNMARK_PASTES: &[u8] = b"\x1b[?2004l";
+use crate::terminal::{MARK_PASTES, UNMARK_PASTES};
 
 /// Standard input without echo, line editing or signal keys. Dropping it restores them and discards unread input.
 pub struct Keyboard {
