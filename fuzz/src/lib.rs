@@ -15,6 +15,7 @@ pub mod backups;
 pub mod corpus;
 pub mod database_url;
 pub mod dotenv;
+pub mod editor_draft;
 pub mod full_path;
 pub mod invitation_ticket;
 mod key_value;
@@ -103,6 +104,7 @@ mod seeds_are_accepted {
         sections,
         backups,
         dotenv,
+        editor_draft,
         full_path,
         label_selector,
         ldap_messages,
