@@ -24,6 +24,7 @@ use std::time::Duration;
 use anyhow::Context;
 use cache::CacheArgs;
 use clap::Args;
+use hyperion_vault_api::client::Client;
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::limits::PERIOD_MAX;
 use hyperion_vault_platform::hardening::hide_process;
@@ -32,15 +33,18 @@ use hyperion_vault_platform::terminal;
 use leases::Leases;
 use runner::Runner;
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use crate::collection::ReadError;
 use crate::duration::parse_secs;
-use crate::output::{line, report_error};
+use crate::output::{line, printable, report_error};
 use crate::remote::{MountRemote, block_on};
 use crate::sources::{Assignment, CertificateSource, FileSource, LeaseSource, Named, SourceArgs};
 
 /// Backoff after a denied poll. Repeated authentication failures would lock out every client at this address.
 const DENIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(120), Duration::from_secs(1_800));
+/// An unreachable vault must not delay the exit for long.
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Run a program with secrets in its environment or in files.
 ///
@@ -171,7 +175,9 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let mut leases = Leases::new(&remote.connection, &sources.leases);
     if args.sources.show_sources {
         let values = block_on(async {
-            first_read::from_vault(args, &sources, &client).await.map_err(ReadError::hinted)?.values
+            let read = first_read::from_vault(args, &sources, &client).await;
+            log_out(&client).await;
+            read.map_err(ReadError::hinted)?.values
         })?;
         line(&values.sources_table())?;
         return variables::for_program(&values.list, &sources.files, Path::new(""), &args.program)
@@ -182,7 +188,7 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         // child.
         let mut signals = ForwardedSignals::listen().context("failed to install signal handlers")?;
         let started = tokio::select! {
-            runner = Runner::start(args, remote, sources, client, &mut leases) => runner.map(ControlFlow::Continue),
+            runner = Runner::start(args, remote, sources, client.clone(), &mut leases) => runner.map(ControlFlow::Continue),
             number = signals.next_terminating() => Ok(ControlFlow::Break(number.as_raw())),
         };
         let termination = async {
@@ -193,9 +199,24 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         }
         .await;
         leases.release().await;
+        log_out(&client).await;
         termination
     });
     termination.map(|termination| termination.propagate())
+}
+
+/// Ends an automatic login. A failure does not change the exit status.
+async fn log_out(client: &Client) {
+    let cause = match timeout(LOGOUT_TIMEOUT, client.log_out()).await {
+        Ok(Ok(())) => return,
+        // A batch token cannot be revoked.
+        Ok(Err(error)) if error.status() == Some(400) => return,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "the vault did not answer in time".to_owned(),
+    };
+    report_from_background(&printable(&format!(
+        "warning: failed to end the login, which may stay valid until it expires: {cause}"
+    )));
 }
 
 /// The child may own the terminal.

@@ -9,7 +9,7 @@ use reqwest::header::HeaderValue;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::{Client, ClientError, Credentials, GivenToken, LoginStep, config, path};
+use super::{Client, ClientError, Credentials, GivenToken, LoginStep, PathVerb, config, path};
 
 /// The share of the TTL after which the client logs in again.
 const RENEW_AT_PERCENT: u64 = 66;
@@ -53,14 +53,35 @@ impl Client {
         let session = Session::new(source, self.authorization.clone());
         Client { session: Some(Arc::new(session)), ..self }
     }
+
+    /// Revokes the tokens that this client and its clones got by logging in, and with them their leases. A configured
+    /// token stays valid. A later request logs in again.
+    ///
+    /// # Errors
+    /// Returns the first failure, after trying every token.
+    pub async fn log_out(&self) -> Result<(), ClientError> {
+        let Some(session) = &self.session else { return Ok(()) };
+        let obtained = std::mem::take(&mut *session.obtained.lock().await);
+        let mut result = Ok(());
+        for token in obtained.into_iter().rev().filter(CachedToken::is_live) {
+            let client = Client { authorization: Some(token.authorization.clone()), ..self.without_token() };
+            let revoked = client.request_path(PathVerb::Write, "auth/token/revoke-self", &[], None).await;
+            result = result.and(revoked.map(drop));
+            session.forget(&token.authorization).await;
+        }
+        result
+    }
 }
 
 /// Caches the token from the latest login.
 pub(super) struct Session {
     login: Box<dyn LoginSource>,
     current: Mutex<Option<CachedToken>>,
+    /// The unexpired tokens from logins. One outlives its replacement by a third of its TTL.
+    obtained: Mutex<Vec<CachedToken>>,
 }
 
+#[derive(Clone)]
 struct CachedToken {
     authorization: HeaderValue,
     renew_at: Instant,
@@ -73,7 +94,7 @@ impl Session {
         let expiry = Instant::now() + UNKNOWN_TTL;
         let current =
             given.map(|authorization| CachedToken { authorization, renew_at: expiry, expires_at: expiry });
-        Session { login, current: Mutex::new(current) }
+        Session { login, current: Mutex::new(current), obtained: Mutex::default() }
     }
 
     /// Returns the token, logging in if it is due for refresh. Boxed because logging in recurses into the request path.
@@ -92,11 +113,14 @@ impl Session {
             match (given.and_then(|step| CachedToken::new(&step.into_token()?)), current.as_ref()) {
                 (Ok(new), _) => {
                     let authorization = new.authorization.clone();
+                    let mut obtained = self.obtained.lock().await;
+                    obtained.retain(CachedToken::is_live);
+                    obtained.push(new.clone());
                     *current = Some(new);
                     Ok(authorization)
                 }
                 // The old token is still valid, and the next request retries the login.
-                (Err(_), Some(old)) if Instant::now() < old.expires_at => Ok(old.authorization.clone()),
+                (Err(_), Some(old)) if old.is_live() => Ok(old.authorization.clone()),
                 (Err(error), _) => Err(error),
             }
         }
@@ -105,6 +129,7 @@ impl Session {
 
     /// Forgets a token that a node refused.
     pub(super) async fn forget(&self, refused: &HeaderValue) {
+        self.obtained.lock().await.retain(|token| token.authorization != refused);
         let mut current = self.current.lock().await;
         if current.as_ref().is_some_and(|current| current.authorization == refused) {
             *current = None;
@@ -119,6 +144,10 @@ impl CachedToken {
         let life = Duration::from_secs(given.ttl_secs);
         let renewed = Duration::from_millis(given.ttl_secs.saturating_mul(1_000) / 100 * RENEW_AT_PERCENT);
         Ok(CachedToken { authorization, renew_at: now + renewed, expires_at: now + life })
+    }
+
+    fn is_live(&self) -> bool {
+        Instant::now() < self.expires_at
     }
 }
 

@@ -141,6 +141,36 @@ async fn run_starts_from_its_cache_while_the_reviewer_token_is_refused() {
     }
 }
 
+/// Regression test: the token of a pod stayed valid after `run` had exited.
+#[tokio::test]
+async fn run_ends_its_login_however_it_exits() {
+    let (vault, jwt, _) = with_kubernetes().await;
+    fs::write(vault.home().join("jwt"), &jwt).unwrap();
+    // Another pod's login must survive.
+    log_in(&vault, "kubernetes", &json!({"role": "shop", "jwt": jwt}), 200).await;
+    let list = "/v1/auth/token/accessors?list=true";
+    let before = vault.expect(Method::GET, list, Value::Null, 200).await;
+    for (source, script, code) in [
+        ("P=db#P", "true", 0),
+        ("P=db#P", "exit 7", 7),
+        ("P=db#P", "trap 'exit 9' TERM; kill $PPID; while :; do sleep 1; done", 9),
+        ("P=db/missing", "true", 3),
+    ] {
+        let mut run =
+            command(&vault, &["run", "--env", source, "--on-rotate", "restart", "--", "sh", "-c", script]);
+        run.env_remove("VAULT_TOKEN");
+        run.envs([
+            ("VAULT_LOGIN_MOUNT", "kubernetes"),
+            ("VAULT_LOGIN_ROLE", "shop"),
+            ("VAULT_JWT_FILE", "jwt"),
+        ]);
+        let output = output(run).await;
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        let after = vault.expect(Method::GET, list, Value::Null, 200).await;
+        assert_eq!(after["data"]["keys"], before["data"]["keys"], "{output:?}");
+    }
+}
+
 /// Returns a vault that finds STS and IAM by the standard variables, with a role for this ARN.
 async fn with_aws(sts: &str, iam: &str, arn: &str) -> Vault {
     let vault = Vault::start(&[

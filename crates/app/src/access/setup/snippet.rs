@@ -91,6 +91,7 @@ pub(super) fn for_answers(answers: &Answers, folder: &str) -> (&'static str, Str
     }
 }
 
+/// `run` logs in by itself, and revokes its token when it exits.
 fn pod(account: &str, [url, path, role, folder]: [&str; 4]) -> String {
     format!(
         r#"serviceAccountName: "{account}"
