@@ -17,6 +17,8 @@ use crate::world::kms::KmsFault;
 use crate::world::network::LinkFault;
 
 const SECRET: &str = "GET /v1/secrets/due?consistency=linearizable";
+const TYPED: &str = "typed";
+const INTERVAL_SECS: u64 = 3;
 /// The manual promises that work is at most this late.
 const LATENESS_MAX: Duration = Duration::from_secs(60);
 const UNTIL_HEALED: Duration = Duration::from_secs(3_600);
@@ -32,7 +34,8 @@ struct Work {
 
 pub(super) async fn verify(client: &Client) -> Result<(), String> {
     let cluster = &*client.cluster;
-    let secret = json!({"name": "due", "kind": "automatic", "rotation_interval_secs": 3});
+    let secret =
+        json!({"name": "due", "kind": "automatic", "rotation_interval_secs": INTERVAL_SECS, "value": TYPED});
     insist(client, &Request::new("secret create", "POST /v1/secrets", &[201, 409]).json(secret)).await;
     let revoked = issue_lease(client, "long").await;
     let expiring = issue_lease(client, "short").await;
@@ -64,7 +67,21 @@ pub(super) async fn verify(client: &Client) -> Result<(), String> {
         sleep(POLL_INTERVAL).await;
     }
     heal(cluster);
-    Ok(())
+    turn_rotation_off(client).await
+}
+
+/// No rotation may follow the acknowledgement, not even one that had begun, and the typed value must still exist.
+async fn turn_rotation_off(client: &Client) -> Result<(), String> {
+    sleep(client.cluster.world.random.millis(0..INTERVAL_SECS * 1_000)).await;
+    let off =
+        Request::new("rotation off", "PUT /v1/secrets/due", &[200, 409]).json(json!({"kind": "manual"}));
+    let last = succeed(client, &off).await.number("/version");
+    sleep(Duration::from_secs(2 * INTERVAL_SECS)).await;
+    if succeed(client, &Request::new("secret read", SECRET, &[200])).await.number("/version") != last {
+        return Err("a secret was rotated after its rotation was turned off".to_owned());
+    }
+    let first = succeed(client, &Request::new("secret read", format!("{SECRET}&version=1"), &[200])).await;
+    if first.text("/value") == TYPED { Ok(()) } else { Err("rotation lost a typed value".to_owned()) }
 }
 
 /// Reads the rotated secret, which never succeeds if its key was not rewrapped.
@@ -124,8 +141,12 @@ async fn revoke(client: &Client, machine: &Machine, lease: &str) {
 
 /// The last fault of the database may still be active.
 async fn issue_lease(client: &Client, role: &str) -> Response {
+    succeed(client, &database::creds(role)).await
+}
+
+async fn succeed(client: &Client, request: &Request) -> Response {
     loop {
-        let response = insist(client, &database::creds(role)).await;
+        let response = insist(client, request).await;
         if response.is_success() {
             return response;
         }
