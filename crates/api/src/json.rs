@@ -1,8 +1,11 @@
 //! Strict JSON parsing that rejects unknown fields, duplicate keys and wrong types. Errors never echo the input, which
 //! may be secret.
 
-use serde::de::{DeserializeOwned, Deserializer, Visitor};
+use std::collections::BTreeMap;
+
+use serde::de::{DeserializeOwned, Deserializer, Error as _, Visitor};
 use serde::{Deserialize, forward_to_deserialize_any};
+use serde_json::value::RawValue;
 
 /// A request body that does not match the endpoint's schema.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +22,7 @@ pub struct InvalidBody {
 /// Returns [`InvalidBody`] with the position and the expected input. Nesting is limited to 128 levels.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidBody> {
     serde_json::from_slice(body).map(|Object(value)| value).map_err(|error| InvalidBody {
-        reason: describe(&error),
+        reason: describe(&error, || field_at(body, &error, declared_fields::<T>())),
         line: error.line(),
         column: error.column(),
     })
@@ -51,11 +54,57 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for ObjectOnly<D> {
     }
 }
 
+/// Records the field names that a struct asks for, and then fails.
+struct FieldProbe<'a>(&'a mut &'static [&'static str]);
+
+impl<'de> Deserializer<'de> for FieldProbe<'_> {
+    type Error = serde::de::value::Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+        Err(Self::Error::custom("no input"))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Self::Error> {
+        *self.0 = fields;
+        self.deserialize_any(visitor)
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit
+        unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+    }
+}
+
+fn declared_fields<T: DeserializeOwned>() -> &'static [&'static str] {
+    let mut fields: &'static [&'static str] = &[];
+    let _ = T::deserialize(FieldProbe(&mut fields));
+    fields
+}
+
+/// Returns the top-level field whose value contains the error, if it is one of `declared`.
+fn field_at(body: &[u8], error: &serde_json::Error, declared: &[&'static str]) -> Option<&'static str> {
+    let line = body.split(|byte| *byte == b'\n').nth(error.line().checked_sub(1)?)?;
+    let position = line.as_ptr().addr() + error.column();
+    let values: BTreeMap<&str, &RawValue> = serde_json::from_slice(body).ok()?;
+    declared.iter().copied().find(|field| {
+        values.get(field).is_some_and(|value| {
+            // The value is a slice of the body. An error may be reported at the delimiter after it.
+            let start = value.get().as_ptr().addr();
+            (start..=start + value.get().len() + 1).contains(&position)
+        })
+    })
+}
+
 /// Describes an error using only names declared by our own types.
 ///
 /// `serde` messages put the input before `, expected `, so only the text after it is safe. Names of missing and
 /// duplicate fields come from the type.
-fn describe(error: &serde_json::Error) -> String {
+fn describe(error: &serde_json::Error, locate: impl FnOnce() -> Option<&'static str>) -> String {
     if !error.is_data() {
         return format!("malformed JSON: {}", syntax_advice(error));
     }
@@ -67,10 +116,14 @@ fn describe(error: &serde_json::Error) -> String {
             return format!("{declared}{field}`");
         }
     }
-    let reason = if text.starts_with("unknown field") { "unknown field" } else { "mistyped value" };
+    let reason = if text.starts_with("unknown field") {
+        "unknown field".to_owned()
+    } else {
+        locate().map_or_else(|| "mistyped value".to_owned(), |field| format!("mistyped value in `{field}`"))
+    };
     match text.rsplit_once(", expected ") {
         Some((_, expected)) => format!("{reason}, expected {}", in_json_terms(without_position(expected))),
-        None => reason.to_owned(),
+        None => reason,
     }
 }
 
@@ -147,6 +200,19 @@ mod tests {
             parse_error::<IssueTokenRequest>(r#"{"name":"n","role":"r","expires_in_secs":"x"}"#)
                 .contains("a whole number")
         );
+    }
+
+    #[test]
+    fn type_error_names_only_declared_fields() {
+        for (body, field) in [
+            (r#"{"name":7,"role":"r"}"#, "name"),
+            (r#"{"name":"n","role":["r"]}"#, "role"),
+            ("{\"name\": \"äöü\",\n \"expires_in_secs\": \"x\"\n}", "expires_in_secs"),
+        ] {
+            let message = parse_error::<IssueTokenRequest>(body);
+            assert!(message.contains(&format!("mistyped value in `{field}`, expected")), "{message}");
+        }
+        assert!(!parse_error::<BTreeMap<String, u8>>(r#"{"CANARY":"x"}"#).contains("CANARY"));
     }
 
     #[test]
