@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::browser::Browser;
 use super::mfa::{enter_code, scan_key};
+use super::tab::Tab;
 use super::{assert_accessible, put};
 use crate::authenticator;
 use crate::callers::create_role;
@@ -152,6 +153,7 @@ async fn sets_one_password_of_one_new_user() {
         tokio::join!(submit(&vault, &link, Some(PASSWORD)), submit(&vault, &link, Some("another-password")));
     assert!(matches!(both, (200, 404) | (404, 200)), "{both:?}");
 
+    Tab::admin(&vault).await.open("/ui/group?name=invited-users").await.shows("with no second factor");
     cli(&vault, "group delete invited-users --yes", 0, "no second factor");
     cli(&vault, "user invite bob", 1, "does not cover");
 }
