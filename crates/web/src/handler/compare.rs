@@ -125,11 +125,15 @@ impl WebUi {
     ) -> Result<(), HandlerError> {
         let listed = self.list_visible(user, "").await?;
         compare.folders = all_folders(&listed, SUGGESTED_FOLDERS_MAX);
-        if !compare.project.is_empty()
-            && let Err(error) = self.select_environments(user, compare).await
-        {
-            compare.problem = Some(HandlerError::from(error).into_problem()?.message);
-            compare.project.clear();
+        let mut prefers_maps = false;
+        if !compare.project.is_empty() {
+            match self.select_environments(user, compare).await {
+                Ok(are_maps) => prefers_maps = are_maps,
+                Err(error) => {
+                    compare.problem = Some(HandlerError::from(error).into_problem()?.message);
+                    compare.project.clear();
+                }
+            }
         }
         if compare.is_start() {
             compare.projects = projects::suggested(call.mount().path(), &listed);
@@ -143,7 +147,7 @@ impl WebUi {
         let mut sides = Vec::new();
         let mut names = BTreeSet::new();
         for field in compare.sides.iter_mut().filter(|field| !field.value.is_empty()) {
-            match self.load_side(user, &field.value, &mut names).await {
+            match self.load_side(user, &field.value, prefers_maps, &mut names).await {
                 Ok(side) => sides.push(side),
                 Err(error) => field.error = Some(HandlerError::from(error).into_problem()?.message),
             }
@@ -185,8 +189,8 @@ impl WebUi {
         Ok(targets)
     }
 
-    /// Makes the project's environments the sides, unless the address already selects some.
-    async fn select_environments(&self, user: &User, compare: &mut Compare) -> Result<(), AppError> {
+    /// Makes the project's environments the sides, unless the address already selects some. Returns whether they are maps.
+    async fn select_environments(&self, user: &User, compare: &mut Compare) -> Result<bool, AppError> {
         let at = self.locate(user, compare.project.trim_end_matches('/'))?;
         let listed = self.list_visible(&at.user, &at.name).await?;
         let children = projects::children(&listed).remove(at.name.as_str()).unwrap_or_default();
@@ -203,17 +207,25 @@ impl WebUi {
             |name: &&str| compare.sides.iter().all(|side| side.value != join(&compare.project, name));
         let omitted = environments.into_iter().chain(others).filter(is_omitted).take(LIST_SECRETS_MAX);
         compare.omitted = omitted.map(str::to_owned).collect();
-        Ok(())
+        Ok(children.prefers_maps())
     }
 
-    /// Adds the relative names in a folder to `names`, or an empty name for a secret. The folder takes precedence.
+    /// Adds the relative names in a folder to `names`, or an empty name for a secret. The folder takes precedence,
+    /// except over a map with `prefers_maps`.
     async fn load_side(
         &self,
         user: &User,
         text: &str,
+        prefers_maps: bool,
         names: &mut BTreeSet<String>,
     ) -> Result<Location, AppError> {
         let side = self.locate(user, text)?;
+        if prefers_maps
+            && matches!(self.describe(&side, ""), Ok(Some(secret)) if secret.format == SecretFormat::Map)
+        {
+            names.insert(String::new());
+            return Ok(side);
+        }
         let listed = self.list_visible(&side.user, &side.name).await?;
         let below: Vec<_> =
             listed.iter().filter_map(|secret| relative_name(secret.name.as_str(), &side.name)).collect();

@@ -75,6 +75,17 @@ async fn changes_are_reviewed_and_saved_together() {
     assert_eq!(stored(&vault, "prod").await["data"], prod);
 }
 
+/// Regression test: a secret below `shop/prod/` removed the map `shop/prod` from the columns.
+#[tokio::test]
+async fn folder_does_not_hide_the_map_of_its_name() {
+    let vault = start().await;
+    put(&vault, "shop/prod/certificate", "pem").await;
+    let mut tab = Tab::admin(&vault).await;
+    tab.open(SHOP).await.press("open=1::HOST", &[]).await.shows("prod-host");
+    tab.press("review", &[("value:1::HOST", "new")]).await.press("save", &[]).await;
+    assert_eq!(stored(&vault, "prod").await["data"]["HOST"], "new");
+}
+
 #[tokio::test]
 async fn the_review_warns_of_likely_mistakes() {
     let vault = start().await;

@@ -42,15 +42,20 @@ impl<'a> Children<'a> {
     /// Returns the environments in order. Folders and maps cannot be compared, so the less likely kind is returned
     /// separately.
     pub(super) fn environments(&self) -> (Vec<&'a str>, Vec<&'a str>) {
-        let folders: Vec<_> = self.folders.iter().copied().collect();
-        let maps: Vec<_> = self.maps.difference(&self.folders).copied().collect();
-        let score = |names: &[&str]| {
-            (names.len() > 1, names.iter().filter_map(|name| stage(name)).count(), names.len())
-        };
-        let (mut chosen, others) =
-            if score(&maps) > score(&folders) { (maps, folders) } else { (folders, maps) };
+        let (chosen, others) =
+            if self.prefers_maps() { (&self.maps, &self.folders) } else { (&self.folders, &self.maps) };
+        let others = others.difference(chosen).copied().collect();
+        let mut chosen: Vec<_> = chosen.iter().copied().collect();
         chosen.sort_by_key(|name| stage(name).or(STAGES.iter().position(|stage| stage.is_empty())));
         (chosen, others)
+    }
+
+    /// Whether the environments are the maps. A name can be both a map and a folder.
+    pub(super) fn prefers_maps(&self) -> bool {
+        let score = |names: &BTreeSet<&str>| {
+            (names.len() > 1, names.iter().filter_map(|name| stage(name)).count(), names.len())
+        };
+        self.maps == self.folders || score(&self.maps) > score(&self.folders)
     }
 }
 
