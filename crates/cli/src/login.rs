@@ -73,15 +73,13 @@ pub(crate) fn run(args: &LoginArgs) -> anyhow::Result<()> {
     let remote = args.remote.with_vault(args.alias.as_deref());
     let path = token_path(&remote)?;
     if args.forget {
-        return match fs::remove_file(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => line("no saved token"),
-            removed => {
-                removed.with_context(|| path.display().to_string()).and_then(|()| line("saved token removed"))
-            }
-        };
+        saved_token::remove(&saved_token::ended_path(&path))?;
+        return line(if saved_token::remove(&path)? { "saved token removed" } else { "no saved token" });
     }
-    let options = match remote.saved_token().ok().flatten().and_then(|saved| saved.login) {
-        Some(last) if args.method.method.is_none() && !args.with_token && io::stdin().is_terminal() => {
+    let repeats = args.method.method.is_none() && !args.with_token && io::stdin().is_terminal();
+    let (remote, last) = last_login(remote, &path, repeats || args.method.lacks_username());
+    let options = match last {
+        Some(last) if repeats => {
             announce(&last, " (for another login, pass --method or --with-token)");
             MethodArgs::from(last)
         }
@@ -95,11 +93,25 @@ pub(crate) fn run(args: &LoginArgs) -> anyhow::Result<()> {
     } else {
         save(&remote, read_token(&remote)?, false, None)?;
     }
+    saved_token::remove(&saved_token::ended_path(&path))?;
     line(&format!("token saved to {}", path.display()))?;
     if remote.vault().is_none() && is_token_set() {
         report_error("warning: VAULT_TOKEN or VAULT_TOKEN_FILE is set and overrides the saved token");
     }
     Ok(())
+}
+
+/// Returns the last login at this server. With `may_resume`, one that `logout` ended counts, and can supply the server.
+fn last_login(remote: Remote, path: &Path, may_resume: bool) -> (Remote, Option<RememberedLogin>) {
+    if may_resume
+        && !path.exists()
+        && let Ok(Some(ended)) = SavedToken::read(&saved_token::ended_path(path))
+        && let Some(resumed) = remote.resuming(&ended)
+    {
+        return (resumed, ended.login);
+    }
+    let last = remote.saved_token().ok().flatten().and_then(|saved| saved.login);
+    (remote, last)
 }
 
 /// On a terminal, repeats a saved login that has expired. Only a command's first call does, because the program of `run` may

@@ -1,7 +1,5 @@
 //! `hyperion-vault logout`: ends a saved login.
 
-use std::fs;
-
 use anyhow::Context;
 use clap::Args;
 use hyperion_vault_api::client::PathVerb;
@@ -42,7 +40,7 @@ pub(crate) fn run(LogoutArgs { remote }: &LogoutArgs) -> anyhow::Result<()> {
         }
         false => "saved token removed, but not revoked, because it may be in use elsewhere",
     };
-    fs::remove_file(&path).with_context(|| path.display().to_string())?;
+    saved.end(&path)?;
     line(outcome)
 }
 

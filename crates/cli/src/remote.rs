@@ -142,6 +142,20 @@ impl Remote {
         Remote { address: self.address.clone(), ca_file: self.ca_file.clone(), vault }
     }
 
+    /// Fills in the addresses and CA file of an ended login. Returns `None` if another server is selected.
+    pub(crate) fn resuming(&self, ended: &SavedToken) -> Option<Remote> {
+        let known = allowed_addresses(ended);
+        let is_named = self.vault.is_some();
+        let is_selected = self.address.is_some() || (!is_named && env_addresses().is_some());
+        let addresses = if is_selected { self.addresses() } else { known.clone() };
+        let ca_file = if is_named { self.ca_file.clone() } else { self.ca_file() };
+        all_known(&addresses, &known).then(|| Remote {
+            address: Some(addresses.join(",")),
+            ca_file: ca_file.or_else(|| ended.ca_file.clone()),
+            vault: self.vault.clone(),
+        })
+    }
+
     pub(crate) fn vault(&self) -> Option<&str> {
         self.vault.as_deref()
     }

@@ -1,6 +1,7 @@
 //! Tokens saved by `login`. Each is only sent to the addresses saved with it.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -17,6 +18,8 @@ pub(crate) const DEFAULT: &str = "default";
 const NAMED_DIR: &str = "vaults";
 /// The fourth line of the file, after the token, the addresses and the CA file.
 const ISSUED_MARK: &str = "issued";
+/// Takes the place of the token after `logout`, and is the extension of that file.
+const ENDED: &str = "ended";
 const NAME_BYTES_MAX: usize = 64;
 /// The default port for each scheme.
 const DEFAULT_PORTS: [(&str, &str); 2] = [("http://", ":80"), ("https://", ":443")];
@@ -79,6 +82,16 @@ impl SavedToken {
             .collect();
         private::replace(path, &Zeroizing::new(parts.concat())).with_context(|| path.display().to_string())
     }
+
+    /// Removes the token file, but keeps what is needed to repeat a person's login.
+    pub(crate) fn end(self, path: &Path) -> anyhow::Result<()> {
+        remove(path)?;
+        if self.login.is_none() {
+            return Ok(());
+        }
+        SavedToken { token: SecretText::new(Zeroizing::new(ENDED.to_owned())), ..self }
+            .save(&ended_path(path))
+    }
 }
 
 /// Returns the token file for a named vault, or for the default vault.
@@ -88,6 +101,19 @@ pub(crate) fn file_path(vault: Option<&str>) -> Option<PathBuf> {
         Some(name) => folder.join(NAMED_DIR).join(name),
         None => folder.join("token"),
     })
+}
+
+/// Returns the file that `logout` leaves for the next `login`. It is no valid vault name, so nothing else reads it.
+pub(crate) fn ended_path(token_file: &Path) -> PathBuf {
+    token_file.with_extension(ENDED)
+}
+
+/// Returns whether the file existed.
+pub(crate) fn remove(path: &Path) -> anyhow::Result<bool> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        removed => removed.map(|()| true).with_context(|| path.display().to_string()),
+    }
 }
 
 /// Lists the vaults that have a saved token.

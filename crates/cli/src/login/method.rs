@@ -110,7 +110,7 @@ impl From<RememberedLogin> for MethodArgs {
 impl MethodArgs {
     /// Takes a missing username from the last login at the same auth method, or asks for it.
     pub(super) fn with_username(mut self, last: Option<RememberedLogin>) -> anyhow::Result<MethodArgs> {
-        if self.username.is_some() || !self.method.is_some_and(Method::has_username) {
+        if !self.lacks_username() {
             return Ok(self);
         }
         let last = last.filter(|last| {
@@ -124,6 +124,10 @@ impl MethodArgs {
             self.username = Some(prompt::line("Username: ")?).filter(|name| !name.is_empty());
         }
         Ok(self)
+    }
+
+    pub(super) fn lacks_username(&self) -> bool {
+        self.username.is_none() && self.method.is_some_and(Method::has_username)
     }
 
     /// Returns `None` for the methods of machines, whose credentials nobody types.

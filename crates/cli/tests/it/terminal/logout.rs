@@ -66,6 +66,22 @@ async fn logout_revokes_only_a_token_that_it_obtained() {
 }
 
 #[tokio::test]
+async fn logout_remembers_the_server_and_username_but_not_the_token() {
+    let vault = with_user().await;
+    let token = log_in(&vault);
+    let ended = vault.home().join("config/hyperion-vault/token.ended");
+    expect_code(&cli(&vault, "logout", ""), 0, "token revoked");
+    assert!(!fs::read_to_string(&ended).unwrap().contains(&token));
+    let mut login = command(&vault, &["login", "--method", "userpass"]);
+    login.env_remove("VAULT_TOKEN").env_remove("VAULT_ADDR");
+    expect_code(&run_with_input(&mut login, b"first"), 0, "token saved");
+    expect_code(&cli(&vault, "whoami", ""), 0, "userpass-ada");
+    expect_code(&cli(&vault, "logout", ""), 0, "token revoked");
+    expect_code(&cli(&vault, "login --forget", ""), 0, "no saved token");
+    assert!(!ended.exists());
+}
+
+#[tokio::test]
 async fn logout_keeps_a_token_only_if_it_may_still_work() {
     let mut vault = with_user().await;
     vault.expect(Method::POST, "/v1/auth/token/revoke", json!({"token": log_in(&vault)}), 204).await;
