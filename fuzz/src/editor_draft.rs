@@ -1,7 +1,8 @@
 //! The project editor's form fields. A draft survives its encoding, and no name or key can address another cell.
 
 // Used by `draft`.
-use {percent_encoding as _, xxhash_rust as _};
+use percent_encoding as _;
+use xxhash_rust as _;
 
 use self::draft::{Draft, Intent, Place};
 
