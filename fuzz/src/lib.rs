@@ -11,6 +11,7 @@
 
 pub mod acme_request;
 pub mod aws_login;
+pub mod backup_archive;
 pub mod backups;
 pub mod corpus;
 pub mod database_url;
@@ -102,6 +103,7 @@ mod seeds_are_accepted {
         acme_request,
         aws_login,
         sections,
+        backup_archive,
         backups,
         dotenv,
         editor_draft,

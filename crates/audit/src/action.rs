@@ -209,6 +209,8 @@ string_enum! {
     PasswordPolicyWrite = "password_policy.write",
     PasswordPolicyDelete = "password_policy.delete",
     PasswordPolicyGenerate = "password_policy.generate",
+    ToolHash = "tool.hash",
+    ToolRandom = "tool.random",
     QuotaList = "quota.list",
     QuotaRead = "quota.read",
     QuotaWrite = "quota.write",

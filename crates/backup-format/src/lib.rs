@@ -15,7 +15,10 @@
 //!
 //! Format 2 adds `recovery` to the header's `integrity_key`. Format 3 adds `ring`, and has sealed records. Format 4
 //! adds `branch_keys` to the header. A backup is written in the oldest format that can hold it.
+//!
+//! The reader also accepts a backup that [`ArchiveWriter`] has packed.
 
+mod archive;
 mod lines;
 mod order;
 mod reader;
@@ -28,6 +31,7 @@ use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::BranchKeyId;
 
+pub use archive::{ArchiveError, ArchiveReader, ArchiveWriter};
 pub use reader::{BackupReader, Verified, read_all};
 pub use writer::BackupWriter;
 
@@ -110,7 +114,9 @@ pub fn authenticated(digest: &[u8; 32]) -> Vec<u8> {
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     #[error("failed to read the backup: {0}")]
-    Io(#[from] std::io::Error),
+    Io(#[source] std::io::Error),
+    #[error(transparent)]
+    Archive(ArchiveError),
     #[error("not a backup file in hyperion-vault format")]
     Foreign,
     #[error(
@@ -132,4 +138,10 @@ pub enum FormatError {
         line: u64,
         reason: &'static str,
     },
+}
+
+impl From<std::io::Error> for FormatError {
+    fn from(error: std::io::Error) -> FormatError {
+        error.downcast::<ArchiveError>().map_or_else(FormatError::Io, FormatError::Archive)
+    }
 }

@@ -7,6 +7,7 @@ use hyperion_vault_core::state::FEATURE_LEVEL;
 use hyperion_vault_core::state::content::ContentRecord;
 use sha2::{Digest, Sha256};
 
+use super::archive::Input;
 use super::lines::{END, FormatLine, HeaderLine, RecordLine, TrailerLine};
 use super::order::RecordOrder;
 use super::{BACKUP_FORMAT, FormatError, Header, LINE_BYTES_MAX, Trailer};
@@ -19,7 +20,7 @@ const SHA256_BYTES: usize = 11 + 64 + 2;
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub struct BackupReader<R> {
-    input: R,
+    input: Input<R>,
     header: Header,
     digest: Sha256,
     seen: RecordOrder,
@@ -51,8 +52,9 @@ impl<R: BufRead> BackupReader<R> {
     ///
     /// # Errors
     /// [`FormatError`].
-    pub fn begin(mut input: R) -> Result<BackupReader<R>, FormatError> {
-        let mut line = read_line(&mut input, 1)?.ok_or(FormatError::Foreign)?;
+    pub fn begin(input: R) -> Result<BackupReader<R>, FormatError> {
+        let mut input = Input::detect(input)?;
+        let mut line = read_line(input.unpacked(), 1)?.ok_or(FormatError::Foreign)?;
         if line.starts_with(UTF8_BOM) {
             line.drain(..UTF8_BOM.len());
         }
@@ -85,7 +87,8 @@ impl<R: BufRead> BackupReader<R> {
             return Ok(None);
         }
         self.line += 1;
-        let line = read_line(&mut self.input, self.line)?.ok_or_else(|| self.damaged("file is truncated"))?;
+        let line =
+            read_line(self.input.unpacked(), self.line)?.ok_or_else(|| self.damaged("file is truncated"))?;
         if line.starts_with(br#"{"type":"end""#) {
             self.trailer = Some(self.read_trailer(&line)?);
             return Ok(None);
@@ -130,7 +133,7 @@ impl<R: BufRead> BackupReader<R> {
         if !counts_match {
             return Err(self.damaged("record counts do not match"));
         }
-        match self.input.read(&mut [0])? {
+        match self.input.unpacked().read(&mut [0])? {
             0 => Ok(()),
             _ => Err(self.damaged("unexpected data after the trailer")),
         }
@@ -173,7 +176,7 @@ fn digits(text: &str, before: &str, after: &str) -> Option<[u8; 32]> {
 ///
 /// Converts CRLF to LF. The writer never emits a carriage return, so this restores the original bytes of a file whose
 /// line endings were converted.
-fn read_line(input: &mut impl BufRead, number: u64) -> Result<Option<Vec<u8>>, FormatError> {
+fn read_line(input: impl BufRead, number: u64) -> Result<Option<Vec<u8>>, FormatError> {
     let mut line = Vec::new();
     match input.take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut line)? {
         0 => Ok(None),

@@ -14,7 +14,7 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_platform::private;
 use tempfile::NamedTempFile;
 
-use crate::backup_file::{self, StripCarriageReturns};
+use crate::backup_file;
 use crate::failure::with_hint;
 use crate::node::backup_recover::{self, RecoverArgs};
 use crate::node::verify_with_identity;
@@ -148,7 +148,7 @@ async fn write_all(download: &mut Download, file: &mut File) -> anyhow::Result<(
 fn verify(file: &Path) -> anyhow::Result<Summary> {
     let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
     let mut copies = BTreeMap::<_, u64>::new();
-    let read = read_all(BufReader::new(StripCarriageReturns(opened)), |_, record| {
+    let read = read_all(BufReader::new(opened), |_, record| {
         if let ContentRecord::Version(stored) = record
             && let Some(copy) = &stored.version.sealed.recovery
         {

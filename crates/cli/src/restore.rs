@@ -269,10 +269,6 @@ impl UploadedFile {
         let progress = self.progress.clone();
         let opened = async move { backup_file::open(&path).map(tokio::fs::File::from_std) };
         let chunks = futures::stream::once(opened).map_ok(ReaderStream::new).try_flatten();
-        Box::pin(
-            chunks
-                .inspect_ok(move |chunk| progress.inc(chunk.len() as u64))
-                .map_ok(backup_file::strip_carriage_returns),
-        )
+        Box::pin(chunks.inspect_ok(move |chunk| progress.inc(chunk.len() as u64)))
     }
 }

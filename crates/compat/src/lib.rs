@@ -30,10 +30,12 @@ pub mod route;
 mod route_match;
 mod route_rule;
 mod secret_mounts;
+mod snapshot;
 mod status;
 mod token;
 mod token_roles;
 mod token_view;
+mod tools;
 mod wrapping;
 
 pub use ca_listener::CaApi;

@@ -8,7 +8,8 @@ use crate::reply::HandlerResult;
 use crate::route_match::RouteMatch;
 use crate::{
     VaultApi, auth, ca_listener, capabilities, engines, fallback, identity, kv, leases, metrics, mfa, mounts,
-    operator, password_policies, policies, quotas, secret_mounts, status, token, token_roles, wrapping,
+    operator, password_policies, policies, quotas, secret_mounts, snapshot, status, token, token_roles,
+    tools, wrapping,
 };
 
 macro_rules! operations {
@@ -102,6 +103,14 @@ operations! {
     ReadLeaseStatus       200 LeaseStatus                leases::status,
     ResumeLeases          204 LeaseResume                leases::resume,
     ReadPeers             200 ClusterRead                operator::read_peers,
+    ReadMembers           200 ClusterRead                operator::read_members,
+    ReadKeyStatus         200 KmsKeys                    operator::read_key_status,
+    StepDown              204 ClusterStepDown            operator::step_down,
+    SaveSnapshot          200 BackupTake                 snapshot::save,
+    RestoreSnapshot       204 BackupRestore              snapshot::restore,
+    ForceRestoreSnapshot  204 BackupRestore              snapshot::restore,
+    HashInput             200 ToolHash                   tools::hash,
+    GenerateRandom        200 ToolRandom                 tools::random,
     ReadMetrics           200 MetricsRead                metrics::read,
     ReadCaListener        200 MountList                  ca_listener::describe,
     ListAuditDevices      200 MountList                  operator::list_audit_devices,

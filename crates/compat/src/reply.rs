@@ -3,6 +3,7 @@
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use hyperion_vault_app::engines::LeaseGrant;
+use hyperion_vault_app::operations::backup::BackupStream;
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::MediaType;
@@ -12,6 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::envelope::{Envelope, errors, to_secret_json};
 use crate::fields::ignored_warning;
+use crate::snapshot;
 
 pub(crate) type HandlerResult = Result<Reply, RequestError>;
 
@@ -43,6 +45,8 @@ pub(crate) enum Content {
     Unwrapped(Json),
     /// An engine's complete body.
     Raw(MediaType, Zeroizing<Vec<u8>>),
+    /// A backup that is sent while it is written.
+    Snapshot(BackupStream),
 }
 
 impl Reply {
@@ -117,15 +121,16 @@ impl Reply {
         self.with_warnings(ignored_warning(names))
     }
 
-    pub(crate) fn into_response(self, request_id: &str) -> Response {
+    pub(crate) fn into_response(mut self, request_id: &str) -> Response {
+        let headers = std::mem::take(&mut self.headers);
         let mut response = self.status_and_body(request_id);
-        for (name, value) in self.headers {
+        for (name, value) in headers {
             response.headers_mut().append(name, value);
         }
         response
     }
 
-    fn status_and_body(&self, request_id: &str) -> Response {
+    fn status_and_body(self, request_id: &str) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let envelope = Envelope {
             request_id,
@@ -134,23 +139,20 @@ impl Reply {
             lease_duration: self.lease_duration.get(),
             ..Envelope::default()
         };
-        let json = match &self.content {
+        let json = match self.content {
+            Content::Snapshot(archive) => return snapshot::response(archive),
             // A 204 response cannot carry warnings, so they turn it into a 200.
             Content::Empty if self.warnings.is_empty() => return respond::no_content(),
             Content::Empty => return respond::secret_json(StatusCode::OK, envelope.to_json()),
-            Content::Bare(json) => return respond::secret_json(status, json.clone()),
+            Content::Bare(json) => return respond::secret_json(status, json),
             Content::Raw(media_type, body) => {
-                return respond::secret_bytes(
-                    status,
-                    HeaderValue::from_static(media_type.as_str()),
-                    body.clone(),
-                );
+                return respond::secret_bytes(status, HeaderValue::from_static(media_type.as_str()), body);
             }
             Content::Data { json, is_flattened, .. } => {
-                Envelope { data: Some(json), is_flattened: *is_flattened, ..envelope }.to_json()
+                Envelope { data: Some(&json), is_flattened, ..envelope }.to_json()
             }
-            Content::Auth { json, .. } => Envelope { auth: Some(json), ..envelope }.to_json(),
-            Content::Unwrapped(json) => envelope.unwrapped_json(json),
+            Content::Auth { json, .. } => Envelope { auth: Some(&json), ..envelope }.to_json(),
+            Content::Unwrapped(json) => envelope.unwrapped_json(&json),
         };
         respond::secret_json(status, json)
     }

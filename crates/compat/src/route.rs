@@ -97,8 +97,10 @@ const fn with_access(verb: Verb, pattern: &'static str, operation: Operation, ac
         Access::Probe => Admission::Probe,
         _ => Admission::Token,
     };
-    let freshness = match verb {
-        Read | List => Freshness::Configurable,
+    let freshness = match (verb, operation) {
+        (_, O::SaveSnapshot) => Freshness::Latest,
+        (_, O::HashInput | O::GenerateRandom) => Freshness::Local,
+        (Read | List, _) => Freshness::Configurable,
         _ => Freshness::Applied,
     };
     let route = Route {
@@ -246,6 +248,16 @@ pub static ROWS: &[Row] = &[
     sudo(Write, "/v1/sys/auth/{*}", O::EnableAuthMethod),
     sudo(Delete, "/v1/sys/auth/{*}", O::DisableAuthMethod),
     row(Read, "/v1/sys/storage/raft/configuration", O::ReadPeers),
+    row(Read, "/v1/sys/storage/raft/snapshot", O::SaveSnapshot),
+    row(Write, "/v1/sys/storage/raft/snapshot", O::RestoreSnapshot),
+    row(Write, "/v1/sys/storage/raft/snapshot-force", O::ForceRestoreSnapshot),
+    row(Read, "/v1/sys/ha-status", O::ReadMembers),
+    row(Read, "/v1/sys/key-status", O::ReadKeyStatus),
+    sudo(Write, "/v1/sys/step-down", O::StepDown),
+    row(Write, "/v1/sys/tools/hash", O::HashInput),
+    row(Write, "/v1/sys/tools/hash/{}", O::HashInput),
+    row(Write, "/v1/sys/tools/random", O::GenerateRandom),
+    row(Write, "/v1/sys/tools/random/{*}", O::GenerateRandom),
     row(Read, "/v1/sys/metrics", O::ReadMetrics),
     row(Read, "/v1/sys/config/ca-listener", O::ReadCaListener),
     sudo(Read, "/v1/sys/audit", O::ListAuditDevices),

@@ -7,6 +7,7 @@ use hyperion_vault_core::policy::{Capability, Principal, Requirement};
 use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
+use crate::operation::Operation;
 use crate::route::{Access, Endpoint, Verb};
 
 pub(crate) struct RouteMatch {
@@ -26,9 +27,13 @@ impl Endpoint {
             Verb::Patch => Capability::Patch,
             Verb::Delete => Capability::Delete,
         };
-        match self.access {
-            Access::Upsert => Requirement::CreateOrUpdate,
-            Access::Sudo => Requirement::WithSudo(capability),
+        match (self.access, self.operation) {
+            (_, Operation::SaveSnapshot) => Requirement::Explicit(capability),
+            (_, Operation::RestoreSnapshot | Operation::ForceRestoreSnapshot) => {
+                Requirement::AsAdmin(capability)
+            }
+            (Access::Upsert, _) => Requirement::CreateOrUpdate,
+            (Access::Sudo, _) => Requirement::WithSudo(capability),
             _ => Requirement::Only(capability),
         }
     }

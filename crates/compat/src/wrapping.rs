@@ -48,7 +48,9 @@ pub(crate) async fn wrap_reply(
         _ if reply.status != 200 => return Ok(reply),
         Content::Data { json, accessor, .. } => (Some(json.as_slice()), None, *accessor),
         Content::Auth { json, accessor } => (None, Some(json.as_slice()), *accessor),
-        Content::Raw(..) => return Err(invalid("only a JSON response can be wrapped")),
+        Content::Raw(..) | Content::Snapshot(_) => {
+            return Err(invalid("only a JSON response can be wrapped"));
+        }
         Content::Empty | Content::Bare(_) | Content::Unwrapped(_) => return Ok(reply),
     };
     let lease_id = &*reply.lease_id;

@@ -150,7 +150,12 @@ impl Call {
     /// [`RequestError::MediaType`].
     pub fn take_body(&mut self, media_type: &'static str) -> Result<Body, RequestError> {
         self.check_media_type(media_type)?;
-        Ok(self.body.take().unwrap_or_default())
+        Ok(self.take_any_body())
+    }
+
+    /// Like [`Call::take_body`], for any media type.
+    pub fn take_any_body(&mut self) -> Body {
+        self.body.take().unwrap_or_default()
     }
 
     fn check_media_type(&self, media_type: &'static str) -> Result<(), RequestError> {

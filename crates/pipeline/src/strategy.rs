@@ -50,7 +50,9 @@ impl Strategy {
             Action::MetricsRead | Action::LockoutList | Action::LockoutLift => Strategy::Diagnostic,
             Action::ClusterRead if is_read => Strategy::Diagnostic,
             Action::SecretRead if is_read => Strategy::LocalFirst,
-            Action::SecretBatchRead | Action::SecretVerify => Strategy::LocalFirst,
+            Action::SecretBatchRead | Action::SecretVerify | Action::ToolHash | Action::ToolRandom => {
+                Strategy::LocalFirst
+            }
             Action::SecretCreate | Action::SecretUpdate | Action::SecretPatch if is_api => {
                 Strategy::Optimistic
             }

@@ -25,6 +25,7 @@ use hyperion_vault_engine::{Engine, EngineError, Exposure, Host, Request, Resour
 
 use crate::cache::KeyCache;
 
+pub use crate::handler::keyless::{hash, random};
 pub use crate::routes::ROUTES;
 
 pub const DESCRIPTION: (&str, &str) =

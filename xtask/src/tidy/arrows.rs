@@ -31,7 +31,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("transit", &["engine", "crypto"]),
     ("database", &["database-schema", "engine", "sql"]),
     ("native", &["pipeline"]),
-    ("compat", &["pipeline"]),
+    ("compat", &["pipeline", "transit"]),
     ("web", &["pipeline", "formats"]),
     ("pipeline", &["app", "http"]),
     ("aws", &["backoff", "engine", "outbound"]),

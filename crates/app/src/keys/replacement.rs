@@ -13,11 +13,11 @@ mod worker;
 use std::sync::Arc;
 
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
-use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::KeyCommand;
-use hyperion_vault_core::state::table::{branch_keys, compaction};
+use hyperion_vault_core::state::table::{branch_keys, compaction, meta};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::wrap::BranchKeyId;
 use hyperion_vault_kms::KeyProvider;
@@ -68,7 +68,27 @@ pub struct ReplacementStatus {
     pub is_replacing_branch_key: bool,
 }
 
+/// The integrity key that is in use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CurrentKey {
+    /// How often the key has been replaced.
+    pub generation: u32,
+    /// When the cluster was created or, for a later generation, the time of the latest step of a replacement.
+    pub installed_at: Timestamp,
+}
+
 impl KeyReplacement {
+    pub fn current_key(&self, _: &Permit<call::ReadKeyStatus>) -> Result<CurrentKey, AppError> {
+        let view = self.replica.view();
+        let keys = self.grants.keys_for(&*view)?;
+        let generation = keys.generation();
+        let installed_at = match meta::cluster(&*view)? {
+            Some(cluster) if generation == 0 => cluster.created_at,
+            _ => keys.since,
+        };
+        Ok(CurrentKey { generation, installed_at })
+    }
+
     pub fn status(&self, _: AdminPermit) -> Result<ReplacementStatus, AppError> {
         let view = self.replica.view();
         let keys = self.grants.keys_for(&*view)?;

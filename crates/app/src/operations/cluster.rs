@@ -97,6 +97,12 @@ impl Cluster {
         self.membership.status().members
     }
 
+    /// Returns the members and their leader as this node sees them.
+    #[must_use]
+    pub fn members(&self, _: &Permit<call::ReadMembers>) -> ClusterStatus {
+        self.membership.status()
+    }
+
     /// Adds a running node that is waiting to join, as a non-voting learner.
     ///
     /// # Errors
@@ -145,6 +151,19 @@ impl Cluster {
     /// # Errors
     /// [`AppError::Conflict`] if there is no other voter.
     pub async fn step_down(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<Option<u64>, AppError> {
+        self.transfer_leadership(audit).await
+    }
+
+    /// Like [`Cluster::step_down`], for a caller whom a policy authorizes.
+    pub async fn step_down_by_policy(
+        &self,
+        _: &Permit<call::StepDown>,
+        audit: &mut AuditContext,
+    ) -> Result<Option<u64>, AppError> {
+        self.transfer_leadership(audit).await
+    }
+
+    async fn transfer_leadership(&self, audit: &mut AuditContext) -> Result<Option<u64>, AppError> {
         self.precheck(has_successor).await?;
         let former = self.membership.status().leader;
         self.change(MemberChange::StepDown { to: None }, audit).await?;

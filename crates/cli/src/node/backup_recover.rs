@@ -15,7 +15,7 @@ use indicatif::ProgressBar;
 
 use super::{read_settings, state_file_in};
 use crate::backup::{create_partial, persist, print_verified};
-use crate::backup_file::{self, StripCarriageReturns};
+use crate::backup_file;
 use crate::input::{display_name, read_bytes};
 use crate::output::{bytes_bar, ignore_broken_pipe, line, printable};
 use crate::remote::block_on;
@@ -126,7 +126,7 @@ fn read_identities(files: &[PathBuf]) -> anyhow::Result<Identities> {
 fn open(file: &Path) -> anyhow::Result<(impl BufRead + use<>, ProgressBar)> {
     let opened = backup_file::open(file).with_context(|| file.display().to_string())?;
     let progress = bytes_bar(opened.metadata().ok().map(|metadata| metadata.len()));
-    Ok((BufReader::new(StripCarriageReturns(progress.wrap_read(opened))), progress))
+    Ok((BufReader::new(progress.wrap_read(opened)), progress))
 }
 
 fn describe_unrecoverable(report: &RecoveryReport) -> String {

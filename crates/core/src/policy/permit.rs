@@ -7,6 +7,10 @@ use super::{Acl, Capability, CapabilitySet, Denied, Principal};
 pub enum Requirement {
     Only(Capability),
     WithSudo(Capability),
+    /// Unless the token is an admin's, the rule must spell out the path. A broad rule such as `sys/*` is not enough.
+    Explicit(Capability),
+    /// The token must also be an admin's.
+    AsAdmin(Capability),
     /// `create` if the resource doesn't exist, `update` if it does. [`Permit::check_write`] completes the check.
     CreateOrUpdate,
 }
@@ -21,11 +25,21 @@ impl Requirement {
             Requirement::Only(needed) => acl.permits(path, needed),
             Requirement::WithSudo(List) => acl.permits_folder(path, CapabilitySet::of(&[List, Sudo])),
             Requirement::WithSudo(needed) => acl.permits(path, CapabilitySet::of(&[needed, Sudo])),
+            Requirement::Explicit(needed) => {
+                acl.permits(path, needed) && (acl.is_admin() || has_rule_naming(acl, path))
+            }
+            Requirement::AsAdmin(needed) => acl.permits(path, needed) && acl.is_admin(),
             Requirement::CreateOrUpdate => acl.permits(path, Create) || acl.permits(path, Update),
         };
         match self {
             _ if is_met => Ok(()),
-            Requirement::Only(needed) => Err(Denied::missing(needed.name(), path)),
+            Requirement::Explicit(needed) if acl.permits(path, needed) => {
+                Err(Denied::missing("a rule without wildcards", path))
+            }
+            Requirement::AsAdmin(_) if !acl.is_admin() => Err(Denied::NOT_ADMIN),
+            Requirement::Only(needed) | Requirement::Explicit(needed) | Requirement::AsAdmin(needed) => {
+                Err(Denied::missing(needed.name(), path))
+            }
             Requirement::WithSudo(needed) => {
                 Requirement::Only(needed).check(acl, path)?;
                 Err(Denied::Sudo { path: path.to_owned() })
@@ -33,6 +47,10 @@ impl Requirement {
             Requirement::CreateOrUpdate => Err(Denied::missing("create or update", path)),
         }
     }
+}
+
+fn has_rule_naming(acl: &Acl, path: &str) -> bool {
+    acl.matched_rule(path).and_then(|rule| rule.path).is_some_and(|rule| rule.starts_with(path))
 }
 
 /// One operation on one resource other than a secret.
@@ -129,6 +147,19 @@ mod tests {
             call::CallAuthMethod(("auth/m/certs/new".to_owned(), Requirement::Only(Capability::Update)));
         let permit = caller(&[("*", &["update"])]).permit(new).unwrap();
         assert_eq!(permit.check_write(false), Ok(()));
+    }
+
+    #[test]
+    fn snapshot_needs_a_rule_that_names_it() {
+        let saves = |rule: &str| caller(&[(rule, &["read"])]).permit(call::SaveSnapshot(())).is_ok();
+        for rule in ["sys/storage/raft/snapshot", "/sys/storage/raft/snapshot", "sys/storage/raft/snapshot*"]
+        {
+            assert!(saves(rule), "{rule}");
+        }
+        for rule in ["*", "sys/*", "sys/storage/raft/*", "sys/storage/raft/+"] {
+            assert!(!saves(rule), "{rule}");
+        }
+        assert!(caller(&[("*", &["read", "update", "sudo"])]).permit(call::SaveSnapshot(())).is_ok());
     }
 
     #[test]

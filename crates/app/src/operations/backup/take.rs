@@ -4,14 +4,14 @@ use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::state::table::{branch_keys, meta};
 use hyperion_vault_core::state::{StateFault, content};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::IntegrityKey;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
-use super::format::{BackupWriter, Counts, Header};
+use super::format::{ArchiveWriter, BackupWriter, Counts, Header};
 use super::{BackupName, Backups, not_initialized};
 use crate::error::AppError;
 use crate::ports::View;
@@ -44,12 +44,28 @@ impl Backups {
     /// # Errors
     /// [`AppError::Unavailable`] if the cluster is not initialized or too many backups are running.
     pub fn stream(&self, _: AdminPermit) -> Result<BackupStream, AppError> {
+        self.stream_with(BackupSnapshot::write)
+    }
+
+    /// Like [`Backups::stream`], but packs the backup as a snapshot for Vault's clients.
+    pub fn stream_archive(&self, _: &Permit<call::SaveSnapshot>) -> Result<BackupStream, AppError> {
+        self.stream_with(|snapshot, out| {
+            let mut archive = ArchiveWriter::new(out);
+            snapshot.write(&mut archive)?;
+            archive.finish().map(drop)
+        })
+    }
+
+    fn stream_with(
+        &self,
+        write: fn(BackupSnapshot, BufWriter<ChunkSender>) -> io::Result<()>,
+    ) -> Result<BackupStream, AppError> {
         let snapshot = self.snapshot()?;
         let file_name = snapshot.name().to_string();
         let (sender, chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         tokio::task::spawn_blocking(move || {
             let out = BufWriter::with_capacity(CHUNK_BYTES, ChunkSender(sender.clone()));
-            if let Err(error) = snapshot.write(out) {
+            if let Err(error) = write(snapshot, out) {
                 if error.kind() != io::ErrorKind::BrokenPipe {
                     tracing::error!(%error, "failed to stream the backup");
                 }
