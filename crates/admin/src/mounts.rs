@@ -191,17 +191,17 @@ impl Admin {
             .inspect_err(|_| self.warn(&format!("mount {path} was created with default settings; edit it")))
     }
 
-    /// Changes the named settings. `upgrade` converts the mount to version 2 first.
-    pub async fn edit_mount(&self, path: &str, upgrade: bool, settings: &MountSettings) -> Result<()> {
+    /// Changes the named settings. `version` converts the mount to that KV version first.
+    pub async fn edit_mount(&self, path: &str, version: Option<u8>, settings: &MountSettings) -> Result<()> {
         let path = mount_path(path)?;
-        let mut config = settings.config(MountType::Kv { version: 2 })?;
-        if !upgrade && !config.is_empty() {
+        let mut config = settings.config(MountType::Kv { version: version.unwrap_or(2) })?;
+        if version.is_none() && !config.is_empty() {
             config = settings.config(self.mount_entry(path).await?.mount_type())?;
         }
         let tuning = settings
             .ttls()
             .with_optional("description", settings.description.clone())
-            .with_optional("options", upgrade.then(|| json!({"version": "2"})));
+            .with_optional("options", version.map(|version| json!({"version": version.to_string()})));
         if !tuning.is_empty() {
             let tuned = self.put(&format!("sys/mounts/{path}/tune"), &tuning).await;
             tuned.map_err(|error| error.missing_if("no mount at", item(path)))?;

@@ -116,7 +116,7 @@ impl VaultApi {
             // The route doesn't depend on the token. `reply` selects the caller's cubbyhole.
             None if root == CUBBYHOLE_MOUNT => Mounted::Kv(cubbyhole(None)),
             None if is_built_in(path) || NATIVE_ROOTS.contains(&root) => Mounted::Nowhere,
-            None if root == BUILT_IN_MOUNT => Mounted::Kv(Mount::default()),
+            None if root == BUILT_IN_MOUNT => Mounted::Kv(self.secret_mounts.as_served(Mount::default())?),
             None => match self.secret_mounts.record_containing(rest)? {
                 Some(found) => match &found.engine {
                     Some(kind) => Mounted::Engine(found.mount(), self.engines.routes(kind.as_str())),
@@ -252,7 +252,9 @@ fn matched(method: &str, path: &str, query: Option<&str>, mounted: Mounted) -> M
 
 /// Whether the route of a decoded path is independent of the mount table.
 fn is_built_in(path: &str) -> bool {
-    PATH_PREFIXES.iter().any(|prefix| path.starts_with(prefix)) && auth::method_path(path).is_none()
+    PATH_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
+        && !path.starts_with("/v1/secret/")
+        && auth::method_path(path).is_none()
 }
 
 fn cubbyhole(token: Option<&[u8]>) -> Mount {

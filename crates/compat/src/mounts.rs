@@ -104,7 +104,8 @@ impl VaultApi {
             None => {
                 let settings = self.secret_mounts.settings(mount)?;
                 let mut found = secrets_mount(KV, self.cluster_id()?, &settings);
-                found.options.get_or_insert_default().insert("version".to_owned(), "2".to_owned());
+                let version = if settings.served_version == Some(mount::KvVersion::V1) { "1" } else { "2" };
+                found.options.get_or_insert_default().insert("version".to_owned(), version.to_owned());
                 let description = settings.description.as_ref().map_or(KV_DESCRIPTION, TokenText::as_str);
                 Mount { description: description.to_owned(), ..found }
             }

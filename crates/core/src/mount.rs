@@ -9,7 +9,7 @@ use crate::limits::{MOUNT_PATH_BYTES_MAX, MOUNT_PATH_SEGMENTS_MAX};
 use crate::name::{NameError, SecretName};
 use crate::token::TokenFingerprint;
 
-/// The path of the built-in KV v2 mount.
+/// The path of the built-in KV mount.
 pub const BUILT_IN_MOUNT: &str = "secret";
 /// The path of each token's private mount.
 pub const CUBBYHOLE_MOUNT: &str = "cubbyhole";
@@ -149,31 +149,41 @@ impl MountId {
 }
 
 /// The KV API of a mount, which also determines the paths that policies refer to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum KvVersion {
     /// Keeps only the current value, at `MOUNT/NAME`.
     #[n(1)]
     V1,
     /// Keeps versions, at `MOUNT/data/NAME`.
+    #[default]
     #[n(2)]
     V2,
 }
 
 /// The mount that a request addresses. The default is the built-in mount.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Mount(Option<Arc<AdditionalMount>>);
+pub struct Mount {
+    additional: Option<Arc<AdditionalMount>>,
+    version: KvVersion,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 struct AdditionalMount {
     id: MountId,
     path: String,
-    version: KvVersion,
 }
 
 impl Mount {
     pub(crate) fn new(id: MountId, path: &str, version: KvVersion) -> Mount {
-        Mount(Some(Arc::new(AdditionalMount { id, path: path.to_owned(), version })))
+        Mount { additional: Some(Arc::new(AdditionalMount { id, path: path.to_owned() })), version }
+    }
+
+    /// Returns the built-in mount with the paths of `version`, for routing. It keeps history in either version, and an
+    /// [`Acl`](crate::policy::Acl) uses the version that it was compiled for.
+    #[must_use]
+    pub const fn built_in(version: KvVersion) -> Mount {
+        Mount { additional: None, version }
     }
 
     /// Returns the private mount of the token with this fingerprint.
@@ -185,12 +195,12 @@ impl Mount {
     /// `None` for the built-in mount.
     #[must_use]
     pub fn id(&self) -> Option<MountId> {
-        self.0.as_ref().map(|mount| mount.id)
+        self.additional.as_ref().map(|mount| mount.id)
     }
 
     #[must_use]
     pub fn is_built_in(&self) -> bool {
-        self.0.is_none()
+        self.additional.is_none()
     }
 
     /// The path without a trailing slash.
@@ -202,12 +212,12 @@ impl Mount {
     /// Like [`Mount::path`], but `None` for the built-in mount.
     #[must_use]
     pub fn additional_path(&self) -> Option<&str> {
-        self.0.as_ref().map(|mount| mount.path.as_str())
+        self.additional.as_ref().map(|mount| mount.path.as_str())
     }
 
     #[must_use]
     pub fn version(&self) -> KvVersion {
-        self.0.as_ref().map_or(KvVersion::V2, |mount| mount.version)
+        self.version
     }
 
     /// Parses the name of a secret in this mount.

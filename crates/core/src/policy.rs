@@ -27,6 +27,7 @@ mod placeholder;
 mod prefix_table;
 mod role_compiler;
 mod rule_path;
+mod served_version;
 mod template;
 mod unversioned;
 mod watching;
@@ -35,7 +36,7 @@ use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
-pub use acl::Acl;
+pub use acl::{Acl, AclMounts};
 pub use canonical::{canonical, fold_case};
 pub use capability::{Capability, CapabilitySet};
 pub use denied::Denied;
@@ -295,7 +296,7 @@ impl Principal {
     #[must_use]
     pub fn can_create_any(&self) -> bool {
         self.acl.grants_under(
-            &[self.mount.path(), Folder::Data.path_in(&self.mount)].concat(),
+            &[self.mount.path(), Folder::Data.path_in(self.acl.version_of(&self.mount))].concat(),
             Capability::Create,
         )
     }

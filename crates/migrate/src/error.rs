@@ -44,6 +44,12 @@ pub enum MigrationError {
     UnknownMount(String),
     #[error("two mounts would be copied to {0}/; choose another name with --rename-mount")]
     DuplicateMount(String),
+    #[error(
+        "nothing was copied, because {mount}/ is KV version {version} and the destination's secret/ cannot be changed \
+         to match: {reason}; run `hyperion-vault mount edit secret --kv-version {version}` first, or run again with \
+         --rename-mount {mount}=NEW"
+    )]
+    BuiltInVersion { mount: String, version: u8, reason: String },
     #[error("the state file {}: {error}", path.display())]
     State { path: PathBuf, error: io::Error },
     #[error("another migration is using the state file {}", .0.display())]

@@ -6,6 +6,7 @@
 
 mod auth;
 mod authorities;
+mod built_in;
 mod database;
 mod destination;
 mod error;
@@ -95,6 +96,7 @@ impl Migration<'_> {
         let run = Run::new((source, destination), &options, journal, progress);
 
         let mounts = mounts::discover(&run).await?;
+        built_in::match_version(&run, &mounts).await?;
         let methods = auth::enable_methods(&run).await?;
         // Access rules come before the secrets and logins that they restrict.
         policies::copy(&run, methods.as_ref()).await?;

@@ -112,7 +112,7 @@ impl Mount {
         }
     }
 
-    fn is_versioned(&self) -> bool {
+    pub(crate) fn is_versioned(&self) -> bool {
         self.options.as_ref().is_some_and(|options| fields::text(options, "version") == "2")
     }
 
@@ -167,9 +167,9 @@ impl SourceMount {
         }
         let mut resource = self.mount.resource(ENGINES, &self.source, &self.destination);
         let found = read(run, ENGINES, &self.destination).await?;
-        if found.as_ref().is_some_and(|found| !self.mount.is_compatible(found))
-            || (is_built_in && !self.is_versioned())
-        {
+        // A dry run has only planned to change the built-in mount's version.
+        let is_planned = is_built_in && run.options.is_dry_run && matches!(self.engine, Engine::Kv);
+        if !is_planned && found.as_ref().is_some_and(|found| !self.mount.is_compatible(found)) {
             return Err(self
                 .needs_rename("The destination has another engine or KV version at this path.")
                 .into());

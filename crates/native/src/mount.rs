@@ -45,8 +45,8 @@ pub(crate) fn named(
         return Ok(None);
     }
     match call.take_mount_parameter() {
-        Ok(Some(path)) => mounts.at(&path),
-        Ok(None) => Ok(Some(Mount::default())),
+        Ok(Some(path)) => mounts.at(&path)?.map(|mount| mounts.as_served(mount)).transpose(),
+        Ok(None) => mounts.as_served(Mount::default()).map(Some),
         // The request still counts, and `select` then reports the error.
         Err(_) => Ok(None),
     }

@@ -198,6 +198,7 @@ impl Frontend for WebUi {
             Some((path, _)) => self.secret_mounts.at(&path)?,
             None => Some(Mount::default()),
         };
+        let mount = mount.map(|mount| self.secret_mounts.as_served(mount)).transpose()?;
         Ok(call.quota_target(route.action, mount))
     }
 

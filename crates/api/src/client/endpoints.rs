@@ -107,10 +107,13 @@ impl Client {
     }
 
     pub(super) async fn kv_version(&self) -> Result<KvVersion, ClientError> {
-        Ok(match self.mount() {
-            BUILT_IN_MOUNT => KvVersion::V2,
-            mount => self.mount_entry(&FullPath::of(mount, "")).await?.version(),
-        })
+        match self.mount_entry(&FullPath::of(self.mount(), "")).await {
+            // The request that follows is refused too, and names the cause.
+            Err(error) if self.mount() == BUILT_IN_MOUNT && matches!(error.status(), Some(403 | 404)) => {
+                Ok(KvVersion::V2)
+            }
+            found => Ok(found?.version()),
+        }
     }
 
     pub(super) async fn read_pages<T: DeserializeOwned>(

@@ -2,12 +2,13 @@
 
 mod manage;
 mod resolve;
+mod version;
 
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
-use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId};
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Permit, Principal, call};
 use hyperion_vault_core::ports::Entropy;
@@ -18,6 +19,7 @@ use hyperion_vault_core::time::Seconds;
 
 pub use manage::{Disabled, KvMountChange, NewKvMount};
 pub use resolve::Resolved;
+pub(crate) use version::served_version;
 
 use crate::access::auth_settings::AuthSettings;
 use crate::error::AppError;
@@ -39,6 +41,7 @@ pub struct SecretMounts {
     retention: Seconds,
     /// Verified records by path, because routing looks them up for every request.
     verified: DerivedCache<String, KvMount>,
+    served: DerivedCache<(), KvVersion>,
     by_id: DerivedCache<[u8; 16], KvMount>,
     by_engine: DerivedCache<&'static str, Arc<[KvMount]>>,
 }
@@ -59,6 +62,7 @@ impl SecretMounts {
             entropy,
             retention,
             verified: DerivedCache::default(),
+            served: DerivedCache::default(),
             by_id: DerivedCache::default(),
             by_engine: DerivedCache::new(ENGINE_LISTS_BYTES_MAX),
         }

@@ -3,6 +3,7 @@
 use anyhow::{bail, ensure};
 use clap::{Args, Subcommand, value_parser};
 use hyperion_vault_admin::{Admin, MountSettings, MountType};
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 
 use super::{Confirmation, NOTHING_TO_CHANGE, administer, details, report_path, say, warn};
 use crate::duration::parse_secs;
@@ -104,11 +105,12 @@ struct ShowMount {
     format: Format,
 }
 
-/// Change a mount's settings, or upgrade it to KV version 2.
+/// Change a mount's settings or KV version.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault mount edit team/kv --cas-required true
-  hyperion-vault mount edit legacy --upgrade")]
+  hyperion-vault mount edit legacy --upgrade
+  hyperion-vault mount edit secret --kv-version 1")]
 struct EditMount {
     /// Mount path
     path: String,
@@ -117,6 +119,9 @@ struct EditMount {
     /// Upgrade to KV version 2. This changes the paths for clients and policies, and cannot be undone
     #[arg(long)]
     upgrade: bool,
+    /// KV version for Vault clients and policies. Only the built-in mount can change to version 1
+    #[arg(long, value_name = "1|2", conflicts_with = "upgrade", value_parser = value_parser!(u8).range(1..=2))]
+    kv_version: Option<u8>,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -245,17 +250,23 @@ async fn list_disabled(admin: &Admin, format: &Format) -> anyhow::Result<()> {
 async fn edit(admin: &Admin, args: &EditMount) -> anyhow::Result<()> {
     let path = &args.path;
     let settings = args.settings.change();
-    if !args.upgrade && settings == MountSettings::default() {
+    let version = args.kv_version.or(args.upgrade.then_some(2));
+    if version.is_none() && settings == MountSettings::default() {
         bail!(NOTHING_TO_CHANGE);
     }
-    if args.upgrade {
+    if let Some(version) = version.filter(|_| path.trim_matches('/') == BUILT_IN_MOUNT) {
+        let route = if version == 1 { "secret/NAME" } else { "secret/data/NAME" };
+        let warning =
+            format!("Vault clients and policies must then use {route}. Secrets keep their history.");
+        args.confirmation.require(&warning, path)?;
+    } else if version == Some(2) {
         let warning = format!(
             "The mount {path} will be upgraded to KV version 2, which cannot be undone. Clients and policies must \
              then use {path}/data/NAME."
         );
         args.confirmation.require(&warning, path)?;
     }
-    admin.edit_mount(path, args.upgrade, &settings).await?;
+    admin.edit_mount(path, version, &settings).await?;
     report_path(&args.format, "updated mount", path)
 }
 

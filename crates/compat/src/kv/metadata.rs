@@ -7,6 +7,8 @@ use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{HistoryChange, VersionedSecret};
 use hyperion_vault_core::history::{CustomMetadata, VersionsMax, check_lifetime};
+use hyperion_vault_core::mount::KvVersion;
+use hyperion_vault_core::name::Author;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::state::command::{MetadataChange, Setting};
 use hyperion_vault_core::time::Seconds;
@@ -124,8 +126,18 @@ pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
 /// Permanently deletes all versions. A new secret with the same name starts at version 1.
 pub(crate) async fn delete(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
-    let permit = principal.authorize(Action::Delete, &secret_name(call)?)?;
-    match api.secrets.delete(permit, None, &mut call.audit).await {
+    let name = secret_name(call)?;
+    // A version 1 client doesn't know that the built-in mount has history to lose.
+    let deleted = if call.mount().is_built_in() && call.mount().version() == KvVersion::V1 {
+        let permit = principal.authorize(Operation::Hide, &name)?;
+        let author = Author::parse(principal.token.as_str()).ok();
+        call.audit.detail("recoverable");
+        api.secrets.delete_recoverably(permit, None, author, &mut call.audit).await
+    } else {
+        let permit = principal.authorize(Action::Delete, &name)?;
+        api.secrets.delete(permit, None, &mut call.audit).await
+    };
+    match deleted {
         Ok(()) | Err(AppError::NotFound(_)) => Ok(Reply::no_content()),
         Err(other) => Err(other.into()),
     }

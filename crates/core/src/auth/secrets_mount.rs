@@ -4,6 +4,7 @@ use minicbor::{Decode, Encode};
 
 use super::InertFields;
 use crate::history::VersionsMax;
+use crate::mount::KvVersion;
 use crate::service_token::{TokenMetadata, TokenText};
 use crate::time::Seconds;
 
@@ -31,4 +32,7 @@ pub struct SecretsMount {
     /// is adopted.
     #[n(7)]
     pub options: Option<TokenMetadata>,
+    /// The version whose paths the built-in mount has in the Vault API and in policies. `None` means 2.
+    #[n(8)]
+    pub served_version: Option<KvVersion>,
 }

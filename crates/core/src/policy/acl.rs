@@ -22,6 +22,7 @@ use super::rule_path::{RulePath, Wildcard};
 use super::template::{PathSource, TemplateValues};
 use super::{ADMIN_PATH, Denied, Policy, Role};
 use crate::auth::KvMount;
+use crate::mount::{KvVersion, Mount};
 
 static DENIED: Granted = Granted { capabilities: CapabilitySet::of(&[Capability::Deny]), constraints: None };
 
@@ -45,10 +46,20 @@ impl From<CapabilitySet> for Granted {
     }
 }
 
+/// The mounts that an ACL is compiled for.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct AclMounts<'a> {
+    /// Must come from the same state as the policies, because it determines what their paths mean.
+    pub built_in: KvVersion,
+    /// The mounts that the full paths of the roles are in.
+    pub additional: &'a [KvMount],
+}
+
 /// The compiled permissions of a token.
 #[derive(Debug, Clone)]
 pub struct Acl {
     is_root: bool,
+    built_in: KvVersion,
     /// Decided on first use, since every audit record needs it.
     is_admin: OnceLock<bool>,
     /// Sorted by path for binary search.
@@ -61,9 +72,11 @@ pub struct Acl {
     satisfied: Option<Box<str>>,
     /// The candidates of templated `deny` rules that lack a value. They override every other rule.
     unresolved_denials: Vec<RulePath>,
-    /// Permissions from the token's roles, excluding its policies. `None` if it has no role.
+    /// Permissions from the token's roles, excluding its policies. `None` if it has no role. It always has the
+    /// version 2 paths of the built-in mount, which distinguish all actions.
     roles_only: Option<Box<Acl>>,
-    /// The token's policies without its roles. Present only if it has a role and a policy contains a `deny`.
+    /// The token's policies without its roles. Present only if it has a role, and either a policy contains a `deny` or
+    /// the built-in mount has version 1.
     policies_only: Option<Box<Acl>>,
 }
 
@@ -85,27 +98,39 @@ impl Acl {
     /// Templates are treated as for a token without an entity, and roles apply only in the built-in mount.
     #[must_use]
     pub fn compile(roles: &[&Role], policies: &[&Policy]) -> Acl {
-        Acl::compile_with(roles, &[], policies, &TemplateValues::new())
+        Acl::compile_with(roles, AclMounts::default(), policies, &TemplateValues::new())
     }
 
-    /// Compiles one role without any policy. `mounts` are those that its full paths are in.
+    /// Compiles one role without any policy.
     #[must_use]
-    pub fn of_role_alone(role: &Role, mounts: &[KvMount]) -> Acl {
+    pub fn of_role_alone(role: &Role, mounts: AclMounts<'_>) -> Acl {
         Acl::compile_with(&[role], mounts, &[], &TemplateValues::new())
+    }
+
+    /// Compiles one policy for a token without an entity.
+    #[must_use]
+    pub fn of_policy_alone(policy: &Policy, built_in: KvVersion) -> Acl {
+        Acl { built_in, ..Acl::compile(&[], &[policy]) }
     }
 
     fn compile_with(
         roles: &[&Role],
-        mounts: &[KvMount],
+        mounts: AclMounts<'_>,
         policies: &[&Policy],
         values: &TemplateValues<'_>,
     ) -> Acl {
         if roles.iter().any(|role| role.is_admin) {
             return Acl { roles_only: Some(Box::new(Acl::root())), ..Acl::root() };
         }
-        let mut rules = AclBuilder::default();
-        role_compiler::add(&mut rules, &roles.iter().flat_map(|role| &role.rules), mounts);
-        let roles_only = (!roles.is_empty()).then(|| Box::new(rules.clone().compile()));
+        let role_rules = |built_in| {
+            let mut rules = AclBuilder::default();
+            let granted = roles.iter().flat_map(|role| &role.rules);
+            role_compiler::add(&mut rules, &granted, AclMounts { built_in, ..mounts });
+            rules
+        };
+        let built_in = mounts.built_in;
+        let mut rules = role_rules(built_in);
+        let roles_only = (!roles.is_empty()).then(|| Box::new(role_rules(KvVersion::V2).compile()));
         let mut has_deny = false;
         let mut unresolved_denials = Vec::new();
         for (path, granted) in policies.iter().flat_map(|policy| policy.rules()) {
@@ -120,18 +145,18 @@ impl Acl {
             }
             has_deny |= granted.capabilities.denies();
         }
-        let policies_only =
-            (has_deny && !roles.is_empty()).then(|| Box::new(Acl::compile_with(&[], &[], policies, values)));
-        Acl { unresolved_denials, roles_only, policies_only, ..rules.compile() }
+        let policies_only = ((has_deny || built_in == KvVersion::V1) && !roles.is_empty())
+            .then(|| Box::new(Acl::compile_with(&[], mounts, policies, values)));
+        Acl { built_in, unresolved_denials, roles_only, policies_only, ..rules.compile() }
     }
 
     /// Like [`Acl::compile`], with the policies `inherited` from an entity and its groups, and its template `values`.
     /// These never make a token an admin, because the right to manage identities would then be equivalent
-    /// to `root`. `mounts` are those that the full paths of the roles are in.
+    /// to `root`.
     #[must_use]
     pub fn compile_for_entity(
         roles: &[&Role],
-        mounts: &[KvMount],
+        mounts: AclMounts<'_>,
         own: &[&Policy],
         inherited: &[&Policy],
         values: &TemplateValues<'_>,
@@ -148,6 +173,15 @@ impl Acl {
     pub fn is_admin(&self) -> bool {
         let decide = || self.permits(ADMIN_PATH, CapabilitySet::of(&[Capability::Update, Capability::Sudo]));
         if self.satisfied.is_some() { decide() } else { *self.is_admin.get_or_init(decide) }
+    }
+
+    /// Returns the version whose paths the rules use for `mount`.
+    pub(super) fn version_of(&self, mount: &Mount) -> KvVersion {
+        if mount.is_built_in() { self.built_in } else { mount.version() }
+    }
+
+    pub(super) fn policies_only(&self) -> Option<&Acl> {
+        self.policies_only.as_deref()
     }
 
     pub(super) fn roles_only(&self) -> Option<&Acl> {
@@ -315,7 +349,7 @@ impl Acl {
 }
 
 /// Builds an [`Acl`], merging rules that have the same path.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(super) struct AclBuilder {
     exact: BTreeMap<Box<str>, Granted>,
     prefixes: BTreeMap<Box<str>, Granted>,
@@ -344,6 +378,7 @@ impl AclBuilder {
     fn compile(self) -> Acl {
         Acl {
             is_root: false,
+            built_in: KvVersion::V2,
             is_admin: OnceLock::new(),
             has_constraints: self.has_constraints,
             satisfied: None,

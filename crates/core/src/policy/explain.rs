@@ -140,7 +140,7 @@ fn secret_paths(mount: &Mount, operation: Operation, name: &SecretName) -> Vec<S
         Operation::UndeleteVersions | Operation::Restore => &[Folder::Undelete, Folder::Data],
         Operation::DestroyVersions => &[Folder::Destroy],
     };
-    let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(mount), name].concat();
+    let path = |folder: Folder, name: &str| [mount.path(), folder.path_in(mount.version()), name].concat();
     let parent = name.as_str().trim_end_matches(|character| character != '/');
     let listed = (operation == Operation::List).then(|| path(Folder::Metadata, parent));
     folders.iter().map(|folder| path(*folder, name.as_str())).chain(listed).collect()

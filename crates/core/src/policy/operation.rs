@@ -90,8 +90,8 @@ impl Folder {
     ];
 
     /// A version 1 mount has no such part.
-    pub(super) fn path_in(self, mount: &Mount) -> &'static str {
-        if mount.version() == KvVersion::V1 { "/" } else { self.path() }
+    pub(super) fn path_in(self, version: KvVersion) -> &'static str {
+        if version == KvVersion::V1 { "/" } else { self.path() }
     }
 
     pub(super) const fn path(self) -> &'static str {
@@ -128,7 +128,10 @@ impl Acl {
     #[must_use]
     pub fn allows_in(&self, mount: &Mount, operation: Operation, name: &SecretName) -> bool {
         name.mount() == mount.id()
-            && match mount.version() {
+            && match self.version_of(mount) {
+                KvVersion::V1 if mount.is_built_in() => {
+                    self.allows_served_unversioned(mount, operation, name)
+                }
                 KvVersion::V1 => self.allows_unversioned(mount, operation, name),
                 KvVersion::V2 => self.allows_versioned(mount, operation, name),
             }
@@ -136,7 +139,9 @@ impl Acl {
 
     /// Whether a folder such as `db/` may be listed. The root folder is the empty string.
     pub(super) fn can_list_in(&self, mount: &Mount, folder: &str) -> bool {
-        with_joined(&[mount.path(), Folder::Metadata.path_in(mount), folder], |path| self.can_list(path))
+        with_joined(&[mount.path(), Folder::Metadata.path_in(self.version_of(mount)), folder], |path| {
+            self.can_list(path)
+        })
     }
 
     /// A policy written for Vault can't name operations that KV v2 lacks, so a `deny` on the data path covers them.
@@ -208,7 +213,7 @@ impl Acl {
     /// policy denies the folder.
     pub(super) fn can_list_name(&self, mount: &Mount, name: &SecretName) -> bool {
         let folder = name.as_str().trim_end_matches(|character| character != '/');
-        with_joined(&[mount.path(), Folder::Metadata.path_in(mount), folder], |path| {
+        with_joined(&[mount.path(), Folder::Metadata.path_in(self.version_of(mount)), folder], |path| {
             self.can_list(path)
                 || (self.role_allows(mount, Operation::ReadMetadata, name)
                     && !self.folder_capabilities(path).denies())

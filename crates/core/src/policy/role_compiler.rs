@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::acl::AclBuilder;
+use super::acl::{AclBuilder, AclMounts};
 use super::capability::{Capability, CapabilitySet};
 use super::operation::{EVERYTHING, Folder};
 use super::prefix_table::PrefixTable;
@@ -18,11 +18,11 @@ use crate::mount::{BUILT_IN_MOUNT, KvVersion};
 pub(super) fn add<'a>(
     rules: &mut AclBuilder,
     granted: &(impl Iterator<Item = &'a Rule> + Clone),
-    mounts: &[KvMount],
+    mounts: AclMounts<'_>,
 ) {
     for (mount, layout) in layouts(mounts) {
         let patterns = granted.clone().filter_map(|rule| Some((rule.action, rule.path.within(mount)?)));
-        let patterns: Vec<_> = patterns.filter(|(action, _)| layout.supports(*action)).collect();
+        let patterns: Vec<_> = patterns.filter(|(action, _)| layout.supports(mount, *action)).collect();
         for section in layout.sections() {
             add_section(rules, mount, section, &patterns);
         }
@@ -61,11 +61,12 @@ impl Rule {
     /// Returns why the rule grants nothing while `mounts` are enabled, or `None` if it has an effect.
     #[must_use]
     pub fn why_ineffective(&self, mounts: &[KvMount]) -> Option<&'static str> {
-        match layouts(mounts).find_map(|(mount, layout)| Some((self.path.within(mount)?, layout))) {
+        let mounts = AclMounts { additional: mounts, ..AclMounts::default() };
+        match layouts(mounts).find_map(|(mount, layout)| Some((self.path.within(mount)?, mount, layout))) {
             None => Some("no mount is enabled at this path"),
-            Some((names, _)) if names.starts_with('/') => Some("it was not saved as a full path"),
-            Some((_, layout)) => {
-                (!layout.supports(self.action)).then_some("rotate applies only in KV version 2 mounts")
+            Some((names, ..)) if names.starts_with('/') => Some("it was not saved as a full path"),
+            Some((_, mount, layout)) => {
+                (!layout.supports(mount, self.action)).then_some("rotate applies only in KV version 2 mounts")
             }
         }
     }
@@ -78,17 +79,17 @@ enum Layout {
     Engine,
 }
 
-fn layouts(mounts: &[KvMount]) -> impl Iterator<Item = (&str, Layout)> {
+fn layouts(mounts: AclMounts<'_>) -> impl Iterator<Item = (&str, Layout)> {
     let layout =
         |mount: &KvMount| if mount.engine.is_some() { Layout::Engine } else { Layout::Kv(mount.version) };
-    let additional = mounts.iter().map(move |mount| (mount.path.as_str(), layout(mount)));
-    [(BUILT_IN_MOUNT, Layout::Kv(KvVersion::V2))].into_iter().chain(additional)
+    let additional = mounts.additional.iter().map(move |mount| (mount.path.as_str(), layout(mount)));
+    [(BUILT_IN_MOUNT, Layout::Kv(mounts.built_in))].into_iter().chain(additional)
 }
 
 impl Layout {
-    /// Only KV v2 has a path that allows rotation and nothing else.
-    fn supports(self, action: Action) -> bool {
-        action != Action::Rotate || self == Layout::Kv(KvVersion::V2)
+    /// Only KV v2 has a path that allows rotation and nothing else. Roles keep that path in the built-in mount.
+    fn supports(self, mount: &str, action: Action) -> bool {
+        action != Action::Rotate || mount == BUILT_IN_MOUNT || self == Layout::Kv(KvVersion::V2)
     }
 
     fn sections(self) -> Vec<Section> {

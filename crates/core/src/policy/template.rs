@@ -26,7 +26,7 @@ pub(super) struct Template {
     parts: Vec<(Box<str>, Placeholder)>,
     end: Box<str>,
     /// Everything below the last folder before the first placeholder.
-    enclosing: RulePath,
+    pub enclosing: RulePath,
     pub allows_slashes: bool,
 }
 

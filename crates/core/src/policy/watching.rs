@@ -1,7 +1,7 @@
 //! Decides which changes a watcher may see.
 
 use super::operation::Folder;
-use super::{Capability, Operation, Principal, permit_tokenless_read};
+use super::{Acl, Capability, Operation, Principal, permit_tokenless_read};
 use crate::name::SecretName;
 
 /// The permissions of a watcher at one moment.
@@ -36,7 +36,7 @@ impl Watcher {
 /// As in the Vault API, `list` on the folder is enough. A `deny` on the secret's metadata still hides it.
 fn may_list_name(principal: &Principal, name: &SecretName) -> bool {
     let Principal { acl, mount, .. } = principal;
-    let path = [mount.path(), Folder::Metadata.path_in(mount), name.as_str()].concat();
+    let path = [mount.path(), Folder::Metadata.path_in(acl.version_of(mount)), name.as_str()].concat();
     name.mount() == mount.id()
         && principal.can_list(name.as_str().trim_end_matches(|character| character != '/'))
         && acl.rule(&path).is_none_or(|granted| granted.allows_any())
@@ -45,8 +45,10 @@ fn may_list_name(principal: &Principal, name: &SecretName) -> bool {
 fn may_list_under(principal: &Principal, prefix: &str) -> bool {
     let Principal { acl, mount, .. } = principal;
     let folder = prefix.trim_end_matches(|character| character != '/');
-    let path = |name| [mount.path(), Folder::Metadata.path_in(mount), name].concat();
+    let path = |acl: &Acl, name: &str| {
+        [mount.path(), Folder::Metadata.path_in(acl.version_of(mount)), name].concat()
+    };
     principal.can_list(folder)
-        || acl.grants_under(&path(folder), Capability::List)
-        || acl.roles_only().is_some_and(|roles| roles.grants_under(&path(prefix), Capability::Read))
+        || acl.grants_under(&path(acl, folder), Capability::List)
+        || acl.roles_only().is_some_and(|roles| roles.grants_under(&path(roles, prefix), Capability::Read))
 }

@@ -19,6 +19,9 @@ pub const RECORD_OWNERS_SINCE: u32 = 15;
 /// The first level at which clean-up waits after a jump of the clocks, and cluster time can be rewound.
 pub const TIMELINE_SINCE: u32 = 15;
 
+/// The first level at which the built-in mount can be served as KV version 1.
+pub(crate) const SERVED_VERSION_SINCE: u32 = 15;
+
 /// The first level at which rotation can be turned off and on, and keeps the values that users supplied.
 pub const OPTIONAL_ROTATION_SINCE: u32 = 15;
 

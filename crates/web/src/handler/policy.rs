@@ -6,6 +6,7 @@ use hyperion_vault_app::access::tokenless_reads;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::revision;
 use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::call::{
     DeletePolicy, ListPolicies, PolicyApi, PolicyListRoute, ReadPolicy, WritePolicy,
@@ -26,6 +27,7 @@ const LIST: &str = "/ui/access?show=permissions";
 const EVERYTHING: &str = "# This policy grants full access.\n";
 /// Initial text of a new policy.
 const EXAMPLE: &str = "path \"secret/data/team/*\" {\n  capabilities = [\"read\"]\n}\n";
+const UNVERSIONED_EXAMPLE: &str = "path \"secret/team/*\" {\n  capabilities = [\"read\"]\n}\n";
 
 impl WebUi {
     /// Returns all policy names, or an empty list if the user may not list policies.
@@ -59,7 +61,7 @@ impl WebUi {
             return Ok(Acl::root());
         }
         let policy = Policy::parse(&text).map_err(AppError::internal)?;
-        Ok(Acl::compile(&[], &[&policy]))
+        Ok(Acl::of_policy_alone(&policy, self.secret_mounts.built_in_version()?))
     }
 
     pub(super) fn policy_text(&self, user: &User, name: &str) -> Result<String, HandlerError> {
@@ -92,7 +94,11 @@ fn parse_name(name: &str) -> Result<PolicyName, AppError> {
 pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     user.admin()?;
-    render_view(StatusCode::OK, &policy(&user, None, Field::new(EXAMPLE), call), render_mode(&call.headers))
+    let example = match ui.secret_mounts.built_in_version()? {
+        KvVersion::V1 => UNVERSIONED_EXAMPLE,
+        KvVersion::V2 => EXAMPLE,
+    };
+    render_view(StatusCode::OK, &policy(&user, None, Field::new(example), call), render_mode(&call.headers))
 }
 
 pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {

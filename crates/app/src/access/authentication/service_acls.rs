@@ -9,8 +9,9 @@ use hyperion_vault_core::policy::{Acl, Capability, Policy, Role, TemplateValues}
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::TokenPurpose;
+use hyperion_vault_core::state::table::auth_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
-use hyperion_vault_core::state::table::roles;
+use hyperion_vault_core::state::table::{kv_mounts, roles};
 use hyperion_vault_core::token::Token;
 
 use super::templated_acls::variants::{Unknowns, Variant};
@@ -19,6 +20,7 @@ use crate::access::identity::{IdentityReader, identity_policies};
 use crate::access::roles::mounts_of;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::secrets::mounts::served_version;
 use crate::state::derived::{DerivedCache, Recording};
 use crate::state::grants::GrantVerifier;
 
@@ -75,6 +77,7 @@ struct Sources {
     policies: Vec<Option<StoredPolicy>>,
     roles: Vec<Option<Role>>,
     mounts: Vec<KvMount>,
+    built_in: Option<StoredSetting>,
 }
 
 impl ServiceAcls {
@@ -176,7 +179,8 @@ impl Sources {
         let roles = names.roles.iter().map(|name| roles::get(&**view, name));
         let roles: Vec<Option<Role>> = roles.collect::<Result<_, _>>()?;
         let mounts = mounts_of(roles.iter().flatten().flat_map(|role| &role.rules), view, grants)?;
-        Ok(Sources { policies: policies.collect::<Result<_, _>>()?, roles, mounts })
+        let built_in = kv_mounts::built_in(&**view)?;
+        Ok(Sources { policies: policies.collect::<Result<_, _>>()?, roles, mounts, built_in })
     }
 
     fn verify(&self, names: &Names, grants: &GrantVerifier) -> Result<Option<Rules>, AppError> {
@@ -203,6 +207,14 @@ impl Sources {
             let Some(role) = grants.authentic(role.clone())? else { return Ok(None) };
             roles.push(role);
         }
-        Ok(Some(Rules { roles, mounts: self.mounts.clone(), own, inherited }))
+        // An admin role doesn't depend on the mount's version, and is needed for a repair.
+        if let Some(row) = &self.built_in
+            && !roles.iter().any(|role| role.is_admin)
+            && !grants.is_authentic(row)?
+        {
+            return Ok(None);
+        }
+        let built_in = served_version(self.built_in.as_ref());
+        Ok(Some(Rules { roles, mounts: self.mounts.clone(), built_in, own, inherited }))
     }
 }

@@ -8,7 +8,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount};
 use hyperion_vault_core::identity::ResolvedEntity;
-use hyperion_vault_core::policy::{Acl, Placeholder, Policy, Role, TemplateValues};
+use hyperion_vault_core::mount::KvVersion;
+use hyperion_vault_core::policy::{Acl, AclMounts, Placeholder, Policy, Role, TemplateValues};
 use hyperion_vault_core::state::table::auth_settings;
 
 use crate::error::AppError;
@@ -23,6 +24,7 @@ pub(super) struct Rules {
     pub roles: Vec<Role>,
     /// The mounts that the roles' full paths are in.
     pub mounts: Vec<KvMount>,
+    pub built_in: KvVersion,
     pub own: Vec<Policy>,
     /// From the token's entity and groups.
     pub inherited: Vec<Policy>,
@@ -39,7 +41,7 @@ impl Rules {
         let inherited = Vec::from_iter(&self.inherited);
         Arc::new(Acl::compile_for_entity(
             &Vec::from_iter(&self.roles),
-            &self.mounts,
+            AclMounts { built_in: self.built_in, additional: &self.mounts },
             &own,
             &inherited,
             values,

@@ -96,7 +96,7 @@ impl Questions {
             let names = ACTIONS.map(|(name, _)| name).join(", ");
             return Err(AppError::Invalid(format!("action must be one of {names}")));
         };
-        let readings = self.readings(mount, operation, text)?;
+        let readings = self.readings(&self.secret_mounts.as_served(mount.clone())?, operation, text)?;
         let mut existing = None;
         for reading in readings.iter().rev() {
             existing = self.exists(reading)?.then_some(reading).or(existing);
@@ -132,6 +132,7 @@ impl Questions {
             let Resolved::Kv { mount, name } = self.secret_mounts.resolve(&path)? else {
                 return Ok(Vec::from_iter(self.as_route(operation, &path)?));
             };
+            let mount = self.secret_mounts.as_served(mount)?;
             // `/secret/config` is a secret, although the API has such a route.
             let route = self.as_route(operation, &path)?.filter(|route| route.path != path);
             return Ok([Question::in_mount(&mount, operation, name)?].into_iter().chain(route).collect());
@@ -139,7 +140,9 @@ impl Questions {
         let mut readings = vec![Question::in_mount(mount, operation, text)?];
         if let Some(path) = FullPath::parse(&format!("/{text}")).ok().filter(|_| mount.is_built_in()) {
             readings.extend(match (self.as_route(operation, &path)?, self.secret_mounts.resolve(&path)?) {
-                (None, Resolved::Kv { mount, name }) => Question::in_mount(&mount, operation, name).ok(),
+                (None, Resolved::Kv { mount, name }) => {
+                    Question::in_mount(&self.secret_mounts.as_served(mount)?, operation, name).ok()
+                }
                 (route, _) => route,
             });
         }
@@ -204,7 +207,7 @@ impl Questions {
         };
         let in_mount = |mount: Mount| ((self.fixed_routes)(verb, path.trimmed(), Some(&mount)), mount);
         let rule = match self.secret_mounts.resolve(path)? {
-            Resolved::Kv { mount, .. } => return Ok(in_mount(mount)),
+            Resolved::Kv { mount, .. } => return Ok(in_mount(self.secret_mounts.as_served(mount)?)),
             Resolved::Unmounted if path.within(CUBBYHOLE_MOUNT).is_some() => {
                 return Ok(in_mount(Mount::cubbyhole(TokenFingerprint::of(&[]))));
             }

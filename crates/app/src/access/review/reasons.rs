@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Acl, Action, Decision, MatchedRule, Policy, Role};
+use hyperion_vault_core::policy::{Acl, AclMounts, Action, Decision, MatchedRule, Policy, Role};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::state::table::{policies, roles};
+use hyperion_vault_core::state::table::{kv_mounts, policies, roles};
 
 use super::subject::{Grant, Rights, Subject, SubjectKind};
 use super::{AccessReview, Finding, Question};
 use crate::access::roles::mounts_of;
 use crate::error::AppError;
+use crate::secrets::mounts::served_version;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
@@ -226,12 +227,15 @@ impl AccessReview {
         if role.is_admin {
             return Ok(vec![(Verdict::Allows, "has full access".to_owned())]);
         }
-        let mounts = mounts_of(&role.rules, &self.replica.view(), &self.grants)?;
+        let view = self.replica.view();
+        let additional = mounts_of(&role.rules, &view, &self.grants)?;
+        let built_in = served_version(self.grants.verified(kv_mounts::built_in(&*view)?)?.as_ref());
+        let mounts = AclMounts { built_in, additional: &additional };
         let empty = Role { rules: Vec::new(), ..role.clone() };
         let mut reasons = Vec::new();
         for rule in &role.rules {
             let alone = Role { rules: vec![rule.clone()], ..empty.clone() };
-            if question.decide(&Arc::new(Acl::of_role_alone(&alone, &mounts))) != Decision::Denied {
+            if question.decide(&Arc::new(Acl::of_role_alone(&alone, mounts))) != Decision::Denied {
                 let action = if rule.action == Action::Any { "everything" } else { rule.action.as_str() };
                 let text = format!("grants {action} on {}", rule.path.as_str());
                 reasons.push(match is_allowed {

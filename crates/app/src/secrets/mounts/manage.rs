@@ -5,13 +5,14 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
 use hyperion_vault_core::engine_row::EngineKind;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount, MountId, MountPath};
-use hyperion_vault_core::policy::{Permit, call};
+use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::command::PutAuthSetting;
 use hyperion_vault_core::state::table::{auth_settings, kv_mounts, rotation_due, secrets};
 use hyperion_vault_core::time::Timestamp;
 
+use super::version::Switch;
 use super::{SecretMounts, built_in_settings};
 use crate::access::auth_mounts::MountChange;
 use crate::error::AppError;
@@ -78,7 +79,7 @@ impl KvMountChange {
 }
 
 impl SecretMounts {
-    /// Enables a mount. The first request for version 2 at `secret` adopts the built-in mount instead.
+    /// Enables a mount. The first request at `secret` adopts the built-in mount instead.
     ///
     /// # Errors
     /// [`AppError::Invalid`] if the path is reserved, or [`AppError::Conflict`] if it overlaps another mount.
@@ -90,7 +91,7 @@ impl SecretMounts {
     ) -> Result<(), AppError> {
         let version = new.settings.version()?.unwrap_or(KvVersion::V1);
         if *permit.target() == BUILT_IN_MOUNT {
-            return self.adopt(version, &new.settings, audit).await;
+            return self.adopt(permit.caller(), version, &new.settings, audit).await;
         }
         let mount =
             KvMount { version, is_generic: new.is_generic, ..self.new_record(permit, &new.settings)? };
@@ -141,27 +142,32 @@ impl SecretMounts {
 
     async fn adopt(
         &self,
+        caller: &Principal,
         version: KvVersion,
         change: &KvMountChange,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        if version == KvVersion::V1 {
-            return Err(AppError::Invalid(format!(
-                "path is already in use at {BUILT_IN_MOUNT}/ by the built-in mount, which is KV version 2; enable \
-                 version 2 there, or choose another path"
-            )));
-        }
         let adopt = |settings: &mut SecretsMount| match settings.options {
             Some(_) => Err(Refusal::MountPathTaken(BUILT_IN_MOUNT.to_owned()).into()),
             None => change.initialize(settings),
         };
+        if version != self.built_in_version()? {
+            // Scripts send this to a development server too, and expect version 2 to stay.
+            if change.version()?.is_none() {
+                let message = "path is already in use at secret/ by the built-in mount, which is KV version 2; for \
+                               version 1, run `vault secrets enable -path=secret -version=1 kv`";
+                return Err(AppError::Invalid(message.to_owned()));
+            }
+            let switch = Switch { version, requires_empty: true };
+            return Box::pin(self.switch_version(caller, switch, adopt, audit)).await;
+        }
         self.change_built_in(adopt, audit).await
     }
 
     /// Changes a mount's description, lease TTLs and options. The option `version=2` upgrades a KV mount in place.
     ///
     /// # Errors
-    /// [`AppError::Invalid`] for a downgrade.
+    /// [`AppError::Invalid`] for a downgrade of any mount but the built-in one.
     pub async fn tune(
         &self,
         permit: &Permit<call::TuneMount>,
@@ -175,8 +181,14 @@ impl SecretMounts {
             requested => Ok(requested.unwrap_or(current)),
         };
         if permit.target().is_built_in() {
-            version_after(KvVersion::V2)?;
-            return self.change_built_in(|settings| change.tune(settings), audit).await;
+            let tune = |settings: &mut SecretsMount| change.tune(settings);
+            let current = self.built_in_version()?;
+            let version = change.version()?.unwrap_or(current);
+            if version == current {
+                return self.change_built_in(tune, audit).await;
+            }
+            let switch = Switch { version, requires_empty: false };
+            return Box::pin(self.switch_version(permit.caller(), switch, tune, audit)).await;
         }
         let tune = |mount: &mut KvMount| {
             if mount.engine.is_none() {
@@ -195,6 +207,10 @@ impl SecretMounts {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let change = |settings: &mut SecretsMount| {
+            // The version has changed since the request was routed, so its permit may be for a secret named `config`.
+            if settings.served_version == Some(KvVersion::V1) {
+                return Err(AppError::Invalid("a KV version 1 mount has no configuration".to_owned()));
+            }
             change(settings);
             Ok(())
         };
@@ -361,10 +377,16 @@ impl SecretMounts {
     }
 }
 
-/// Keeps the KV configuration, because a lower version limit would drop versions of the secrets that stay.
+/// Keeps the KV configuration, because a lower version limit would drop versions of the secrets that stay. Keeps
+/// the KV version, because policies depend on it.
 fn end_adoption(settings: &mut SecretsMount) -> Result<(), AppError> {
-    let SecretsMount { versions_max, requires_check_and_set, delete_after, .. } = *settings;
-    *settings =
-        SecretsMount { versions_max, requires_check_and_set, delete_after, ..SecretsMount::default() };
+    let SecretsMount { versions_max, requires_check_and_set, delete_after, served_version, .. } = *settings;
+    *settings = SecretsMount {
+        versions_max,
+        requires_check_and_set,
+        delete_after,
+        served_version,
+        ..SecretsMount::default()
+    };
     Ok(())
 }

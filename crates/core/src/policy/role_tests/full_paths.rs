@@ -5,6 +5,7 @@ use crate::auth::{KvMount, SecretsMount};
 use crate::engine_row::EngineKind;
 use crate::mount::{KvVersion, MountPath};
 use crate::permissions::Permissions;
+use crate::policy::AclMounts;
 use crate::state::Command;
 use crate::state::command::{IssueToken, SetRules};
 
@@ -41,7 +42,7 @@ proptest! {
             "" => rule.clone(),
             mount => full(rule.action, &format!("/{mount}/{}", rule.path.as_str())),
         });
-        let acl = Acl::of_role_alone(&role(false, stored.collect()), &mounts());
+        let acl = Acl::of_role_alone(&role(false, stored.collect()), AclMounts { built_in: KvVersion::V2, additional: &mounts() });
         for mount in mounts().iter().take(3).map(KvMount::mount).chain([Mount::default()]) {
             let own = rules.iter().filter(|(path, _)| *path == mount.path() || (path.is_empty() && mount.is_built_in()));
             let own = role(false, own.map(|(_, rule)| rule.clone()).collect());
@@ -64,7 +65,8 @@ fn engine_rules_add_up_and_never_grant_sudo() {
         full(Action::Delete, "/db/creds/*"),
         full(Action::Any, "/db/roles/*"),
     ];
-    let acl = Acl::of_role_alone(&role(false, rules), &mounts());
+    let acl =
+        Acl::of_role_alone(&role(false, rules), AclMounts { built_in: KvVersion::V2, additional: &mounts() });
     assert_eq!(acl.capabilities("db/creds/app"), ["delete", "list", "read"]);
     assert_eq!(acl.capabilities("db/creds/apple"), ["delete"]);
     assert_eq!(acl.capabilities("db/roles/app"), ["create", "delete", "list", "patch", "read", "update"]);
@@ -102,7 +104,11 @@ fn rule_keeps_its_kind_in_storage() {
     {
         assert_eq!(hex::encode(minicbor::to_vec(&role.rules).unwrap()), encoded);
         assert_eq!(minicbor::decode::<Vec<Rule>>(&hex::decode(encoded).unwrap()).unwrap(), role.rules);
-        assert_eq!(Acl::of_role_alone(&role, &mounts()).has_access_under("a/"), reaches);
+        assert_eq!(
+            Acl::of_role_alone(&role, AclMounts { built_in: KvVersion::V2, additional: &mounts() })
+                .has_access_under("a/"),
+            reaches
+        );
         let command = SetRules { name: role.name, rules: role.rules, mac: None, created_at: None };
         assert_eq!(Command::SetRules(command).level(), level);
     }

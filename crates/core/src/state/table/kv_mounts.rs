@@ -25,6 +25,11 @@ pub fn built_in_name() -> AuthName {
     AuthName::parse(BUILT_IN_MOUNT).unwrap_or_default()
 }
 
+/// Looks up the settings of the built-in mount.
+pub fn built_in(rows: &dyn Rows) -> Result<Option<StoredSetting>, StateFault> {
+    auth_settings::get(rows, &built_in_name(), AuthKind::SecretsMount, &AuthName::default())
+}
+
 fn parent() -> AuthName {
     AuthName::parse(PARENT).unwrap_or_default()
 }
@@ -73,7 +78,7 @@ pub(crate) fn overlapping(rows: &dyn Rows, mount: &KvMount) -> Result<Option<Mou
 pub fn settings_for(rows: &dyn Rows, name: &SecretName) -> Result<Option<SecretsMount>, StateFault> {
     let unversioned = || SecretsMount { versions_max: VersionsMax::parse(0).ok(), ..SecretsMount::default() };
     let found = match name.mount() {
-        None => auth_settings::get(rows, &built_in_name(), AuthKind::SecretsMount, &AuthName::default())?,
+        None => built_in(rows)?,
         Some(MountId::Kv(id)) => get(rows, &id)?,
         Some(MountId::Cubbyhole(_)) => return Ok(Some(unversioned())),
     };

@@ -76,7 +76,9 @@ pub(super) fn mounts(ui: &WebUi, user: &User) -> Result<Table, AppError> {
     let mut rows = Vec::new();
     let additional = ui.secret_mounts.all_enabled()?;
     let additional = additional.iter().map(|stored| (stored.mount(), stored.engine.as_ref()));
-    for (mount, engine) in [(Mount::default(), None)].into_iter().chain(additional) {
+    for (mount, engine) in
+        [(ui.secret_mounts.as_served(Mount::default())?, None)].into_iter().chain(additional)
+    {
         let link =
             Link::new(format!("{}/", mount.path()), links::address("kv-mount", &[("path", mount.path())]));
         let kind = match engine {

@@ -288,6 +288,7 @@ fn certificate(token: &TokenSettings) -> CertificateRole {
 
 fn secrets_mount() -> SecretsMount {
     SecretsMount {
+        served_version: None,
         options: None,
         versions_max: Some(VersionsMax::parse(3).unwrap()),
         requires_check_and_set: true,

@@ -9,7 +9,7 @@ use crate::auth::{
 use crate::state::command::{DeleteAuthMount, DeleteAuthSetting, PutAuthSetting};
 use crate::state::feature_level::{
     ACCOUNTS_SINCE, ENGINES_SINCE, INERT_FIELDS_SINCE, MOUNTS_SINCE, PERMISSIONS_SINCE, QUOTAS_SINCE,
-    SERVICE_TOKENS_SINCE,
+    SERVED_VERSION_SINCE, SERVICE_TOKENS_SINCE,
 };
 use crate::state::table::auth_settings::StoredSetting;
 
@@ -100,6 +100,7 @@ levels! {
         versions_max, requires_check_and_set, delete_after, default_ttl, max_ttl, description,
         inert => since(INERT_FIELDS_SINCE, inert.is_some()),
         options => since(MOUNTS_SINCE, options.is_some()),
+        served_version => since(SERVED_VERSION_SINCE, served_version.is_some()),
     }
     KvMount(MOUNTS_SINCE) {
         id, path, version, is_generic, purge_at, moved_from,
