@@ -4,6 +4,7 @@ mod cubbyhole;
 mod isolation;
 mod lifecycle;
 mod moves;
+mod served_version;
 
 use serde_json::{Value, json};
 

@@ -298,6 +298,25 @@ async fn missing_permissions_are_reported(servers: &mut Servers) {
 }
 
 #[tokio::test]
+async fn keeps_version_1_at_the_built_in_path() {
+    let servers = Servers::start(Source::start(OpenBao::program())).await;
+    servers.source.delete("sys/mounts/secret").await;
+    servers.source.post("sys/mounts/secret", json!({"type": "kv"})).await;
+    servers.source.post("secret/app/db", json!({"key": CANARY})).await;
+    let policy = json!({"policy": r#"path "secret/app/*" { capabilities = ["deny"] }"#});
+    servers.source.post("sys/policies/acl/no-app", policy.clone()).await;
+    servers.post("sys/policies/acl/own", policy, 204).await;
+    expect_code(&servers.command(&["--dry-run"]).output().unwrap(), 1, "meaning: own;");
+    servers.vault.expect(Method::DELETE, "/v1/sys/policies/acl/own", Value::Null, 204).await;
+    assert_eq!(servers.migrate(&["--dry-run"], 0)["counts"]["secrets"]["created"], 1);
+    assert_eq!(servers.read("sys/mounts/secret").await["options"]["version"], "2");
+    servers.migrate(&[], 0);
+    assert_eq!(servers.read("secret/app/db").await, servers.source.read("secret/app/db").await);
+    let again = servers.migrate(&[], 0);
+    assert_eq!((total(&again, "created"), total(&again, "updated")), (0, 0), "{again}");
+}
+
+#[tokio::test]
 async fn copies_a_secret_named_config() {
     let servers = Servers::start(Source::start(OpenBao::program())).await;
     servers.source.post("sys/mounts/apps", json!({"type": "kv-v2"})).await;

@@ -40,6 +40,10 @@ fn moves_disables_and_restores(cli: &Cli<'_>) {
     cli.expect("mount move legacy old --yes", 0, "moved mount legacy to old");
     cli.expect("mount disable legacy --yes", 3, "does not exist");
     cli.expect("mount disable secret --yes", 1, "built-in");
+    cli.expect("mount edit secret --kv-version 1", 1, "confirmation required");
+    cli.ok("mount edit secret --kv-version 1 --yes");
+    assert_eq!(cli.json("mount show secret")["version"], 1);
+    cli.ok("mount edit secret --kv-version 2 --yes");
     cli.expect("mount delete old --yes", 1, "disable it first");
     cli.expect("mount disable old", 1, "confirmation required");
     cli.ok("mount disable old --yes");

@@ -1,0 +1,123 @@
+//! The built-in mount served as KV version 1.
+
+use serde_json::json;
+
+use super::{limited, start, value};
+use crate::agreement::caller::Caller;
+use crate::backup::{backup, restore};
+use crate::callers::{issue_token, token_with_permissions};
+use crate::vault::{ADMIN, Vault};
+
+const TOKEN_READS: &[(&str, &str)] = &[("VAULT_READ_AUTH", "token")];
+const TO_V1: &str = r#"POST /v1/sys/mounts/secret/tune {"options":{"version":"1"}}"#;
+const TO_V2: &str = r#"POST /v1/sys/mounts/secret/tune {"options":{"version":"2"}}"#;
+const ENABLE_V1: &str = r#"POST /v1/sys/mounts/secret {"type":"kv","options":{"version":"1"}}"#;
+
+/// Writes the policy `name`, and signs in with a token of the same name.
+async fn holder(vault: &Vault, admin: &Caller, name: &str, policy: &str) -> Caller {
+    admin.json(&format!("PUT /v1/sys/policies/acl/{name} {}", json!({"policy": policy}))).await;
+    let token = issue_token(vault, json!({"name": name, "policies": [name]})).await;
+    Caller::sign_in(vault, &token).await
+}
+
+#[tokio::test]
+async fn a_test_set_up_can_disable_and_enable_the_mount_repeatedly() {
+    let vault = Vault::start(&[]);
+    let admin = Caller::sign_in(&vault, ADMIN).await;
+    assert!(admin.expect(r#"POST /v1/sys/mounts/secret {"type":"kv"}"#, 400).await.contains("-version=1"));
+    for _ in 0..2 {
+        admin.json("DELETE /v1/sys/mounts/secret").await;
+        admin.expect(ENABLE_V1, 204).await;
+        admin.expect(r#"POST /v1/secret/config {"key":"a secret"}"#, 204).await;
+    }
+    assert_eq!(
+        admin.json("GET /v1/sys/internal/ui/mounts/secret/a").await["data"]["options"]["version"],
+        "1"
+    );
+    assert_eq!(admin.json("GET /v1/secret/config").await["data"], json!({"key": "a secret"}));
+    assert_eq!(admin.json("LIST /v1/secret/").await["data"]["keys"], json!(["config"]));
+}
+
+#[tokio::test]
+async fn only_an_admin_switches_and_no_history_is_lost() {
+    let (vault, admin) = start(&[]).await;
+    limited(&vault, &admin, &[("sys/mounts/*", "create update sudo")]).await.expect(TO_V1, 403).await;
+    assert!(admin.expect(ENABLE_V1, 400).await.contains("vault secrets tune -version=1 secret"));
+    admin.json(r#"POST /v1/secret/config {"cas_required":true}"#).await;
+    assert!(admin.expect(TO_V1, 400).await.contains("cas_required"));
+    admin.json(r#"POST /v1/secret/config {"cas_required":false}"#).await;
+    admin.expect(TO_V1, 204).await;
+    admin.expect(r#"POST /v1/secret/app/db {"key":"second"}"#, 204).await;
+    admin.expect("DELETE /v1/secret/app/db", 204).await;
+    admin.expect("GET /v1/secret/app/db", 404).await;
+    admin.json("POST /v1/secrets/app/db/undelete {}").await;
+    assert_eq!(value(&admin, "secret").await, "second");
+    admin.expect(TO_V2, 204).await;
+    assert_eq!(admin.json("GET /v1/secret/data/app/db?version=1").await["data"]["data"]["key"], "in-secret");
+}
+
+#[tokio::test]
+async fn neither_a_switch_nor_a_restore_lifts_a_denial() {
+    let (vault, admin) = start(TOKEN_READS).await;
+    let reader = limited(&vault, &admin, &[("secret/*", "read"), ("secret/data/app/*", "deny")]).await;
+    let file = backup(&vault).await;
+    assert!(admin.expect(TO_V1, 400).await.contains("meaning: limited;"));
+    limited(&vault, &admin, &[("secret/*", "deny")]).await;
+    admin.expect(TO_V1, 204).await;
+    limited(&vault, &admin, &[("secret/*", "read"), ("secret/app/*", "deny")]).await;
+    assert!(admin.expect(TO_V2, 400).await.contains("meaning: limited;"));
+    admin.json("DELETE /v1/sys/mounts/secret").await;
+    for (query, path) in [("?prefix=app/", "secret/app/db"), ("", "secret/data/app/db")] {
+        assert_eq!(restore(&vault, query, file.clone()).await.status(), 204);
+        admin.expect(&format!("GET /v1/{path}"), 200).await;
+        reader.expect(&format!("GET /v1/{path}"), 403).await;
+        reader.expect("GET /v1/secrets/app/db", 403).await;
+        reader.expect("GET /v1/secrets/missing", 404).await;
+    }
+}
+
+#[tokio::test]
+async fn frontends_reviews_and_capabilities_agree() {
+    let (vault, admin) = start(TOKEN_READS).await;
+    // Signing in caches the role's ACL under version 2.
+    let token = token_with_permissions(&vault, "by-role", &[("read", "app/*")]).await;
+    let mut callers = vec![("by-role", Caller::sign_in(&vault, &token).await, [true, false, false])];
+    admin.expect(TO_V1, 204).await;
+    let rule = |path: &str, granted: &str| format!("path {path:?} {{ capabilities = [{granted:?}] }}\n");
+    for (who, policy, expected) in [
+        ("but-app", [rule("secret/*", "read"), rule("secret/app/*", "deny")].concat(), [false, true, true]),
+        ("in-data", rule("secret/data/*", "read"), [false, true, false]),
+        ("by-plus", rule("secret/+/db", "read"), [true, false, false]),
+    ] {
+        callers.push((who, holder(&vault, &admin, who, &policy).await, expected));
+    }
+    for (index, name) in ["app/db", "data/app/db", "metadata/app/db"].into_iter().enumerate() {
+        admin.expect(&format!(r#"POST /v1/secret/{name} {{"key":"CANARY"}}"#), 204).await;
+        for (who, caller, expected) in &callers {
+            let may_read = expected[index];
+            for request in [
+                format!("GET /v1/secret/{name}"),
+                format!("GET /v1/secrets/{name}"),
+                format!("POST /ui/secrets/{name} reveal=key"),
+            ] {
+                assert_eq!(caller.send(&request).await.1.contains("CANARY"), may_read, "{who}: {request}");
+            }
+            let review = admin.json(&format!("GET /v1/admin/access?who={who}&name={name}")).await;
+            assert_eq!(review["findings"][0]["allowed"], may_read, "{who} {name}");
+            let found =
+                caller.json(&format!(r#"POST /v1/sys/capabilities-self {{"path":"secret/{name}"}}"#)).await;
+            assert_eq!(found["capabilities"].to_string().contains("read"), may_read, "{who} {name}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn parameter_constraints_apply_to_the_keys() {
+    let (vault, admin) = start(&[]).await;
+    admin.expect(TO_V1, 204).await;
+    let policy = r#"path "secret/app/*" { capabilities = ["update"] denied_parameters = { root = [] } }"#;
+    let writer = holder(&vault, &admin, "writer", policy).await;
+    writer.expect(r#"POST /v1/secret/app/db {"key":"new"}"#, 204).await;
+    writer.expect(r#"POST /v1/secret/app/db {"root":"new"}"#, 403).await;
+    writer.expect(r#"PUT /v1/secrets/app/db {"data":{"root":"new"}}"#, 403).await;
+}
