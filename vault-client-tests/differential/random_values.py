@@ -30,6 +30,8 @@ def find(step: Step, body: Object) -> Iterator[tuple[str, str]]:
     elif step.path.startswith("totp/") and "url" in data:
         start, _, seed = data["url"].partition("secret=")
         yield data["url"], f"$url:{step.number}:{start}{len(seed)}"
+    elif step.path.startswith("sys/tools/") and (value := data.get("random_bytes")):
+        yield value, f"$random_bytes:{step.number}{_form('random_bytes', value)}"
     elif step.path.startswith("transit/") and not (fixed_keys.is_used_by(step) and DETERMINISTIC.fullmatch(step.path)):
         for index, (kind, value) in enumerate(_of_transit(step, data)):
             yield value, f"${kind}:{step.number}.{index}{_form(kind, value)}"

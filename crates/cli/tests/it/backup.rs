@@ -4,6 +4,7 @@ mod damage;
 mod replacement;
 mod schedule;
 mod scope;
+mod snapshot;
 mod steps;
 mod volume;
 

@@ -52,6 +52,7 @@ mod terminal;
 mod typed_client;
 mod untrusted_peers;
 mod vault_api;
+mod vault_operator;
 mod volume;
 mod watch;
 mod web_ui;
