@@ -15,6 +15,7 @@ mod read;
 mod replay;
 mod reservation;
 mod rotate;
+mod scan;
 pub mod shares;
 mod tag;
 mod versioned;

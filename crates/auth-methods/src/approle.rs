@@ -1,6 +1,7 @@
 //! The `AppRole` auth method: machines log in with a role ID and a secret ID, which are delivered separately.
 
 pub(crate) mod role;
+mod role_field;
 pub(crate) mod routes;
 mod secret_ids;
 
@@ -28,6 +29,9 @@ impl Method for AppRoleMethod {
     async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
         if request.route.purpose == Purpose::SecretIds {
             return secret_ids::manage(request).await;
+        }
+        if request.route.is_field {
+            return role_field::manage(request).await;
         }
         role::manage(request).await
     }

@@ -64,6 +64,8 @@ impl Request<'_> {
 
 pub enum Response {
     Empty,
+    /// The work happens in the background.
+    Accepted,
     NotFound,
     /// A JSON object.
     Data(Zeroizing<Vec<u8>>),

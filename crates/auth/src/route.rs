@@ -27,6 +27,8 @@ pub struct Route {
     pub purpose: Purpose,
     /// Whether writing a new row needs `create` instead of `update`.
     pub is_upsert: bool,
+    /// Whether the last segment names one field of the row. A deletion then resets that field, and the method handles it.
+    pub is_field: bool,
     /// Fields that only cause a warning, although they look like restrictions.
     pub ignored_fields: &'static [&'static str],
 }
@@ -39,12 +41,17 @@ impl Route {
     pub const FINISH_SIGN_ON: Route = Route::of(Verb::Read, "oidc/callback", Purpose::SignOn);
 
     const fn of(verb: Verb, pattern: &'static str, purpose: Purpose) -> Route {
-        Route { verb, pattern, purpose, is_upsert: false, ignored_fields: &[] }
+        Route { verb, pattern, purpose, is_upsert: false, is_field: false, ignored_fields: &[] }
     }
 
     #[must_use]
     pub const fn new(verb: Verb, pattern: &'static str, kind: AuthKind) -> Route {
         Route::of(verb, pattern, Purpose::Setting(kind))
+    }
+
+    #[must_use]
+    pub const fn field(verb: Verb, pattern: &'static str, kind: AuthKind) -> Route {
+        Route { is_field: true, ..Route::new(verb, pattern, kind) }
     }
 
     #[must_use]
@@ -65,6 +72,12 @@ impl Route {
     #[must_use]
     pub const fn ignoring(self, ignored_fields: &'static [&'static str]) -> Route {
         Route { ignored_fields, ..self }
+    }
+
+    /// Whether the request writes or resets one field of a row.
+    #[must_use]
+    pub fn changes_field(&self) -> bool {
+        self.is_field && matches!(self.verb, Verb::Write | Verb::Delete)
     }
 
     /// Returns the path below the mount.

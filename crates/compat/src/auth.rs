@@ -103,6 +103,10 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         api.logins.manage(route.verb, entry, (&fields, Mode::Api), &mut call.audit).await?;
     let reply = match response {
         Response::Empty => Reply::no_content(),
+        Response::Accepted => {
+            call.audit.set_success_status(202);
+            Reply::json(&()).with_status(202)
+        }
         Response::NotFound => Reply::not_found(),
         Response::Data(json) => Reply::data(json),
         Response::SecretId(json, accessor) => Reply::secret_id(json, accessor),

@@ -31,6 +31,7 @@ use hyperion_vault_telemetry::metrics::Metrics;
 use percent_encoding::percent_decode_str;
 
 use crate::engines::EngineApi;
+use crate::kv::scan;
 use crate::operation::Operation;
 use crate::query::is_list_query;
 use crate::reply::{HandlerResult, Reply};
@@ -114,7 +115,7 @@ impl VaultApi {
                     .map_or(Mounted::Nowhere, |found| Mounted::Auth(found.name().as_str().split('/').count()))
             }
             // The route doesn't depend on the token. `reply` selects the caller's cubbyhole.
-            None if root == CUBBYHOLE_MOUNT => Mounted::Kv(cubbyhole(None)),
+            None if root == CUBBYHOLE_MOUNT => Mounted::Kv(Mount::cubbyhole(TokenFingerprint::of(&[]))),
             None if is_built_in(path) || NATIVE_ROOTS.contains(&root) => Mounted::Nowhere,
             None if root == BUILT_IN_MOUNT => Mounted::Kv(self.secret_mounts.as_served(Mount::default())?),
             None => match self.secret_mounts.record_containing(rest)? {
@@ -132,7 +133,11 @@ impl VaultApi {
             return Ok(Reply::errors(404, &["namespace not found"]));
         }
         if let Some(MountId::Cubbyhole(_)) = call.mount().id() {
-            call.set_mount(cubbyhole(call.token()));
+            let owner = match call.used_token() {
+                Some(used) => used.grant.fingerprint,
+                None => self.service_tokens.fingerprint(call.token().unwrap_or_default())?,
+            };
+            call.set_mount(Mount::cubbyhole(owner));
             let token = TokenRef::Token(call.token().unwrap_or_default());
             if let Err(refusal) = self.service_tokens.refuse_batch(&token, "use a cubbyhole") {
                 let caller = call.principal()?;
@@ -153,7 +158,7 @@ impl VaultApi {
         }
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
         if wrap_ttl.is_some() {
-            self.wrapping.announce(&wrapping::creator(call))?;
+            self.wrapping.announce(&wrapping::creator(self, call)?)?;
         }
         // The handler of engines does this itself, so that a rejection is audited under the right name.
         if endpoint.engine.is_none() {
@@ -244,7 +249,8 @@ impl Frontend for VaultApi {
 }
 
 fn matched(method: &str, path: &str, query: Option<&str>, mounted: Mounted) -> MatchedRoute<Endpoint> {
-    let (row, parameter) = resolve(method, is_list_query(query), path, &mounted);
+    let (row, parameter) = scan::resolve(method, query, path, &mounted)
+        .unwrap_or_else(|| resolve(method, is_list_query(query), path, &mounted));
     let mount =
         if let Mounted::Kv(mount) | Mounted::Engine(mount, _) = mounted { mount } else { Mount::default() };
     MatchedRoute { route: &row.route, parameter, mount }
@@ -255,10 +261,6 @@ fn is_built_in(path: &str) -> bool {
     PATH_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
         && !path.starts_with("/v1/secret/")
         && auth::method_path(path).is_none()
-}
-
-fn cubbyhole(token: Option<&[u8]>) -> Mount {
-    Mount::cubbyhole(TokenFingerprint::of(token.unwrap_or_default()))
 }
 
 /// Only the root namespace exists. Clients spell it in several ways.

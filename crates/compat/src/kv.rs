@@ -4,6 +4,7 @@ pub(crate) mod config;
 pub(crate) mod data;
 pub(crate) mod metadata;
 mod response;
+pub(crate) mod scan;
 pub(crate) mod subkeys;
 pub(crate) mod unversioned;
 pub(crate) mod versions;

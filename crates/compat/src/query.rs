@@ -10,7 +10,12 @@ const LIST: &str = "list";
 const TRUE_VALUES: [&str; 6] = ["1", "t", "T", "true", "TRUE", "True"];
 
 pub(crate) fn is_list_query(query: Option<&str>) -> bool {
-    parameters(query.unwrap_or_default()).any(|(name, value)| name == LIST && TRUE_VALUES.contains(&&*value))
+    has_flag(query, LIST)
+}
+
+/// Whether the parameter `flag` is true.
+pub(crate) fn has_flag(query: Option<&str>, flag: &str) -> bool {
+    parameters(query.unwrap_or_default()).any(|(name, value)| name == flag && TRUE_VALUES.contains(&&*value))
 }
 
 /// Iterates over the decoded names and values.

@@ -124,7 +124,7 @@ const fn upsert(verb: Verb, pattern: &'static str, operation: Operation) -> Row 
     with_access(verb, pattern, operation, Access::Upsert)
 }
 
-const fn handler(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
+pub(crate) const fn handler(verb: Verb, pattern: &'static str, operation: Operation) -> Row {
     with_access(verb, pattern, operation, Access::Handler)
 }
 
@@ -291,6 +291,7 @@ pub static ROWS: &[Row] = &[
     row(Write, "/v1/auth/token/revoke", O::RevokeToken),
     row(Write, "/v1/auth/token/revoke-accessor", O::RevokeAccessor),
     sudo(Write, "/v1/auth/token/revoke-orphan", O::RevokeOrphan),
+    row(Write, "/v1/auth/token/tidy", O::TidyTokens),
     sudo(List, "/v1/auth/token/accessors", O::ListAccessors),
     row(List, "/v1/auth/token/roles", O::ListTokenRoles),
     row(Read, "/v1/auth/token/roles/{}", O::ReadTokenRole),
@@ -366,7 +367,7 @@ pub static ROWS: &[Row] = &[
 const UNVERSIONED_ROOT: &str = "KV_V1";
 
 /// The routing table of a KV version 1 mount.
-static UNVERSIONED_ROWS: &[Row] = &[
+pub(crate) static UNVERSIONED_ROWS: &[Row] = &[
     handler(Read, "/v1/KV_V1/{*}", O::ReadValue),
     handler(Write, "/v1/KV_V1/{*}", O::WriteValue),
     handler(Delete, "/v1/KV_V1/{*}", O::DeleteSecret),

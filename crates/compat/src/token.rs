@@ -1,6 +1,6 @@
 //! `auth/token/…`: creates tokens, and looks up, renews and revokes them by value or accessor.
 
-use hyperion_vault_app::access::service_tokens::{IssuedServiceToken, TokenRef, TokenRequest};
+use hyperion_vault_app::access::service_tokens::{ChosenId, IssuedServiceToken, TokenRef, TokenRequest};
 use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_core::auth::{AuthName, TokenType};
 use hyperion_vault_core::policy::call::{
@@ -20,6 +20,8 @@ use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
 use crate::token_view::TokenView;
 use crate::unknown_fields;
+
+const NOTHING_TO_TIDY: &str = "Nothing to tidy: ended tokens are removed in the background.";
 
 impl VaultApi {
     /// Returns the caller's token, even if this request consumed its last use.
@@ -108,9 +110,7 @@ fn token_kind(matched: &RouteMatch, call: &Call) -> Result<TokenKind, RequestErr
 }
 
 fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
-    if fields.text("id")?.is_some_and(|id| !id.is_empty()) {
-        return Err(invalid("custom token IDs are not supported; omit id"));
-    }
+    let id = fields.text("id")?.filter(|id| !id.is_empty()).map(Zeroizing::new);
     let kind = fields.text("type")?.unwrap_or_default();
     if !["", "batch", "default", "service"].contains(&kind.as_str()) {
         return Err(invalid("type must be service or batch"));
@@ -120,6 +120,7 @@ fn request(fields: &Fields<'_>) -> Result<TokenRequest, RequestError> {
     let ttl = fields.seconds("ttl")?;
     let legacy_ttl = fields.seconds("lease")?;
     Ok(TokenRequest {
+        id: id.map(ChosenId::parse).transpose()?,
         policies: fields.strings("policies")?.unwrap_or_default(),
         roles: fields.strings("roles")?.unwrap_or_default(),
         entity_alias: fields.text("entity_alias")?.filter(|name| !name.is_empty()),
@@ -213,6 +214,10 @@ async fn revoke_selected(
         api.wrapping.revoke(&permit, &mut call.audit).await?;
     }
     Ok(Reply::no_content())
+}
+
+pub(crate) async fn tidy(_: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
+    Ok(Reply::json(&()).with_status(202).with_warnings([NOTHING_TO_TIDY.to_owned()]))
 }
 
 pub(crate) async fn list_accessors(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {

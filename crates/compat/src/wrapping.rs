@@ -7,7 +7,6 @@ use hyperion_vault_app::secrets::wrapping::{Creator, IssuedOneTime, NewOneTime, 
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::policy::call::{Rewrap, TokenSelector};
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
@@ -66,14 +65,15 @@ pub(crate) async fn wrap_reply(
         ttl,
         path: &path,
         created_by: &created_by,
-        creator: creator(call),
+        creator: creator(api, call)?,
         wrapped_accessor: accessor,
     };
     Ok(info(&api.wrapping.wrap(new).await?))
 }
 
-pub(crate) fn creator(call: &Call) -> Creator<'_> {
-    call.used_token().map_or(Creator::Token(call.token().map(TokenFingerprint::of)), Creator::UsedToken)
+pub(crate) fn creator<'a>(api: &VaultApi, call: &'a Call) -> Result<Creator<'a>, AppError> {
+    let fingerprint = call.token().map(|token| api.service_tokens.fingerprint(token)).transpose()?;
+    Ok(call.used_token().map_or(Creator::Token(fingerprint), Creator::UsedToken))
 }
 
 fn info(IssuedOneTime { code, info: wrapped }: &IssuedOneTime) -> Reply {

@@ -27,6 +27,7 @@ mod placeholder;
 mod prefix_table;
 mod role_compiler;
 mod rule_path;
+mod scanning;
 mod served_version;
 mod template;
 mod unversioned;

@@ -30,6 +30,9 @@ use crate::usage::Ownership;
 /// The feature level from which every node checks a token's source at renewal.
 pub const RENEWAL_CHECKS_SINCE: u32 = 10;
 
+/// The feature level from which an admin can choose a token's ID.
+pub const CHOSEN_IDS_SINCE: u32 = 15;
+
 /// A random identifier for a token, secret ID or one-time response. It is not a credential and may be logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(transparent)]
@@ -190,6 +193,10 @@ pub struct TokenGrant {
     /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata and groups.
     #[n(26)]
     pub sealed: Option<GuardedBytes>,
+    /// The hash of an ID that an admin chose, which clients present as the token. `fingerprint` is still random, so a
+    /// later token with the same ID inherits no lease, cubbyhole or revocation.
+    #[n(27)]
+    pub chosen_id: Option<TokenFingerprint>,
 }
 
 impl TokenGrant {
@@ -226,6 +233,7 @@ impl TokenGrant {
             groups: None,
             unmapped_groups: None,
             batch: None,
+            chosen_id: None,
             sealed: None,
             entity: None,
         }

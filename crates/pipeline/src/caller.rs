@@ -33,7 +33,7 @@ impl Call {
     /// Authenticates the request's token for the request's mount, and checks any parameters that the frontend supplied.
     pub fn principal(&mut self) -> Result<Principal, RequestError> {
         // The lockout may have begun while the request was waiting for its body.
-        self.hide_locked_bootstrap_token()?;
+        self.hide_locked_chosen_token()?;
         let principal = match &self.used_token {
             Some(used) => {
                 self.audit.caller(&used.principal);
@@ -173,7 +173,7 @@ impl Call {
         self.token = Some(token);
         // It belongs to the replaced token.
         self.used_token = None;
-        self.hide_locked_bootstrap_token()?;
+        self.hide_locked_chosen_token()?;
         Ok(())
     }
 }

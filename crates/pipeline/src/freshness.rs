@@ -101,7 +101,10 @@ impl Pipeline {
         if self.replica.is_single_node() {
             return Ok(Basis::Current);
         }
-        let token_needs_current = self.guard.access.needs_current_state(call.token.as_ref())?;
+        let client = call.client;
+        let allows_chosen = || self.guard.lockouts.allows_bootstrap_token(client);
+        let token_needs_current =
+            self.guard.access.needs_current_state(call.token.as_ref(), allows_chosen)?;
         match strategy {
             Strategy::Optimistic if !token_needs_current && self.replica.supports_conditions()? => {
                 Ok(Basis::Optimistic { settings_revision: meta::settings_revision(&*self.replica.view())? })

@@ -11,7 +11,7 @@ use crate::token::PresentedToken;
 impl Call {
     /// Many clients may share an address, so a lockout rejects only requests that could be guesses.
     pub(crate) fn check_lockout(&mut self, admission: Option<Admission>) -> Result<(), AppError> {
-        if !self.hide_locked_bootstrap_token()? {
+        if !self.hide_locked_chosen_token()? {
             return Ok(());
         }
         let Err(locked_out) = self.guard.lockouts.check(self.client, &Guess::Other) else { return Ok(()) };
@@ -33,14 +33,14 @@ impl Call {
         }
     }
 
-    /// While the bootstrap token is locked for this client, replaces it with an unknown token of the same format, so that
-    /// no route can reveal a correct guess. Returns whether it is locked.
-    pub(crate) fn hide_locked_bootstrap_token(&mut self) -> Result<bool, AppError> {
+    /// While the bootstrap token and chosen IDs are locked for this client, replaces such a token with an unknown one of
+    /// the same format, so that no route can reveal a correct guess. Returns whether they are locked.
+    pub(crate) fn hide_locked_chosen_token(&mut self) -> Result<bool, AppError> {
         if self.guard.lockouts.allows_bootstrap_token(self.client) {
             return Ok(false);
         }
         if let Some(token) = &self.token
-            && self.guard.access.is_bootstrap_token(token)?
+            && self.guard.access.is_chosen_token(token)?
         {
             let prefix = if is_foreign_token(token) { "hvs." } else { "hvt_" };
             let unknown = format!("{prefix}locked-{}", self.audit.request_id());

@@ -21,6 +21,8 @@ use crate::state::revision;
 const PAGE_POLICIES: usize = 1_000;
 /// The feature level from which every member can parse `subscribe`.
 const EVENT_RULES_SINCE: u32 = 14;
+/// The feature level from which every member can parse `scan`.
+const SCAN_RULES_SINCE: u32 = 15;
 const CHANGED: &str = "someone else has changed or deleted the policy since you opened it";
 
 pub struct Policies {
@@ -94,6 +96,9 @@ impl Policies {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let policy = Policy::parse(text).map_err(|error| AppError::Invalid(error.to_string()))?;
+        if policy.mentions_scan() {
+            self.replica.require_level(SCAN_RULES_SINCE).await?;
+        }
         if policy.mentions_events() {
             self.replica.require_level(EVENT_RULES_SINCE).await?;
         }

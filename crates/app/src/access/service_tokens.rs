@@ -1,6 +1,7 @@
 //! Creates, renews, revokes and looks up service tokens.
 
 mod batch;
+mod chosen_id;
 mod create;
 mod entity_alias;
 mod orphan;
@@ -25,6 +26,7 @@ use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::token_limits::{MountLimits, TokenLimits};
 use zeroize::Zeroizing;
 
+pub use chosen_id::ChosenId;
 pub(crate) use create::signed_issue;
 pub use create::{SESSION_PATH, TokenRequest};
 pub(crate) use permissions::role_offers;
@@ -85,7 +87,10 @@ impl<'a> TokenRef<'a> {
         let view = replica.view();
         let now = replica.now(&view)?;
         let found = match self {
-            TokenRef::Token(token) => find_live_bearer(&*view, &TokenFingerprint::of(token), now)?,
+            TokenRef::Token(token) => {
+                let fingerprint = service_tokens::resolve(&*view, &TokenFingerprint::of(token))?;
+                find_live_bearer(&*view, &fingerprint, now)?
+            }
             TokenRef::Fingerprint(fingerprint) => find_live_bearer(&*view, fingerprint, now)?,
             TokenRef::Accessor(accessor) => {
                 service_token_live(&*view, accessor, now)?.map(Box::new).map(Bearer::Service)
@@ -131,6 +136,11 @@ impl ServiceTokens {
     /// Looks up a valid named or service token.
     pub fn find(&self, which: &TokenRef<'_>) -> Result<Option<Bearer>, AppError> {
         which.find_valid(&self.replica, &self.grants)
+    }
+
+    /// Returns the fingerprint under which a token owns its cubbyhole and quota. Does not verify the token.
+    pub fn fingerprint(&self, token: &[u8]) -> Result<TokenFingerprint, AppError> {
+        Ok(service_tokens::resolve(&*self.replica.view(), &TokenFingerprint::of(token))?)
     }
 
     /// Returns the cluster time used for token expiry.

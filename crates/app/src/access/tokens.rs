@@ -35,7 +35,7 @@ use crate::state::grants::{GrantVerifier, TOKEN_BYTES};
 use crate::state::replica::{ChangeError, Replica};
 
 /// Lets secret scanners recognize leaked tokens.
-const TOKEN_PREFIX: &str = "hvt_";
+pub(crate) const TOKEN_PREFIX: &str = "hvt_";
 
 pub struct Tokens {
     replica: Arc<Replica>,

@@ -84,7 +84,7 @@ pub(crate) fn random_id(host: &dyn Host) -> Result<AuthName, AuthError> {
     name("role_id", &parts.join("-"))
 }
 
-fn apply(old: AppRole, fields: &Fields<'_>) -> Result<AppRole, AuthError> {
+pub(super) fn apply(old: AppRole, fields: &Fields<'_>) -> Result<AppRole, AuthError> {
     let new = RoleFields::of(&old).updated(fields)?;
     let legacy_cidrs = new.bound_cidr_list.filter(|_| fields.raw("secret_id_bound_cidrs").is_none());
     let cidrs = legacy_cidrs.or(new.secret_id_bound_cidrs).unwrap_or_default();
@@ -107,7 +107,7 @@ fn apply(old: AppRole, fields: &Fields<'_>) -> Result<AppRole, AuthError> {
     Ok(role)
 }
 
-fn response(role: AppRole) -> Value {
+pub(super) fn response(role: AppRole) -> Value {
     merged([
         json!(RoleFields::of(&role)),
         json!(TokenFields::new(&role.token)),

@@ -36,6 +36,12 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
             let found = request.target.find_secret_id(reference.selector()).await?;
             found.map_or(Ok(reference.not_found()), |found| Response::json(&LookupResponse::new(&found)))
         }
+        (Write, "tidy/secret-id") => {
+            request
+                .target
+                .warn("Nothing to tidy: expired secret IDs are removed in the background.".to_owned());
+            Ok(Response::Accepted)
+        }
         (Write, pattern @ ("role/{}/secret-id/destroy" | "role/{}/secret-id-accessor/destroy")) => {
             let reference = SecretIdRef::read(pattern, request.fields)?;
             let existed = request.target.revoke_secret_id(reference.selector()).await?;

@@ -16,7 +16,7 @@ const SHORT_PREFIX_TOKEN_BYTES_MIN: usize = 24;
 pub enum Scope {
     /// Every request that could be a guess.
     Address,
-    /// The only token that can be guessed, because an operator chose it.
+    /// The tokens that can be guessed, because an operator chose them: the bootstrap token and chosen IDs.
     BootstrapToken,
     /// The passwords of all users.
     Passwords,

@@ -238,6 +238,13 @@ impl Acl {
         self.is_root || self.rule(&canonical(path)).unwrap_or_default().allows(needed.into())
     }
 
+    /// Whether the rule that applies to `path` spells out its last segment, instead of matching it with a wildcard.
+    #[must_use]
+    pub fn names_last_segment(&self, path: &str) -> bool {
+        let pattern = self.matched_rule(path).and_then(|rule| rule.path);
+        pattern.is_some_and(|pattern| pattern.rsplit('/').next() == path.rsplit('/').next())
+    }
+
     /// Whether the folder at `path` may be listed. The trailing slash is optional.
     #[must_use]
     pub fn can_list(&self, path: &str) -> bool {

@@ -67,7 +67,7 @@ fn any_rule_path() -> impl Strategy<Value = String> {
 
 fn any_rule() -> impl Strategy<Value = ModelRule> {
     // `deny` (index 2) has a lower weight because it masks the other capabilities.
-    let names = [0, 0, 1, 1, 2, 3, 3, 4, 4, 5, 5, 6, 6, 7, 7].map(|at: usize| Capability::ALL[at].1);
+    let names = [0, 0, 1, 1, 2, 3, 3, 4, 4, 5, 5, 6, 7, 7, 8, 8].map(|at: usize| Capability::ALL[at].1);
     (any_rule_path(), vec(select(names.to_vec()), 0..4))
 }
 

@@ -11,6 +11,8 @@ pub enum Capability {
     List,
     Patch,
     Read,
+    /// Lists a KV folder recursively, as in OpenBao.
+    Scan,
     /// Required on privileged paths, in addition to the operation's own capability.
     Sudo,
     Update,
@@ -18,13 +20,14 @@ pub enum Capability {
 
 impl Capability {
     /// Every capability and its name, in the order in which clients expect them.
-    pub const ALL: [(Capability, &'static str); 8] = [
+    pub const ALL: [(Capability, &'static str); 9] = [
         (Capability::Create, "create"),
         (Capability::Delete, "delete"),
         (Capability::Deny, "deny"),
         (Capability::List, "list"),
         (Capability::Patch, "patch"),
         (Capability::Read, "read"),
+        (Capability::Scan, "scan"),
         (Capability::Sudo, "sudo"),
         (Capability::Update, "update"),
     ];
@@ -38,14 +41,14 @@ impl Capability {
         Capability::ALL.iter().find(|(capability, _)| *capability == self).map_or("", |(_, name)| name)
     }
 
-    const fn bit(self) -> u8 {
-        1 << self as u8
+    const fn bit(self) -> u16 {
+        1 << self as u16
     }
 }
 
 /// The capabilities that a rule grants or a request requires.
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub struct CapabilitySet(u8);
+pub struct CapabilitySet(u16);
 
 impl CapabilitySet {
     #[must_use]
@@ -97,7 +100,7 @@ impl CapabilitySet {
         self.has(Capability::Deny)
     }
 
-    fn has(self, capability: Capability) -> bool {
+    pub(super) fn has(self, capability: Capability) -> bool {
         self.0 & capability.bit() != 0
     }
 }

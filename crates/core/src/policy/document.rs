@@ -95,7 +95,7 @@ pub enum PolicyFault {
     UnknownEntry,
     #[error("unknown key: expected `capabilities`, `comment` or a parameter constraint")]
     UnknownKey,
-    #[error("unknown capability: expected create, delete, deny, list, patch, read, sudo or update")]
+    #[error("unknown capability: expected create, delete, deny, list, patch, read, scan, sudo or update")]
     UnknownCapability,
     #[error("unknown policy value: expected read, write, sudo or deny; prefer `capabilities`")]
     UnknownLegacyPolicy,
@@ -203,6 +203,12 @@ impl Policy {
     #[must_use]
     pub fn mentions_events(&self) -> bool {
         ["\"subscribe\"", "subscribe_event_types"].iter().any(|word| self.text.contains(word))
+    }
+
+    /// Whether a rule has the `scan` capability, which builds below feature level 15 reject.
+    #[must_use]
+    pub fn mentions_scan(&self) -> bool {
+        self.rules.iter().any(|(_, granted)| granted.capabilities.has(Capability::Scan))
     }
 
     /// Whether builds below level [`IDENTITY_SINCE`](crate::state::IDENTITY_SINCE) would reject the policy.

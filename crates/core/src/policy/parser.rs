@@ -28,7 +28,7 @@ const UNENFORCEABLE_KEYS: [&str; 7] = [
     "pagination_limit",
 ];
 /// Capabilities of Vault or OpenBao that are not supported.
-const UNENFORCEABLE_CAPABILITIES: [&str; 2] = ["recover", "scan"];
+const UNENFORCEABLE_CAPABILITIES: [&str; 1] = ["recover"];
 
 /// The capabilities granted by the legacy `policy = "…"` syntax.
 const LEGACY_POLICIES: [(&str, CapabilitySet); 4] = {

@@ -1,7 +1,9 @@
 //! Access settings: allowlists, trusted proxies, the bootstrap token and lockout.
 
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_app::access::authentication::{BOOTSTRAP_TOKEN_BYTES_MAX, ReadAuth};
+use hyperion_vault_app::access::authentication::{
+    BOOTSTRAP_TOKEN_BYTES_MAX, BOOTSTRAP_TOKEN_BYTES_RECOMMENDED, ReadAuth,
+};
 use hyperion_vault_core::allowlist::{Allowlist, AllowlistError};
 use hyperion_vault_core::client_address::ProxyTrust;
 use hyperion_vault_core::lockout::LockoutConfig;
@@ -14,8 +16,6 @@ use super::settings_table::{
     METRICS_ALLOWED_IPS, PROXY_PROTOCOL_FROM, READ_AUTH, TRUST_PROXY, TRUSTED_PROXIES,
 };
 
-/// Shorter bootstrap tokens cause a warning. 16 random bytes provide 128 bits of entropy.
-pub(super) const BOOTSTRAP_TOKEN_BYTES_RECOMMENDED: usize = 16;
 /// Maximum number of entries in each of a node's lockout tables. Together they use up to about 100 MB at the default
 /// failure limit, with the longest usernames.
 pub const LOCKOUT_CLIENTS_MAX: usize = 65_536;

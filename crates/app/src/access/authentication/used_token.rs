@@ -56,7 +56,7 @@ impl Authenticator {
         {
             return Ok(None);
         }
-        let found = service_tokens::by_fingerprint(&*view, fingerprint)?;
+        let found = service_tokens::by_fingerprint(&*view, &service_tokens::resolve(&*view, fingerprint)?)?;
         Ok(found.filter(|found| found.grant.uses_max.is_some()))
     }
 }

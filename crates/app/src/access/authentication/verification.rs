@@ -12,7 +12,7 @@ use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::{Acl, Principal};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::BOOTSTRAP_TOKEN_NAME;
-use hyperion_vault_core::state::table::{revocations, roles, token_fingerprints, tokens};
+use hyperion_vault_core::state::table::{revocations, roles, service_tokens, token_fingerprints, tokens};
 use hyperion_vault_core::state::{
     Authenticated, Bearer, BearerRefusal, StateFault, authenticate, login_sources_valid, owners,
 };
@@ -64,6 +64,13 @@ impl Verified {
         (login.grant.is_login && (is_signed_in || self.found.chain().any(is_session))).then_some(&login.grant)
     }
 
+    fn is_chosen(&self) -> bool {
+        match &self.found.bearer {
+            Bearer::Named(token) => token.name.as_str() == BOOTSTRAP_TOKEN_NAME,
+            Bearer::Service(token) => token.grant.chosen_id.is_some(),
+        }
+    }
+
     pub(super) fn has_use_limit(&self) -> bool {
         matches!(&self.found.bearer, Bearer::Service(token) if token.grant.uses_max.is_some())
     }
@@ -81,16 +88,14 @@ impl Authenticator {
     /// Returns whose share of the memory budget a request uses, and whether its token may belong to a web UI session. That
     /// includes a token which this node does not know yet.
     ///
-    /// The bootstrap token has no share of its own, which would reveal a correct guess during a lockout.
+    /// A chosen token has no share of its own, which would reveal a correct guess during a lockout.
     #[must_use]
     pub fn classify(&self, token: Option<&PresentedToken>, client: IpAddr) -> (MemoryOwner, bool) {
         let verified =
             token.and_then(|token| self.verify_cached(token, client).ok()).map(|(verified, _)| verified);
         let may_be_session = verified.as_ref().is_none_or(|verified| verified.session_login().is_some());
         match verified {
-            Some(verified) if verified.principal.token.as_str() != BOOTSTRAP_TOKEN_NAME => {
-                (verified.memory_owner, may_be_session)
-            }
+            Some(verified) if !verified.is_chosen() => (verified.memory_owner, may_be_session),
             _ => (MemoryOwner::Network(client_network(client).addr()), may_be_session),
         }
     }
@@ -128,9 +133,10 @@ impl Authenticator {
     fn verify(&self, view: &View, token: &[u8], attempt: Attempt) -> Result<Arc<Verified>, TokenError> {
         let recording = Recording::of(view);
         let view = recording.view();
-        let verified = match token_fingerprints::get(&*view, &attempt.fingerprint)? {
+        let fingerprint = service_tokens::resolve(&*view, &attempt.fingerprint)?;
+        let verified = match token_fingerprints::get(&*view, &fingerprint)? {
             Some(name) => Some(self.verify_named(&view, &name, attempt)?),
-            None => self.verify_service(&view, attempt)?,
+            None => self.verify_service(&view, Attempt { fingerprint, ..attempt })?,
         };
         let Some(verified) = verified.map(Arc::new) else {
             return Err(self.unknown(&view, token, &attempt.fingerprint)?);

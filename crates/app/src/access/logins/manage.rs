@@ -62,6 +62,10 @@ impl Logins {
         }
         let mut warnings = Vec::new();
         match (route.purpose, verb) {
+            _ if route.changes_field() => {
+                check_field_rule(entry.caller, &path)?;
+                self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
+            }
             (Purpose::Setting(_), Verb::List) => return Ok((self.list(mount, kind, name)?, Vec::new())),
             (Purpose::Transition, Verb::Read) => {
                 return Ok((self.transition_status(mount).await?, Vec::new()));
@@ -171,6 +175,19 @@ pub(super) fn kind_of(route: &Route) -> Option<AuthKind> {
         Purpose::SecretIds => Some(AuthKind::AppRole),
         Purpose::Login | Purpose::PasswordLogin | Purpose::SignOn => None,
     }
+}
+
+/// A rule such as `role/shop/*` is usually written to hand out secret IDs. It must not let a token change the role, or
+/// bypass a `deny` or a parameter constraint on the role's own path.
+fn check_field_rule(caller: &Principal, path: &str) -> Result<(), AppError> {
+    let may_write_row =
+        path.rsplit_once('/').is_some_and(|(row, _)| caller.acl.permits(row, Capability::Update));
+    if may_write_row || caller.acl.names_last_segment(path) {
+        return Ok(());
+    }
+    Err(AppError::denied(
+        "permission denied: the token needs a rule that names this field, or unconstrained update on the role",
+    ))
 }
 
 fn requirement_of(route: &Route) -> Requirement {

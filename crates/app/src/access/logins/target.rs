@@ -66,7 +66,8 @@ impl Target for RouteTarget<'_> {
                 .next_fallback(old.as_ref().and_then(AuthSetting::fallback), at_source == Some(true))?;
             let mut new = change(old)?;
             new.set_fallback(fallback);
-            if (route.verb, new.kind()) != (Verb::Write, kind) || route.purpose == Purpose::SecretIds {
+            let may_write = route.verb == Verb::Write || route.changes_field();
+            if !may_write || new.kind() != kind || route.purpose == Purpose::SecretIds {
                 return Err(AppError::internal("an auth method wrote a row that its route does not declare"));
             }
             Ok(new)

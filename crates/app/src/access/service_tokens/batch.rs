@@ -45,6 +45,7 @@ impl ServiceTokens {
             grant.policies.contains_root() || grant.roles.iter().any(|role| role.as_str() == ADMIN_ROLE);
         let conflicts = [
             (is_root, "be root tokens"),
+            (grant.chosen_id.is_some(), "have \"id\" set"),
             (requested.period > Some(Seconds::ZERO), "have \"period\" set"),
             (requested.explicit_max_ttl > Some(Seconds::ZERO), "have \"explicit_max_ttl\" set"),
             (requested.uses_max > Some(0), "have \"num_uses\" set"),

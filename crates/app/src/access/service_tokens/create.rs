@@ -8,7 +8,7 @@ use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::Permit;
 use hyperion_vault_core::policy::call::{CreateToken, TokenKind};
 use hyperion_vault_core::service_token::{
-    Accessor, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenParent, TokenText,
+    Accessor, CHOSEN_IDS_SINCE, RENEWAL_CHECKS_SINCE, TokenGrant, TokenMetadata, TokenParent, TokenText,
 };
 use hyperion_vault_core::state::command::{IssueServiceToken, TokenCharge, TokenPurpose};
 use hyperion_vault_core::state::table::{meta, policies};
@@ -19,7 +19,7 @@ use hyperion_vault_core::token_limits::{
     LimitSources, ParentLimits, RequestedLimits, SYSTEM_TTL_MAX, for_batch_token,
 };
 
-use super::{IssuedServiceToken, ServiceTokens, capped_warning, entity_alias};
+use super::{ChosenId, IssuedServiceToken, ServiceTokens, capped_warning, entity_alias};
 use crate::access::auth_mounts::TOKEN_MOUNT;
 use crate::access::auth_settings::auth_name;
 use crate::access::authentication::ServiceAcls;
@@ -36,6 +36,8 @@ pub const SESSION_PATH: &str = "ui/sign-in";
 /// The requested properties of a new token.
 #[derive(Debug, Default)]
 pub struct TokenRequest {
+    /// Replaces the random token. Only an admin may set it.
+    pub id: Option<ChosenId>,
     /// If this and `roles` are empty, the token gets what the token role allows, or else what its parent has.
     pub policies: Vec<String>,
     pub roles: Vec<String>,
@@ -112,6 +114,14 @@ impl ServiceTokens {
             let message = "root or sudo privileges required to create periodic or orphan token";
             return Err(AppError::Invalid(message.to_owned()));
         }
+        if request.id.is_some() {
+            // The error for a duplicate confirms a guess, so `sudo` is not enough.
+            if !issuer.is_admin {
+                return Err(AppError::Invalid("admin privileges required to specify token id".to_owned()));
+            }
+            self.replica.require_level(CHOSEN_IDS_SINCE).await?;
+            audit.detail("chosen token ID");
+        }
         self.issue(&issuer, request, audit).await
     }
 
@@ -154,7 +164,9 @@ impl ServiceTokens {
         } else {
             audit.set_name(&grant.accessor.to_string());
         }
+        let token = request.id.as_ref().map_or(token, ChosenId::to_token);
         let mut warnings = Vec::from_iter(warning);
+        warnings.extend(request.id.as_ref().and_then(ChosenId::warning));
         for name in grant.policies.iter().filter(|name| !name.is_built_in()) {
             if policies::get(&*self.replica.view(), name)?.is_none() {
                 warnings.push(format!("Policy {:?} does not exist", name.as_str()));
@@ -173,6 +185,9 @@ impl ServiceTokens {
             Ok(_) => Err(AppError::internal("unexpected result from token command")),
             Err(ChangeError::Refused(refusal @ Refusal::TokenTooLarge)) => {
                 Err(AppError::Invalid(refusal.to_string()))
+            }
+            Err(ChangeError::Refused(Refusal::TokenKnown)) => {
+                Err(AppError::Invalid("cannot create a token with a duplicate ID".to_owned()))
             }
             Err(other) => Err(other.into()),
         }
@@ -237,6 +252,7 @@ impl ServiceTokens {
             parent: (!role.is_orphan).then(|| as_parent(issuer.parent)),
             entity: issuer.entity().filter(|_| !role.is_orphan),
             allowed_ips: issuer.bound_cidrs(role),
+            chosen_id: request.id.as_ref().map(ChosenId::digest),
             token_role: if let TokenKind::Role(name) = issuer.kind { Some(name.clone()) } else { None },
             ..TokenGrant::new(Accessor::from_bytes(accessor), fingerprint, now, &limits)
         };

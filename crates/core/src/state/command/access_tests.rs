@@ -4,6 +4,7 @@
 
 mod auth_settings;
 mod bearers;
+mod chosen_ids;
 mod engines;
 mod golden;
 mod identities;
@@ -217,6 +218,7 @@ fn grant(accessor: Accessor) -> TokenGrant {
         groups: None,
         unmapped_groups: None,
         batch: None,
+        chosen_id: None,
         sealed: None,
         entity: None,
         max_ttl: None,

@@ -11,7 +11,9 @@ use crate::name::{RoleName, TokenName};
 use crate::policy::ADMIN_ROLE;
 use crate::state::command::IssueToken;
 use crate::state::feature_level::KNOWN_TOKENS_SINCE;
-use crate::state::table::{bootstraps, meta, revocation_list, revocations, token_fingerprints, tokens};
+use crate::state::table::{
+    bootstraps, meta, revocation_list, revocations, service_tokens, token_fingerprints, tokens,
+};
 use crate::state::{Bearer, Outcome, Refusal, Rows, RowsMut, StateFault, find_bearer, owners};
 use crate::time::Timestamp;
 use crate::token::TokenFingerprint;
@@ -73,6 +75,7 @@ pub(super) fn admin_token(
 /// Whether the fingerprint belongs to a stored or revoked token.
 pub(super) fn is_known(rows: &dyn Rows, fingerprint: &TokenFingerprint) -> Result<bool, StateFault> {
     Ok(find_bearer(rows, fingerprint)?.is_some()
+        || service_tokens::by_chosen_id(rows, fingerprint)?.is_some()
         || token_fingerprints::get(rows, fingerprint)?.is_some()
         || revocations::get(rows, fingerprint)?.is_some()
         || revocation_list::contains(rows, fingerprint)?)

@@ -2,6 +2,8 @@
 
 use minicbor::{Decode, Encode};
 
+use super::bootstrap::is_known;
+use super::service_token_end::end;
 use super::{ChangeIdentities, Command};
 use crate::grant::GrantMac;
 use crate::identity::{IdentityConflict, IdentityKind};
@@ -78,6 +80,11 @@ impl IssueServiceToken {
         {
             return Ok(refused);
         }
+        if let Some(hash) = &self.grant.chosen_id
+            && let Some(ended) = service_tokens::by_chosen_id(rows, hash)?
+        {
+            end(&ended, now, rows)?;
+        }
         let token = ServiceToken {
             grant: self.grant.clone(),
             mac: self.mac,
@@ -123,9 +130,19 @@ impl IssueServiceToken {
         Ok((access_counts::get(rows)?.service_tokens >= tokens_max).then_some(Refusal::TooManyServiceTokens))
     }
 
+    /// A chosen ID is free again once its token has ended, even if the row has not been removed yet.
+    fn is_id_taken(&self, now: Timestamp, rows: &dyn Rows) -> Result<bool, StateFault> {
+        let Some(hash) = &self.grant.chosen_id else { return Ok(false) };
+        match service_tokens::by_chosen_id(rows, hash)? {
+            Some(holder) => Ok(holder.is_live(now) && bearer::is_live(rows, holder.grant.parent, now)?),
+            None => is_known(rows, hash),
+        }
+    }
+
     fn refusal(&self, now: Timestamp, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
         let is_taken = service_tokens::get(rows, &self.grant.accessor)?.is_some()
-            || bearer::find(rows, &self.grant.fingerprint)?.is_some();
+            || bearer::find(rows, &self.grant.fingerprint)?.is_some()
+            || self.is_id_taken(now, rows)?;
         Ok(if is_taken {
             Some(Refusal::TokenKnown)
         } else if self.grant.sealed.is_none() && self.grant.is_too_large() {

@@ -2,6 +2,7 @@
 
 use crate::name::TokenName;
 use crate::policy::Role;
+use crate::service_token::ServiceToken;
 use crate::state::slot::{InSlot, OtherSlot};
 use crate::state::table::{roles, service_tokens, token_fingerprints, tokens};
 use crate::state::{Bearer, Rows, RowsMut, StateFault, bearer, content};
@@ -59,7 +60,7 @@ impl RestoreCaller {
         self.roles.iter().try_for_each(|role| content::put_role(staged, role))?;
         self.chain.iter().try_for_each(|bearer| match bearer {
             Bearer::Named(token) => keep_named(token, staged),
-            Bearer::Service(token) => service_tokens::put(staged, token),
+            Bearer::Service(token) => keep_service(token, staged),
         })
     }
 }
@@ -80,7 +81,25 @@ fn grants_the_same(one: &Role, other: &Role) -> bool {
     one.is_admin == other.is_admin && one.rules == other.rules
 }
 
+/// The backup may have another token with the same chosen ID. The caller's token replaces it.
+fn keep_service(token: &ServiceToken, staged: &mut dyn RowsMut) -> Result<(), StateFault> {
+    if let Some(hash) = &token.grant.chosen_id {
+        if let Some(other) = service_tokens::by_chosen_id(staged, hash)?
+            && other.grant.accessor != token.grant.accessor
+        {
+            service_tokens::remove(staged, &other, token.grant.created_at)?;
+        }
+        if let Some(name) = token_fingerprints::get(staged, hash)? {
+            revoke(&name, token.grant.created_at, staged)?;
+        }
+    }
+    service_tokens::put(staged, token)
+}
+
 fn keep_named(token: &Token, staged: &mut dyn RowsMut) -> Result<(), StateFault> {
+    if let Some(other) = service_tokens::by_chosen_id(staged, &token.fingerprint)? {
+        service_tokens::remove(staged, &other, token.created_at)?;
+    }
     // A restored token with the same fingerprint but a different name would shadow this one.
     match token_fingerprints::get(staged, &token.fingerprint)? {
         Some(name) if name != token.name => revoke(&name, token.created_at, staged)?,

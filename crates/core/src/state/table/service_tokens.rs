@@ -1,4 +1,4 @@
-//! Service tokens by accessor, with indexes by fingerprint, parent and expiry time.
+//! Service tokens by accessor, with indexes by fingerprint, chosen ID, parent and expiry time.
 
 use super::deadlines::{self, Deadline, ExpiringItem};
 pub use super::service_token_children::children;
@@ -29,6 +29,10 @@ fn fingerprint_key(fingerprint: &TokenFingerprint) -> Vec<u8> {
     key(Tag::ServiceTokenFingerprints, &[fingerprint.as_bytes()])
 }
 
+fn chosen_id_key(hash: &TokenFingerprint) -> Vec<u8> {
+    key(Tag::ServiceTokenFingerprints, &[hash.as_bytes(), b"id"])
+}
+
 pub fn get(rows: &dyn Rows, accessor: &Accessor) -> Result<Option<ServiceToken>, StateFault> {
     record(rows, &key_of(accessor))
 }
@@ -39,6 +43,17 @@ pub fn by_fingerprint(
 ) -> Result<Option<ServiceToken>, StateFault> {
     let Some(accessor) = row::get(rows, &fingerprint_key(fingerprint))? else { return Ok(None) };
     Ok(get(rows, &accessor)?.filter(|token| token.grant.fingerprint == *fingerprint))
+}
+
+/// Returns the token, valid or not, whose chosen ID has this hash. There is at most one.
+pub fn by_chosen_id(rows: &dyn Rows, hash: &TokenFingerprint) -> Result<Option<ServiceToken>, StateFault> {
+    let Some(accessor) = row::get(rows, &chosen_id_key(hash))? else { return Ok(None) };
+    Ok(get(rows, &accessor)?.filter(|token| token.grant.chosen_id == Some(*hash)))
+}
+
+/// Converts the hash of a presented token to the fingerprint that identifies it. They differ only for a chosen ID.
+pub fn resolve(rows: &dyn Rows, hash: &TokenFingerprint) -> Result<TokenFingerprint, StateFault> {
+    Ok(by_chosen_id(rows, hash)?.map_or(*hash, |token| token.grant.fingerprint))
 }
 
 /// Returns up to `limit` tokens after `last`, ordered by accessor. May include expired tokens and descendants of
@@ -93,6 +108,9 @@ fn change_owner(
 
 fn add_to_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), StateFault> {
     row::put(rows, &fingerprint_key(&grant.fingerprint), &grant.accessor)?;
+    if let Some(hash) = &grant.chosen_id {
+        row::put(rows, &chosen_id_key(hash), &grant.accessor)?;
+    }
     if let Some(entity) = grant.entity {
         entity_uses::add_tokens(rows, entity, 1)?;
     }
@@ -104,6 +122,9 @@ fn add_to_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), Stat
 
 fn remove_from_indexes(rows: &mut dyn RowsMut, grant: &TokenGrant) -> Result<(), StateFault> {
     rows.remove(&fingerprint_key(&grant.fingerprint))?;
+    if let Some(hash) = &grant.chosen_id {
+        rows.remove(&chosen_id_key(hash))?;
+    }
     if let Some(entity) = grant.entity {
         entity_uses::add_tokens(rows, entity, -1)?;
     }

@@ -4,7 +4,7 @@ use super::{Level, levels, since};
 use crate::auth::SecretIdGrant;
 use crate::identity::{Alias, Identity, StoredIdentity};
 use crate::policy::Rule;
-use crate::service_token::TokenGrant;
+use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
 use crate::state::command::{
     AddSecretId, Bootstrap, ChangeIdentities, CreateRole, DeletePolicy, DeleteRole, EndFallback,
     IssueMarkedToken, IssueServiceToken, IssueToken, LoginWithSecretId, OrphanTokens, PutOneTime, PutPolicy,
@@ -51,6 +51,7 @@ levels! {
         accessor, fingerprint, policies, roles, created_at, path, identity, display_name, metadata, is_login,
         is_renewable, expires_at, ttl, explicit_max_ttl, period, uses_max, parent, allowed_ips, token_role,
         max_ttl, groups, unmapped_groups, batch, sealed,
+        chosen_id => since(CHOSEN_IDS_SINCE, chosen_id.is_some()),
         entity => since(IDENTITY_SINCE, entity.is_some()),
     }
     RenewServiceToken(SERVICE_TOKENS_SINCE) { accessor, expires_at, mac }
