@@ -1,6 +1,6 @@
 //! Streaming backup reader. Records are not verified until the trailer has been read.
 
-use std::io::{BufRead, Read};
+use std::io::BufRead;
 
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::state::FEATURE_LEVEL;

@@ -14,6 +14,8 @@ use hyperion_vault_app::access::password_policies::PasswordPolicies;
 use hyperion_vault_app::access::policies::Policies;
 use hyperion_vault_app::access::service_tokens::{ServiceTokens, TokenRef};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::keys::replacement::KeyReplacement;
+use hyperion_vault_app::operations::backup::Backups;
 use hyperion_vault_app::operations::cluster::Cluster;
 use hyperion_vault_app::operations::rate_limits::RateLimits;
 use hyperion_vault_app::operations::rate_limits::meter::Target;
@@ -24,6 +26,7 @@ use hyperion_vault_app::secrets::wrapping::Wrapping;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount, MountId, NATIVE_ROOTS};
+use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_pipeline::query::single;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route, bearer};
@@ -61,6 +64,9 @@ pub struct VaultApi {
     pub auth_settings: Arc<AuthSettings>,
     pub wrapping: Wrapping,
     pub cluster: Cluster,
+    pub backups: Arc<Backups>,
+    pub key_replacement: Arc<KeyReplacement>,
+    pub entropy: Arc<dyn Entropy>,
     pub audit_log: Arc<AuditLog>,
     pub metrics: Arc<Metrics>,
     pub readiness: Readiness,

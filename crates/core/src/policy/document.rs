@@ -56,6 +56,14 @@ path "sys/renew" {
   capabilities = ["update"]
 }
 
+# Allow hashing, which uses no key or stored data.
+path "sys/tools/hash" {
+  capabilities = ["update"]
+}
+path "sys/tools/hash/*" {
+  capabilities = ["update"]
+}
+
 # Allow response wrapping.
 path "sys/wrapping/wrap" {
   capabilities = ["update"]
