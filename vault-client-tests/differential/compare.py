@@ -52,7 +52,7 @@ def _properties(step: Step, response: Response) -> Object:
     if step.path.startswith("sys/polic"):
         # OpenBao's counter for check-and-set of policies.
         properties.pop("data.version", None)
-    if "data.keys" in properties and not step.path.startswith("secret/"):
+    if "data.keys" in properties and (step.method == "SCAN" or not step.path.startswith("secret/")):
         properties["data.keys"] = sorted(properties["data.keys"])
     return properties
 

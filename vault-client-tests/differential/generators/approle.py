@@ -3,12 +3,26 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from ..step import Object, Step, accessor_of
+from ..step import ROOT, Object, Step, accessor_of
 from .draw import UNKNOWN, Area, Draw, Generator
 from .mounts import enable, tuning
 
 ROLES = ("web", "worker")
 ROLE = "auth/approle/role/{}"
+# The field of each route, and values that are valid together: OpenBao validates less here than in a write of the role.
+FIELDS: dict[str, tuple[str, tuple[object, ...]]] = {
+    "policies": ("token_policies", ("a,b", ["a"])),
+    "period": ("token_period", (0, "1h")),
+    "token-ttl": ("token_ttl", (0, "1h")),
+    "token-max-ttl": ("token_max_ttl", ("2h", 18000)),
+    "token-num-uses": ("token_num_uses", (0, 3)),
+    "secret-id-ttl": ("secret_id_ttl", (0, "1h")),
+    "secret-id-num-uses": ("secret_id_num_uses", (0, 3)),
+    "bound-cidr-list": ("bound_cidr_list", ("10.1.0.0/16",)),
+    "secret-id-bound-cidrs": ("secret_id_bound_cidrs", (["10.0.0.0/8"],)),
+    "token-bound-cidrs": ("token_bound_cidrs", (["10.0.0.0/8"],)),
+}
+FIELD_ROLES = ("plain", "plain", "plain", "missing")
 
 
 def _role(draw: Draw) -> Object:
@@ -55,8 +69,15 @@ def _login(draw: Draw, step: Step) -> Step:
     return replace(step, body=body, caller=step.caller if draw.chance(0.1) else "")
 
 
+def _change_field(draw: Draw, step: Step) -> Step:
+    """Uses the root token, because the vault does not let a wildcard rule alone change a field."""
+    name, values = FIELDS[step.path.rpartition("/")[2]]
+    return replace(step, caller=ROOT, body={name: draw.one(*values)} if step.method == "POST" else None)
+
+
 def _setup(draw: Draw) -> Iterator[Step]:
     yield enable(draw, "approle")
+    yield Step("POST", ROLE.format("plain"), {})
     for name in ROLES:
         yield Step("POST", ROLE.format(name), _role(draw))
         yield Step("POST", f"{ROLE.format(name)}/secret-id", {})
@@ -79,6 +100,13 @@ AREA = Area(
             for action in ("lookup", "destroy")
         ),
         Generator("POST sys/leases/revoke-prefix/{}", ("auth/approle", "auth/approle/login"), weight=0.3),
+        *(Generator(f"GET {ROLE}/{field}", FIELD_ROLES, weight=0.3) for field in (*FIELDS, "local-secret-ids")),
+        *(
+            Generator(f"{method} {ROLE}/{field}", FIELD_ROLES, adjust=_change_field, weight=0.3)
+            for method in ("POST", "DELETE")
+            for field in FIELDS
+        ),
+        Generator("POST auth/approle/tidy/secret-id", weight=0.3),
         Generator("POST auth/approle/login", adjust=_login, weight=8),
         Generator("POST sys/auth/{}/tune", ("approle",), tuning, weight=0.5),
     ],

@@ -44,6 +44,10 @@ def _select_version(draw: Draw, step: Step) -> Step:
     return replace(step, query=f"version={draw.one(*VERSIONS)}") if draw.flag() else step
 
 
+def as_scan(_: Draw, step: Step) -> Step:
+    return replace(step, method="SCAN", spelling="")
+
+
 AREA = Area(
     [
         Generator("GET secret/data/{}", SECRETS, adjust=_select_version, weight=5),
@@ -54,6 +58,7 @@ AREA = Area(
         *(Generator(f"POST secret/{action}/{{}}", SECRETS, _versions) for action in ("delete", "undelete", "destroy")),
         Generator("LIST secret/metadata"),
         Generator("LIST secret/metadata/{}", FOLDERS, weight=2),
+        Generator("LIST secret/metadata/{}", FOLDERS, adjust=as_scan),
         Generator("GET secret/metadata/{}", SECRETS),
         Generator("POST secret/metadata/{}", SECRETS, _metadata, weight=1.5),
         Generator("PATCH secret/metadata/{}", SECRETS, _metadata_patch),

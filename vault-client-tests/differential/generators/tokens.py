@@ -63,6 +63,7 @@ AREA = Area(
         Generator("POST auth/token/revoke", body=_token, weight=0.4),
         Generator("POST auth/token/revoke-accessor", body=_accessor, weight=0.4),
         Generator("POST auth/token/revoke-orphan", body=_token, weight=0.4),
+        Generator("POST auth/token/tidy", weight=0.1),
         Generator("LIST auth/token/accessors", weight=0.4),
     ],
     _setup,

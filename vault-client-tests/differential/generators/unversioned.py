@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from ..step import Object, Step
 from .draw import Area, Draw, Generator
-from .kv import VALUES
+from .kv import VALUES, as_scan
 
 # Stands for any version 1 mount in the vault's routing table, and is a valid path too.
 MOUNT = "KV_V1"
@@ -22,6 +22,8 @@ def _routes(mount: str) -> Iterator[Generator]:
     yield Generator(f"DELETE {mount}/{{}}", SECRETS)
     yield Generator(f"LIST {mount}")
     yield Generator(f"LIST {mount}/{{}}", FOLDERS)
+    if mount != "cubbyhole":
+        yield Generator(f"LIST {mount}", adjust=as_scan)
 
 
 AREA = Area(

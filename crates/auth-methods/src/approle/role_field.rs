@@ -7,6 +7,8 @@ use serde_json::{Map, Value};
 
 use super::role;
 
+const NO_SUCH_ROLE: AuthError = AuthError::NotFound("no such role");
+
 struct RoleField {
     /// The name in requests and responses.
     name: &'static str,
@@ -73,12 +75,13 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
     let field = RoleField::of(request.route.pattern).ok_or_else(AuthError::undeclared)?;
     let body = match request.route.verb {
         Verb::Read => return request.read(|role| field.view(role)),
+        Verb::Write if request.stored::<AppRole>()?.is_none() => return Err(NO_SUCH_ROLE),
         Verb::Write => field.select(request.fields)?,
         Verb::Delete if request.stored::<AppRole>()?.is_none() => return Ok(Response::Empty),
         Verb::Delete => format!(r#"{{"{}":{}}}"#, field.name, field.unset),
         Verb::List | Verb::Patch => return Err(AuthError::undeclared()),
     };
     let fields = Fields::parse(body.as_bytes())?;
-    let change = |old: Option<AppRole>| role::apply(old.ok_or(AuthError::NotFound("no such role"))?, &fields);
+    let change = |old: Option<AppRole>| role::apply(old.ok_or(NO_SUCH_ROLE)?, &fields);
     request.change(change).await
 }

@@ -2,8 +2,10 @@
 
 mod admin_identities;
 mod admin_logins;
+mod approle_fields;
 mod batch_tokens;
 mod capabilities;
+mod chosen_ids;
 mod client_habits;
 mod constraints;
 mod groups;
@@ -16,6 +18,7 @@ mod password_policies;
 mod quotas;
 mod renewal;
 mod roles_and_policies;
+mod scan;
 mod token_limits;
 mod wrapping;
 

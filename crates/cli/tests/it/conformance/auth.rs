@@ -184,7 +184,7 @@ async fn declared_routes_are_authorized_and_handled() {
             let request = sample.vault.request(verb.parse().unwrap(), &format!("/v1/{path}"));
             let response = request.bearer_auth(token).send().await.unwrap();
             let (status, text) = (response.status().as_u16(), response.text().await.unwrap());
-            let is_handled = matches!(status, 200 | 204 | 400 | 404) && !text.contains("unsupported");
+            let is_handled = matches!(status, 200 | 202 | 204 | 400 | 404) && !text.contains("unsupported");
             assert!(is_handled, "{kind}: {verb} {path}: {status} {text}");
         }
     }

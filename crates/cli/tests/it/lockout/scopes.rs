@@ -112,3 +112,18 @@ async fn a_locked_bootstrap_token_in_vaults_format_looks_like_a_wrong_guess() {
     assert_eq!(expect(look_up(&vault, READER, "hvs.right"), 403).await, wrong);
     list(&vault, READER, "hvs.right", 401).await;
 }
+
+#[tokio::test]
+async fn a_chosen_id_is_locked_like_the_bootstrap_token() {
+    let vault = vault(&[("VAULT_AUTH_MAX_FAILURES", "2")]).await;
+    vault.expect(Method::POST, "/v1/auth/token/create", json!({"id": "right"}), 200).await;
+    expect(look_up(&vault, READER, "right"), 200).await;
+    fail(&vault, READER).await;
+    fail(&vault, READER).await;
+    for token in ["right", "wrong"] {
+        expect(look_up(&vault, READER, token), 429).await;
+        list(&vault, READER, token, 429).await;
+        assert_eq!(sign_in(&vault, &format!("with=token&token={token}")).await, 429);
+    }
+    list(&vault, OTHER_READER, "right", 200).await;
+}

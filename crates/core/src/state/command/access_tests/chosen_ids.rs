@@ -53,3 +53,9 @@ fn a_restore_into_a_new_cluster_keeps_the_id() {
     new.restore(old.backup(), false, fingerprint_for(accessor(2))).unwrap();
     assert_eq!(holder(&new), Some(accessor(1)));
 }
+
+#[test]
+fn the_bootstrap_token_cannot_be_chosen() {
+    let taken = TokenGrant { chosen_id: Some(fingerprint(0)), ..chosen(1) };
+    assert_eq!(Vault::new().issue(taken), Err(Refusal::TokenKnown));
+}
