@@ -6,6 +6,24 @@ RUN cargo build --locked --profile dist --package hyperion-vault \
  && install -D -m 0755 target/dist/hyperion-vault /out/hyperion-vault \
  && install -d -m 0700 /out/data
 
+FROM openbao/openbao:2.7.2 AS openbao
+
+# `--target dev` builds a development server that replaces Vault's image, with the programs that health checks and setup scripts run.
+FROM debian:bookworm-slim AS dev
+# hadolint ignore=DL3008
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends ca-certificates curl wget \
+ && rm -rf /var/lib/apt/lists/* \
+ && useradd -l --uid 65532 --user-group --create-home vault
+COPY --from=openbao /usr/bin/bao /usr/local/bin/bao
+COPY --from=build /out/hyperion-vault /usr/local/bin/hyperion-vault
+COPY deploy/docker/dev/ /usr/local/bin/
+USER 65532
+ENV VAULT_DEV_LISTEN_ADDRESS=0.0.0.0:8200 VAULT_ADDR=http://127.0.0.1:8200
+EXPOSE 8200
+ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
+CMD ["server", "-dev"]
+
 # Provides the C library and the CA certificates needed to reach AWS, but no shell.
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build /out/hyperion-vault /usr/local/bin/hyperion-vault

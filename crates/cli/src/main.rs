@@ -40,6 +40,7 @@ mod sources;
 mod token_renewer;
 mod usage;
 mod value_input;
+mod vault_arguments;
 mod vaults;
 mod watch;
 mod whoami;
@@ -99,7 +100,7 @@ fn main() -> ExitCode {
     // Compose files and CI jobs pass on unset variables as empty ones.
     hyperion_vault_platform::environment::restart_without_empty(hyperion_vault_aws::must_not_be_empty);
     let Cli { remote, command } = help::grouped(Cli::command())
-        .try_get_matches()
+        .try_get_matches_from(vault_arguments::translate(std::env::args_os().collect()))
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
     run(&remote, command).unwrap_or_else(|error| {

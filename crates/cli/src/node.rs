@@ -42,7 +42,10 @@ fn read_settings(dev: Option<&DevVault>) -> anyhow::Result<(Settings, Vec<Warnin
 }
 
 fn invalid_settings(errors: &[SettingError]) -> anyhow::Error {
-    let lines: Vec<_> = errors.iter().map(ToString::to_string).collect();
+    let mut lines: Vec<_> = errors.iter().map(ToString::to_string).collect();
+    if environment().any(|(name, _)| name == "VAULT_DEV_ROOT_TOKEN_ID") {
+        lines.push("VAULT_DEV_ROOT_TOKEN_ID: applies only to the command `server --dev`".to_owned());
+    }
     anyhow::anyhow!("invalid settings:\n  {}", lines.join("\n  "))
 }
 

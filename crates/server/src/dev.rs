@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use hyperion_vault_app::operations::cluster::HostPort;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_http::listen::Listen;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::config::{SecretText, read_secret_file};
+use crate::config::{SecretText, is_loopback, read_secret_file};
 
 /// Contains the base64-encoded master key. Only the owner can read it.
 const KEY_FILE: &str = "master.key";
@@ -19,17 +21,27 @@ const KEY_FILE: &str = "master.key";
 const DATA_PATTERNS: &str = "/audit/\n/vault.lock\n/vault.raft.*\n/vault.redb*\n/vault.snapshots/\n";
 /// Domain separator for deriving the token from the master key.
 const TOKEN_DOMAIN: &[u8] = b"hyperion-vault development token\0";
-/// Addresses that may read secrets.
 const LOOPBACK: &str = "127.0.0.0/8,::1";
+const EVERY_ADDRESS: &str = "0.0.0.0/0,::/0";
+
+/// What the user of a development vault chooses.
+pub struct DevOptions<'a> {
+    pub listen: HostPort,
+    /// If `None`, the admin token is derived from the master key, so it survives restarts without being stored.
+    pub token: Option<SecretText>,
+    pub log: &'a str,
+}
 
 /// A development vault's environment.
 pub struct DevVault {
     /// Variables to use instead of the process environment.
     pub vars: Vec<(OsString, OsString)>,
-    /// The admin token. It is derived from the master key, so it survives restarts without being stored.
+    /// The admin token.
     pub token: SecretText,
     /// The absolute path of the directory with the data and the master key.
     pub dir: PathBuf,
+    /// Whether it listens beyond loopback. Every read then needs a token.
+    pub is_exposed: bool,
 }
 
 impl DevVault {
@@ -37,29 +49,33 @@ impl DevVault {
     ///
     /// # Errors
     /// Fails if the directory or key file cannot be created or read.
-    pub fn prepare(dir: &Path, port: u16, log: &str, entropy: &dyn Entropy) -> io::Result<DevVault> {
+    pub fn prepare(dir: &Path, options: DevOptions<'_>, entropy: &dyn Entropy) -> io::Result<DevVault> {
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         ignore_in_git(dir)?;
         let key_file = dir.join(KEY_FILE);
         if !key_file.try_exists()? {
             write_key(&key_file, entropy)?;
         }
-        let token = derive_token(&read_secret_file(&key_file)?);
+        let DevOptions { listen, token, log } = options;
+        let key = read_secret_file(&key_file)?;
+        let token = token.unwrap_or_else(|| derive_token(&key));
+        let is_exposed = !is_loopback(&Listen::Address { host: listen.host.clone(), port: listen.port });
         let text = |text: &str| OsString::from(text);
         let vars = vec![
             (text("VAULT_DATA_DIR"), dir.as_os_str().to_owned()),
             (text("VAULT_KMS_MODE"), text("local")),
             (text("VAULT_LOCAL_MASTER_KEY_FILE"), key_file.into_os_string()),
-            (text("VAULT_ALLOWED_IPS"), text(LOOPBACK)),
-            (text("VAULT_API_LISTEN"), text(&format!("127.0.0.1:{port}"))),
+            (text("VAULT_ALLOWED_IPS"), text(if is_exposed { EVERY_ADDRESS } else { LOOPBACK })),
+            (text("VAULT_READ_AUTH"), text(if is_exposed { "token" } else { "none" })),
+            (text("VAULT_API_LISTEN"), text(&listen.to_string())),
             (text("VAULT_BOOTSTRAP_TOKEN"), text(token.expose())),
             (text("VAULT_LOG"), text(log)),
             // No load balancer is in front of it, even if a client has asked for its health.
             (text("VAULT_SHUTDOWN_DELAY_SECS"), text("0")),
-            // Disable lockout: the server is local only, and a few typos would lock the user out.
+            // Disable lockout: a few typos, or a suite that tests wrong tokens, would lock the user out.
             (text("VAULT_AUTH_MAX_FAILURES"), text("0")),
         ];
-        Ok(DevVault { vars, token, dir: dir.canonicalize()? })
+        Ok(DevVault { vars, token, dir: dir.canonicalize()?, is_exposed })
     }
 }
 

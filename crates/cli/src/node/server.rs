@@ -1,17 +1,15 @@
 //! `hyperion-vault server`: runs a node until it receives a termination signal.
 
-use std::io::{IsTerminal, Write};
-use std::path::PathBuf;
+mod dev;
+
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::Args;
-use hyperion_vault_api::client::{Client, ClientConfig};
-use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_platform::hardening::harden_process;
-use hyperion_vault_server::config::{Log, LogFormat, SecretText, Settings};
-use hyperion_vault_server::dev::DevVault;
+use hyperion_vault_server::config::{Log, LogFormat, Settings};
 use hyperion_vault_server::log_filter::ConsensusLogThrottle;
 use hyperion_vault_server::server::Server;
 use hyperion_vault_telemetry::log_format::WithRequestId;
@@ -22,45 +20,32 @@ use tracing_subscriber::filter::{FilterExt, LevelFilter, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
-use zeroize::Zeroizing;
 
+use self::dev::{DevArgs, DevServer};
 use super::{read_settings, report_error};
-use crate::input::environment;
-use crate::output::ignore_broken_pipe;
 
 /// Exit status after a storage failure (`EX_SOFTWARE` in sysexits.h).
 const EXIT_FAULT: i32 = 70;
 /// How long shutdown waits for blocking tasks. Storage is already closed by then.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
-/// Keeps the development server quiet so that its connection details stay visible.
-const DEV_LOG: &str = "error";
 
 /// Only the `dev` profile has debug assertions.
 const IS_UNOPTIMIZED: bool = cfg!(debug_assertions);
 const UNOPTIMIZED: &str =
     "this build is unoptimized; for production or benchmarks, run `cargo install --locked --path crates/cli`";
 
-/// Lifetime of the one-time sign-in link.
-const DEV_LINK_SECS: u64 = 3_600;
-
 /// Run the server.
 ///
 /// The server is configured with environment variables; see docs/reference/settings.md. With --dev, all but VAULT_LOG are
-/// ignored.
+/// ignored. Vault's `server -dev` works too; see docs/guides/development-servers.md.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault server --dev
+  hyperion-vault server --dev --dev-root-token-id root --dev-listen-address 0.0.0.0:8200
   VAULT_KMS_MODE=local VAULT_LOCAL_MASTER_KEY_FILE=key VAULT_DATA_DIR=data hyperion-vault server")]
 pub(crate) struct ServerArgs {
-    /// Run a development server on loopback, with a generated key and admin token
-    #[arg(long)]
-    dev: bool,
-    /// Data directory for --dev
-    #[arg(long, value_name = "DIR", default_value = "vault-dev", requires = "dev")]
-    data_dir: PathBuf,
-    /// Port for --dev
-    #[arg(long, default_value_t = 8200, requires = "dev")]
-    port: u16,
+    #[command(flatten)]
+    dev: DevArgs,
 }
 
 /// Runs until SIGTERM or SIGINT.
@@ -69,13 +54,13 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
     harden_process()?;
     let _log_guard = StderrThread::start()?;
     std::panic::set_hook(Box::new(report_panic));
-    let dev = if args.dev { Some(prepare_dev(args)?) } else { None };
-    let (settings, warnings) = read_settings(dev.as_ref())?;
+    let dev = args.dev.prepare()?;
+    let (settings, warnings) = read_settings(dev.as_ref().map(|dev| &dev.vault))?;
     let traces = start_log(&settings.log)?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    if IS_UNOPTIMIZED && args.dev {
+    if IS_UNOPTIMIZED && dev.is_some() {
         // The development server logs no warnings.
         report_error(UNOPTIMIZED);
     } else if IS_UNOPTIMIZED {
@@ -89,13 +74,6 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
         traces.stop();
     }
     served
-}
-
-fn prepare_dev(args: &ServerArgs) -> anyhow::Result<DevVault> {
-    let log = environment().find(|(name, _)| name == "VAULT_LOG").map(|(_, value)| value);
-    let log = log.and_then(|value| value.into_string().ok());
-    DevVault::prepare(&args.data_dir, args.port, log.as_deref().unwrap_or(DEV_LOG), &OsEntropy)
-        .with_context(|| format!("data directory {}", args.data_dir.display()))
 }
 
 /// Sets up logging to standard error and optional trace export.
@@ -131,7 +109,7 @@ fn is_loggable(event: &tracing::Metadata<'_>) -> bool {
     *event.level() <= tracing::Level::WARN || !event.target().starts_with("opentelemetry")
 }
 
-async fn serve(settings: Settings, dev: Option<&DevVault>) -> anyhow::Result<()> {
+async fn serve(settings: Settings, dev: Option<&DevServer>) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     // Handle SIGHUP from the start, because its default action terminates the process.
@@ -144,10 +122,11 @@ async fn serve(settings: Settings, dev: Option<&DevVault>) -> anyhow::Result<()>
         _ = interrupt.recv() => bail!("received SIGINT during startup"),
     };
     tracing::info!(address = %server.address(), scheme, "serving");
-    if let Some(dev) = dev {
-        let url = format!("{scheme}://{}", server.address());
-        let link = sign_in_link(&url, &dev.token).await?;
-        ignore_broken_pipe(print_dev(&url, dev, &link))?;
+    if let Some(dev) = dev
+        && let Err(error) = dev.announce(server.address()).await
+    {
+        server.stop().await?;
+        return Err(error);
     }
     loop {
         tokio::select! {
@@ -170,39 +149,6 @@ async fn serve(settings: Settings, dev: Option<&DevVault>) -> anyhow::Result<()>
 fn exit_on_fault(fault: &dyn std::fmt::Display) {
     report_error(&format!("exiting because storage failed: {fault}"));
     std::process::exit(EXIT_FAULT);
-}
-
-/// Creates a one-time web UI sign-in link. Its fragment is the code of a share that contains the token.
-async fn sign_in_link(url: &str, token: &SecretText) -> anyhow::Result<Zeroizing<String>> {
-    let client = Client::new(ClientConfig {
-        addresses: vec![url.to_owned()],
-        token: Some(SecretText::new(Zeroizing::new(token.expose().to_owned()))),
-        authorities: None,
-        identity: None,
-        try_for: Duration::ZERO,
-    })?;
-    let share = client.share(token, Some(DEV_LINK_SECS)).await?;
-    Ok(Zeroizing::new(format!("{url}/ui/sign-in#{}", share.code)))
-}
-
-fn print_dev(url: &str, dev: &DevVault, link: &str) -> std::io::Result<()> {
-    let mut random = [0; 3];
-    hyperion_vault_core::ports::Entropy::fill(&OsEntropy, &mut random);
-    let name = format!("demo/hello-{}", hex::encode(random));
-    let token = dev.token.expose();
-    let body = format!(r#"{{"name":"{name}","kind":"manual","value":"world"}}"#);
-    let mut out = std::io::stdout().lock();
-    writeln!(out, "address  {url}")?;
-    writeln!(out, "token    {token}")?;
-    writeln!(
-        out,
-        "curl -sS {url}/v1/secrets -H 'Authorization: Bearer {token}' -H 'Content-Type: application/json' -d '{body}'"
-    )?;
-    writeln!(out, "curl -sS {url}/v1/secrets/{name}")?;
-    writeln!(out, "web UI   {url}/ui/")?;
-    writeln!(out, "sign in  {link}  (single use)")?;
-    writeln!(out, "data     {}  (with the master key; ignored by Git)", dev.dir.display())?;
-    out.flush()
 }
 
 /// Reports only the location, because a panic message could contain a secret.

@@ -29,6 +29,7 @@ mod contract;
 mod delayed_body;
 mod deletion;
 mod deploy;
+mod dev_server;
 mod disk_reserve;
 mod docs;
 mod engines;

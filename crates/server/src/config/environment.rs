@@ -97,6 +97,8 @@ impl Environment {
                 env.feature_level_override = Some(value);
             } else if let Some(setting) = secret_by_file_name(name) {
                 files.push((setting, PathBuf::from(value)));
+            } else if name.starts_with("VAULT_DEV_") {
+                env.warn(Warning::DevelopmentOnly { name: name.to_owned() });
             } else if name.starts_with(PREFIX) && !CLIENT_VARIABLES.contains(&name) {
                 env.warn(Warning::UnknownSetting { name: name.to_owned(), nearest: nearest(name) });
             }

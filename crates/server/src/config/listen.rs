@@ -41,7 +41,7 @@ fn port_of(listen: &Listen) -> u16 {
 }
 
 /// Returns whether the address is `localhost` or a loopback IP. Does not resolve names.
-pub(super) fn is_loopback(listen: &Listen) -> bool {
+pub(crate) fn is_loopback(listen: &Listen) -> bool {
     let Listen::Address { host, .. } = listen else { return false };
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

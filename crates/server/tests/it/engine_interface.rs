@@ -13,7 +13,7 @@ use hyperion_vault_engine::{
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_server::config::{Settings, read_secret_file};
-use hyperion_vault_server::dev::DevVault;
+use hyperion_vault_server::dev::{DevOptions, DevVault};
 use hyperion_vault_server::server::Server;
 use reqwest::{Client, RequestBuilder};
 use serde_json::Value;
@@ -108,7 +108,8 @@ impl Vault {
     /// Mounts the engine at `toy`. Two wrong guesses lock an address out.
     async fn start() -> Vault {
         let dir = TempDir::new().unwrap();
-        let DevVault { mut vars, token, .. } = DevVault::prepare(dir.path(), 0, "error", &OsEntropy).unwrap();
+        let options = DevOptions { listen: "127.0.0.1:0".parse().unwrap(), token: None, log: "error" };
+        let DevVault { mut vars, token, .. } = DevVault::prepare(dir.path(), options, &OsEntropy).unwrap();
         vars.retain(|(name, _)| name != "VAULT_AUTH_MAX_FAILURES");
         vars.push(("VAULT_AUTH_MAX_FAILURES".into(), "2".into()));
         vars.push(("VAULT_AUDIT_PATH".into(), dir.path().join("audit.jsonl").into()));

@@ -1,0 +1,57 @@
+//! Accepts the command line of Vault's development server, whose options start with one dash.
+
+use std::ffi::OsString;
+
+/// Includes `-config`, so that its refusal names the whole option.
+const PREFIXES: [&str; 3] = ["-dev", "-log-level", "-config"];
+
+/// Translates `PROGRAM [vault] server -dev …`. Any other command is unchanged.
+pub(crate) fn translate(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    if matches!(arguments.as_slice(), [_, program, command, ..] if program == "vault" && command == "server")
+    {
+        arguments.remove(1);
+    }
+    if arguments.get(1).is_none_or(|command| command != "server") {
+        return arguments;
+    }
+    let chooses_storage = arguments
+        .iter()
+        .any(|argument| argument == "--ephemeral" || argument.to_string_lossy().starts_with("--data-dir"));
+    let mut translated = Vec::new();
+    for argument in arguments {
+        match argument.to_str() {
+            Some("-dev" | "-dev=true") => {
+                translated.push(OsString::from("--dev"));
+                // Vault's development server always starts empty.
+                translated.extend((!chooses_storage).then(|| OsString::from("--ephemeral")));
+            }
+            Some(text) if PREFIXES.iter().any(|prefix| text.starts_with(prefix)) => {
+                translated.push(OsString::from(format!("-{text}")));
+            }
+            _ => translated.push(argument),
+        }
+    }
+    translated
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn translates_only_the_server_command() {
+        let words = |line: &str| Vec::from_iter(line.split(' ').map(OsString::from));
+        for (given, expected) in [
+            (
+                "hv vault server -dev -dev-root-token-id=a",
+                "hv server --dev --ephemeral --dev-root-token-id=a",
+            ),
+            ("hv server -dev --data-dir=a -h", "hv server --dev --data-dir=a -h"),
+            ("hv server --dev", "hv server --dev"),
+            ("hv run -- vault server -dev", "hv run -- vault server -dev"),
+            ("hv", "hv"),
+        ] {
+            assert_eq!(translate(words(given)), words(expected));
+        }
+    }
+}
