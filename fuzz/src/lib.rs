@@ -17,6 +17,7 @@ pub mod corpus;
 pub mod database_url;
 pub mod dotenv;
 pub mod editor_draft;
+pub mod form_body;
 pub mod full_path;
 pub mod invitation_ticket;
 mod key_value;
@@ -55,6 +56,8 @@ mod entry;
 mod passcodes;
 #[path = "../../crates/http/src/proxy_protocol/header.rs"]
 mod proxy_header;
+#[path = "../../crates/compat/src/form.rs"]
+mod vault_form;
 
 /// Defines a target's executable. Built without cargo-fuzz, it checks the files named on its command line.
 #[macro_export]
@@ -107,6 +110,7 @@ mod seeds_are_accepted {
         backups,
         dotenv,
         editor_draft,
+        form_body,
         full_path,
         label_selector,
         ldap_messages,

@@ -92,6 +92,14 @@ def test_a_body_is_json_whatever_its_type(root: Caller, path: str, content_type:
     answer.expect_data(VERSION.but(version=1))
 
 
+def test_a_form_is_read_as_strings(root: Caller, name: str) -> None:
+    sender = root.sending({"Content-Type": "application/x-www-form-urlencoded"})
+    sender.post(f"cubbyhole/{name}", b"a=1&a=2&b=x+y%21&c").expect_nothing()
+    sender.post(f"cubbyhole/{name}", b"a=%zz").expect_error(400, like("^error parsing form data"))
+    assert root.get(f"cubbyhole/{name}").data() == {"a": "1,2", "b": "x y!", "c": ""}
+    root.delete(f"cubbyhole/{name}").expect_nothing()
+
+
 def test_no_body_null_and_an_empty_object_are_the_same(root: Caller, granted: Callable[..., Caller]) -> None:
     holder = granted('path "secret/data/compat/*" { capabilities = ["read"] }')
     for body in (b"", b"null", b"{}"):
@@ -147,6 +155,13 @@ def test_every_request_has_an_id_of_its_own(root: Caller, path: str) -> None:
 def test_what_no_mount_handles_is_404_with_an_error(root: Caller) -> None:
     for path in ("no-such-mount/data/x", "no-such-mount", "auth/no-such-method/login"):
         root.get(path).expect_error(404, like("^no handler for route"))
+
+
+def test_a_missing_mount_is_403_without_access(granted: Callable[..., Caller]) -> None:
+    stranger = granted('path "elsewhere/*" { capabilities = ["read"] }')
+    for path in ("no-such-mount/data/x", "auth/no-such-method/login", "secret/no-such-route"):
+        stranger.get(path).expect_denied()
+        stranger.post(path, {}).expect_denied()
 
 
 def test_a_method_that_a_path_does_not_know_is_405(root: Caller, path: str) -> None:

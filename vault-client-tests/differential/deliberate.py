@@ -111,6 +111,14 @@ def explicit_maximum(case: Case) -> bool:
     return case.vault in maximums and bool(0 < (case.vault or 0) < case.openbao)
 
 
+@_rule("Default TTLs")
+def inherited_default_ttl(case: Case) -> bool:
+    if not (case.at("sys/.+/tune") and case.name.endswith("default_lease_ttl") and case.openbao == 2_764_800):
+        return False
+    inherited = 3600 if case.at("sys/(mounts/)?auth/(?!token/).+") else case.openbao
+    return bool(case.vault == min(inherited, case.exchange.vault.section("data")["max_lease_ttl"]))
+
+
 @_rule("Token roles", discard)
 def token_role_policies(case: Case) -> bool:
     role = case.token_role

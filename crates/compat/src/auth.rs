@@ -121,7 +121,10 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let Some((mounted, route)) = api.logins.resolve(matched.verb, &path)? else {
         return fallback::no_such_path(api, matched, call).await;
     };
-    let Some((route, name)) = route else { return Ok(unsupported()) };
+    let Some((route, name)) = route else {
+        fallback::authorize(call)?;
+        return Ok(unsupported());
+    };
     let origin = Origin { path: &matched.path, client: call.client, session_max: None };
     let login = Login { api, mounted: &mounted, origin };
     let result = match route.purpose {

@@ -1,16 +1,44 @@
-//! Handlers for unknown paths and unsupported methods. Both authenticate first, so anonymous clients cannot probe for mounts.
+//! Handlers for unknown paths and unsupported methods. Both check the policies first, so a client without access cannot
+//! probe for mounts.
 
-use hyperion_vault_pipeline::Call;
+use hyperion_vault_pipeline::{Call, RequestError};
+use percent_encoding::percent_decode_str;
 
 use crate::VaultApi;
+use crate::query::{has_flag, is_list_query};
 use crate::reply::{HandlerResult, Reply};
+use crate::route::{Access, Endpoint, NO_SUCH_PATH, Verb};
 use crate::route_match::RouteMatch;
 
 /// The built-in mounts. Vault uses different messages for an unknown path in a mount and for an unknown mount.
 const MOUNTS: [&str; 4] = ["secret/", "sys/", "auth/token/", "identity/"];
 
+/// The verb that the client asks for, whether or not a route has it.
+pub(crate) fn requested_verb(call: &Call) -> Verb {
+    let query = Some(call.raw_query());
+    match call.method.as_str() {
+        "GET" if is_list_query(query) || has_flag(query, "scan") => Verb::List,
+        "LIST" | "SCAN" => Verb::List,
+        "POST" | "PUT" => Verb::Write,
+        "PATCH" => Verb::Patch,
+        "DELETE" => Verb::Delete,
+        _ => Verb::Read,
+    }
+}
+
+/// Checks the policies for a request that can't be served, before an error shows what is mounted at its path.
+pub(crate) fn authorize(call: &mut Call) -> Result<(), RequestError> {
+    let caller = call.principal()?;
+    let verb = requested_verb(call);
+    let access = if verb == Verb::Write { Access::Upsert } else { Access::Policy };
+    let endpoint = Endpoint { verb, access, ..NO_SUCH_PATH.route.endpoint };
+    let target = percent_decode_str(call.target().split('?').next().unwrap_or_default()).decode_utf8_lossy();
+    let path = target.strip_prefix("/v1/").unwrap_or_default().trim_end_matches('/');
+    Ok(endpoint.requirement().check(&caller.acl, path)?)
+}
+
 pub(crate) async fn no_such_path(_: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
-    call.principal()?;
+    authorize(call)?;
     let path = matched.path.as_str();
     if path.starts_with("identity/oidc/") {
         return Ok(Reply::errors(404, &["unsupported path: this vault does not issue OIDC identity tokens"]));
@@ -23,6 +51,6 @@ pub(crate) async fn no_such_path(_: &VaultApi, matched: &RouteMatch, call: &mut 
 }
 
 pub(crate) async fn unsupported_method(_: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
-    call.principal()?;
+    authorize(call)?;
     Ok(Reply::errors(405, &["1 error occurred:\n\t* unsupported operation\n\n"]))
 }

@@ -40,7 +40,7 @@ use crate::query::is_list_query;
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Access, Endpoint, Mounted, Verb, resolve};
 use crate::route_match::RouteMatch;
-use crate::{auth, constraints, error, revision, wrapping};
+use crate::{auth, body_format, constraints, error, fallback, revision, wrapping};
 
 const X_VAULT_TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const X_VAULT_REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
@@ -162,6 +162,7 @@ impl VaultApi {
                 call.parameter = stored;
             }
         }
+        body_format::accept_form(endpoint, call);
         let wrap_ttl = wrapping::requested_ttl(&call.headers)?;
         if wrap_ttl.is_some() {
             self.wrapping.announce(&wrapping::creator(self, call)?)?;
@@ -203,7 +204,7 @@ impl Frontend for VaultApi {
     fn token(&self, headers: &HeaderMap) -> Option<PresentedToken> {
         let header = single(headers, &X_VAULT_TOKEN).filter(|token| !token.is_empty());
         match header {
-            Some(token) => Some(PresentedToken::new(token)),
+            Some(token) => Some(PresentedToken::new(without_repeats(token))),
             None if headers.contains_key(AUTHORIZATION) => bearer(headers),
             None => None,
         }
@@ -244,7 +245,8 @@ impl Frontend for VaultApi {
         Box::pin(async move {
             let path = endpoint.path(call.mount(), &call.parameter);
             let reply = self.reply(endpoint, call).await;
-            let reply = reply.map_err(|error| error::as_requested(error, endpoint.verb, &path))?;
+            let reply =
+                reply.map_err(|error| error::as_requested(error, fallback::requested_verb(call), &path))?;
             Ok(reply.into_response(call.audit.request_id()))
         })
     }
@@ -267,6 +269,15 @@ fn is_built_in(path: &str) -> bool {
     PATH_PREFIXES.iter().any(|prefix| path.starts_with(prefix))
         && !path.starts_with("/v1/secret/")
         && auth::method_path(path).is_none()
+}
+
+/// A proxy or client library may join repeated headers with a comma and a space. No token contains a space.
+fn without_repeats(header: &[u8]) -> &[u8] {
+    let Ok(text) = str::from_utf8(header) else { return header };
+    match text.split_once(", ") {
+        Some((first, rest)) if rest.split(", ").all(|token| token == first) => first.as_bytes(),
+        _ => header,
+    }
 }
 
 /// Only the root namespace exists. Clients spell it in several ways.

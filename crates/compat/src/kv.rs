@@ -15,10 +15,15 @@ use hyperion_vault_pipeline::{Call, RequestError};
 pub(crate) use response::object;
 
 use crate::error::invalid;
+use crate::fallback;
 
 /// Parses the secret name from the path and adds it to the audit record.
 fn secret_name(call: &mut Call) -> Result<SecretName, RequestError> {
-    let name = call.mount().name(&call.parameter).map_err(|error| invalid(format!("path {error}")))?;
+    let name = call.mount().name(&call.parameter);
+    if name.is_err() && !call.mount().is_built_in() {
+        fallback::authorize(call)?;
+    }
+    let name = name.map_err(|error| invalid(format!("path {error}")))?;
     call.audit.set_name(name.as_str());
     Ok(name)
 }

@@ -4,6 +4,7 @@
 //! and [`envelope`] serializes responses.
 
 mod auth;
+mod body_format;
 mod ca_listener;
 mod capabilities;
 mod constraints;
@@ -11,6 +12,7 @@ mod engines;
 pub mod envelope;
 mod error;
 mod fallback;
+mod form;
 mod frontend;
 mod identity;
 mod kv;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_app::access::auth_mounts::{MountChange, NamedMount, TOKEN_MOUNT};
 use hyperion_vault_app::access::auth_settings::auth_name;
+use hyperion_vault_app::access::logins::LOGIN_TTL_DEFAULT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthMount, KvMount, SecretsMount, TokenType};
 use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, MountId};
@@ -272,12 +273,18 @@ pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Ca
     };
     let mount =
         mount.ok_or_else(|| invalid("cannot fetch sysview for this path: nothing is mounted there"))?;
-    let or_default = |ttl| if ttl == 0 { SYSTEM_TTL_MAX.get() } else { ttl };
+    let inherited = match MountPath::new(&matched.path) {
+        MountPath::Auth(name) if name != TOKEN_MOUNT => LOGIN_TTL_DEFAULT,
+        _ => SYSTEM_TTL_MAX,
+    };
+    // Tools compare a TTL that they have set with what they read, so only an unset one is computed.
+    let set_or = |ttl: u64, default: u64| if ttl == 0 { default } else { ttl };
+    let max_lease_ttl = set_or(mount.config.max_lease_ttl, SYSTEM_TTL_MAX.get());
     Ok(Reply::flattened(&Tuning {
-        default_lease_ttl: or_default(mount.config.default_lease_ttl),
+        default_lease_ttl: set_or(mount.config.default_lease_ttl, inherited.get().min(max_lease_ttl)),
         description: mount.description,
         force_no_cache: false,
-        max_lease_ttl: or_default(mount.config.max_lease_ttl),
+        max_lease_ttl,
         options: mount.options,
         inert: mount.config.inert,
     }))

@@ -32,6 +32,8 @@ use crate::token::PresentedToken;
 const CONSISTENCY: &str = "consistency";
 const JSON_MEDIA_TYPE: &str = "application/json";
 
+type BodyDecoder = fn(&Call, Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, RequestError>;
+
 /// A request in progress. Its authentication methods are in `caller.rs`.
 pub struct Call {
     /// The client's address, resolved through trusted proxies.
@@ -67,6 +69,8 @@ pub struct Call {
     pub(crate) body: Option<Body>,
     /// The limit of [`Call::bytes`].
     pub body_bytes_max: usize,
+    /// Converts what [`Call::bytes`] returns, for a frontend that accepts several encodings.
+    pub body_decoder: Option<BodyDecoder>,
     /// Whether the body may be read again, by a restarted handler or after it was hashed.
     pub(crate) buffers_body: bool,
     buffered_body: Option<Result<Zeroizing<Vec<u8>>, BodyError>>,
@@ -107,6 +111,7 @@ impl Call {
             memory,
             body: Some(body),
             body_bytes_max: REQUEST_BODY_BYTES_MAX,
+            body_decoder: None,
             buffers_body: false,
             buffered_body: None,
         }
@@ -158,7 +163,9 @@ impl Call {
         self.body.take().unwrap_or_default()
     }
 
-    fn check_media_type(&self, media_type: &'static str) -> Result<(), RequestError> {
+    /// # Errors
+    /// [`RequestError::MediaType`] if the body has another media type.
+    pub fn check_media_type(&self, media_type: &'static str) -> Result<(), RequestError> {
         if !single(&self.headers, &CONTENT_TYPE).is_some_and(|actual| matches_media_type(actual, media_type))
         {
             return Err(RequestError::MediaType { expected: media_type });
@@ -171,6 +178,14 @@ impl Call {
     /// # Errors
     /// [`RequestError::Body`].
     pub async fn bytes(&mut self) -> Result<Zeroizing<Vec<u8>>, RequestError> {
+        let body = self.raw_bytes().await?;
+        match self.body_decoder {
+            Some(decoder) => decoder(self, body),
+            None => Ok(body),
+        }
+    }
+
+    async fn raw_bytes(&mut self) -> Result<Zeroizing<Vec<u8>>, RequestError> {
         if let Some(buffered) = &self.buffered_body {
             return Ok(buffered.clone()?);
         }

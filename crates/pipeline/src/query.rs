@@ -4,12 +4,12 @@ use axum::http::{HeaderMap, HeaderName};
 use hyperion_vault_app::error::AppError;
 use percent_encoding::percent_decode_str;
 
-/// Returns the header's value if it occurs exactly once.
+/// Returns the header's value, unless it is repeated with a different one.
 #[must_use]
 pub fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a [u8]> {
     let mut values = headers.get_all(name).iter();
     let first = values.next()?;
-    values.next().is_none().then_some(first.as_bytes())
+    values.all(|value| value == first).then_some(first.as_bytes())
 }
 
 /// Parses a decimal number without a sign or whitespace.

@@ -37,12 +37,12 @@ pub use accounts::{Relink, Relinked};
 pub use default_method::SingleSignOn;
 pub use group_list::{GroupList, ListedGroup};
 pub use hyperion_vault_auth::{AuthError, OAuthError, PresentedCertificates, SignOn, SignOnCallback};
+pub use issue::LOGIN_TTL_DEFAULT;
 pub use manage::{Entry, Mode};
 pub use own_password::VerifiedUser;
 pub use settings::MountedAuthMethod;
 
 pub(crate) use groups::{group_mappings, user_mapping, with_group_rights};
-pub(crate) use issue::LOGIN_TTL_DEFAULT;
 pub(crate) use namesakes::{Account, Doubt, Namesakes};
 pub(crate) use renewal::current_login_limits;
 pub(crate) use stored_credentials::reencrypt_credentials;

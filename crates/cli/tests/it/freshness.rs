@@ -150,7 +150,7 @@ async fn rejects_malformed_index() {
         );
     }
     let mut connection = Connection::open(vault.address()).await;
-    let twice = connection.exchange("GET", "/v1/secrets/a", &[(INDEX, "1"), (INDEX, "1")], "").await;
+    let twice = connection.exchange("GET", "/v1/secrets/a", &[(INDEX, "1"), (INDEX, "2")], "").await;
     assert_eq!(twice.status, 400);
 }
 

@@ -20,6 +20,7 @@ mod renewal;
 mod roles_and_policies;
 mod scan;
 mod token_limits;
+mod tool_requests;
 mod wrapping;
 
 use reqwest::Method;

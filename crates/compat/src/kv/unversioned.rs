@@ -44,7 +44,11 @@ fn lease_duration(api: &VaultApi, data: &[u8], call: &Call) -> Result<Seconds, R
     let hint = serde_json::from_slice::<RefreshHint<'_>>(data).ok().and_then(|hint| hint.ttl.or(hint.lease));
     Ok(match hint.and_then(|hint| duration::parse(hint.get().trim_matches('"')).ok()) {
         Some(ttl) => ttl,
-        None => api.secret_mounts.settings(call.mount())?.default_ttl.unwrap_or(SYSTEM_TTL_MAX),
+        None => {
+            let settings = api.secret_mounts.settings(call.mount())?;
+            let inherited = settings.max_ttl.map_or(SYSTEM_TTL_MAX, |max| max.min(SYSTEM_TTL_MAX));
+            settings.default_ttl.unwrap_or(inherited)
+        }
     })
 }
 

@@ -27,6 +27,8 @@ pub struct SettingError {
 pub enum Warning {
     #[error("{name}: unknown setting, ignored; did you mean {nearest}?")]
     UnknownSetting { name: String, nearest: &'static str },
+    #[error("{name}: ignored, because only `server --dev` starts a development server")]
+    DevelopmentOnly { name: String },
     #[error("{name}: ignored because its value is the link to a Kubernetes Service of that name")]
     ServiceLink { name: &'static str },
     #[error(

@@ -29,7 +29,7 @@ use crate::error::AppError;
 use crate::state::replica::ChangeError;
 
 /// The TTL of a login token if neither the role nor the mount sets one.
-pub(crate) const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
+pub const LOGIN_TTL_DEFAULT: Seconds = Seconds::new(3_600);
 
 /// Maximum attempts at a login whose entity is changed concurrently.
 const LOGIN_TRIES_MAX: usize = 8;

@@ -28,7 +28,8 @@ async fn policies_decide_every_engine_request() {
         (&user, "POST team/transit/encrypt/%6frders/", 200),
         (&user, "POST team/transit/decrypt/orders", 403),
         (&user, "POST team/transit/encrypt//orders", 404),
-        (&user, "DELETE team/transit/encrypt/orders", 405),
+        (&user, "DELETE team/transit/encrypt/orders", 403),
+        (ADMIN, "DELETE team/transit/encrypt/orders", 405),
         ("", "POST team/transit/nothing", 403),
     ] {
         send(&vault, token, line, plaintext(), status).await;

@@ -343,7 +343,7 @@ async fn requires_json_content_type() {
                 endpoint.submit_as(&vault, &format!("Content-Type: {kind}"), valid.as_bytes()).await;
             response.assert_rejected(415, &format!("{} {kind}", endpoint.path));
         }
-        let twice = "Content-Type: application/json\r\nContent-Type: application/json";
+        let twice = "Content-Type: application/json\r\nContent-Type: text/plain";
         endpoint.submit_as(&vault, twice, valid.as_bytes()).await.assert_rejected(415, "two content types");
         endpoint
             .submit_as(&vault, "X-Other: CANARY", valid.as_bytes())
