@@ -52,7 +52,7 @@ def test_hvac_issues_and_revokes_below_an_intermediate(
 
     revoked_at = api.revoke_certificate(serial, mount_point=name)["data"]["revocation_time"]
     assert api.read_certificate(serial, mount_point=name)["data"]["revocation_time"] == revoked_at
-    api.tidy({"tidy_cert_store": True, "tidy_revoked_certs": True}, mount_point=name)
+    assert api.tidy({"tidy_cert_store": True, "tidy_revoked_certs": True}, mount_point=name).status_code == 202
     until(lambda: "certificate revoked" in verify(tmp_path, trusted, chain, api.read_crl(mount_point=name)))
     for mount in (top, name):
         python.sys.disable_secrets_engine(mount)
@@ -86,7 +86,7 @@ def test_hvac_manages_settings_roles_and_issuers(python: hvac.Client, name: str,
     api.update_issuer(issuer, {"issuer_name": "first"}, mount_point=name)
     assert api.read_issuer("first", mount_point=name)["data"]["certificate"].strip() == trusted
     exported = api.generate_root("exported", "Second", {"key_type": "ec"}, mount_point=name)["data"]
-    api.delete_root(mount_point=name)
+    assert api.delete_root(mount_point=name)["data"] is None
     api.submit_ca_information(f"{exported['private_key']}\n{exported['certificate']}", mount_point=name)
     assert api.read_ca_certificate(mount_point=name).strip() == exported["certificate"]
 

@@ -204,7 +204,11 @@ impl Admin {
             self.add_ca_url(root_mount, setup.ca_url, created).await?;
         } else {
             self.prepare_pki_mount(root_mount, ROOT_TTL_SECS, setup, created).await?;
-            let root = setup.new_authority("Root CA").with("ttl", ROOT_TTL_SECS);
+            // The root signs its own OCSP responses, for which strict profiles require this usage.
+            let root = setup
+                .new_authority("Root CA")
+                .with("ttl", ROOT_TTL_SECS)
+                .with("key_usage", "DigitalSignature");
             self.put(&format!("{root_mount}/root/generate/internal"), &root).await?;
             created.push(format!("a root CA in {root_mount}"));
         }

@@ -58,6 +58,8 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     let (caller, body) = admit(matched, call).await.inspect_err(|_| audit_name(route, call))?;
     if route.returns_data && !route.has_data(&body) {
         call.audit.set_success_status(204);
+    } else if route.starts_job {
+        call.audit.set_success_status(202);
     }
     let client = call.client;
     let verb = matched.verb;
@@ -74,6 +76,7 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     let reply = reply(response, call.method == Method::HEAD && !route.returns_data)?;
     Ok(match lease {
         Some(lease) => reply.with_lease(lease),
+        None if route.starts_job => reply.with_status(202),
         None => reply,
     })
 }

@@ -108,6 +108,8 @@ pub struct Route {
     pub takes_raw_body: bool,
     /// Whether a change succeeds with [`Status::Created`](crate::Status::Created).
     pub creates: bool,
+    /// Whether the work continues after the response, which the Vault API reports as 202.
+    pub starts_job: bool,
     pub publication: Publication,
 }
 
@@ -137,6 +139,7 @@ impl Route {
             returns_data,
             takes_raw_body: false,
             creates: false,
+            starts_job: false,
             publication: Publication::None,
         }
     }
@@ -236,6 +239,16 @@ impl Route {
     #[must_use]
     pub const fn without_data(self) -> Route {
         Route { returns_data: false, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_data(self) -> Route {
+        Route { returns_data: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn starting_job(self) -> Route {
+        Route { starts_job: true, ..self }
     }
 
     #[must_use]

@@ -14,7 +14,7 @@ use crate::issuer::{ISSUING, Issuer};
 use crate::key::{Key, OpenKey};
 use crate::settings::{self, Cluster, Urls};
 use crate::store::{self, DEFAULTS, ISSUERS, KEYS, ONLY_ROW, REVOKED_ISSUERS};
-use crate::x509::{Certificate, extension};
+use crate::x509::{Certificate, PublicKey, extension};
 use crate::{crl, input, tidy};
 
 /// Limits the issuers, and also the keys. One transaction can delete them all.
@@ -100,6 +100,12 @@ impl Catalog {
 
     pub(crate) fn key_of(&self, issuer: &Issuer) -> Option<&Key> {
         self.keys.iter().find(|key| key.public == issuer.certificate.key)
+    }
+
+    /// Returns the subjects of the issuers with this key.
+    pub(crate) fn subjects_of(&self, key: &PublicKey) -> Vec<&[u8]> {
+        let issuers = self.issuers.iter().filter(|issuer| issuer.certificate.key == *key);
+        issuers.map(|issuer| issuer.certificate.subject.as_slice()).collect()
     }
 
     /// Empty if the mount lacks the key.

@@ -28,7 +28,7 @@ pub(crate) async fn handle(
         "pki.crl_read" => publish::crl(host, cache, request).await,
         "pki.ca_bundle" => bundle::certificates(host, cache).await,
         "pki.crl_bundle" => bundle::crls(host, cache).await,
-        "pki.delta_crl_read" => Ok(Response::empty()),
+        "pki.delta_crl_read" => publish::delta_crl(&*cache.catalog(host)?, request),
         "pki.crl_rotate" => crl::renew(host).await.and(Response::json(&serde_json::json!({"success": true}))),
         "pki.ocsp" => ocsp::handle(host, cache, request).await,
         "pki.role_list" => list_names(host, &ROLES, fields),

@@ -4,7 +4,7 @@ use hyperion_vault_engine::{EngineError, Host};
 
 use crate::catalog::Signer;
 use crate::names::{self, syntax};
-use crate::profile::{self, Purpose};
+use crate::profile::{self, Layout, Purpose};
 use crate::records;
 use crate::role::Role;
 use crate::store;
@@ -15,6 +15,7 @@ use crate::x509::{Certificate, Constraints, Csr, Names, PrivateKey, PublicKey, S
 pub(crate) struct Draft<'a> {
     pub(crate) role: &'a Role,
     pub(crate) subject: Subject<'a>,
+    pub(crate) layout: Layout,
     pub(crate) validity: Validity,
     pub(crate) purpose: Purpose,
     pub(crate) constraints: Constraints,
@@ -29,13 +30,21 @@ pub(crate) enum Subject<'a> {
 
 #[derive(Clone, Copy)]
 pub(crate) enum SignedBy<'a> {
-    Itself(&'a PrivateKey),
+    /// A root's key, and the extensions with its URLs.
+    Itself(&'a PrivateKey, &'a [u8]),
     Issuer(&'a Signer<'a>),
 }
 
 impl<'a> Draft<'a> {
     pub(crate) fn leaf(role: &'a Role, subject: Subject<'a>, validity: Validity) -> Draft<'a> {
-        Draft { role, subject, validity, purpose: Purpose::Leaf, constraints: Constraints::default() }
+        Draft {
+            role,
+            subject,
+            layout: Layout::Separate,
+            validity,
+            purpose: Purpose::Leaf,
+            constraints: Constraints::default(),
+        }
     }
 
     pub(crate) async fn sign(
@@ -44,7 +53,9 @@ impl<'a> Draft<'a> {
         by: SignedBy<'_>,
     ) -> Result<(Serial, Vec<u8>), EngineError> {
         let (subject, names, key, verbatim) = match self.subject {
-            Subject::Named(names, key) => (profile::subject(self.role, names)?, names, key, None),
+            Subject::Named(names, key) => {
+                (profile::subject(self.role, names, self.layout)?, names, key, None)
+            }
             Subject::Verbatim(csr) => (csr.subject.clone(), &csr.names, &csr.key, Some(csr)),
         };
         self.role.check_key(key.kind)?;
@@ -57,7 +68,9 @@ impl<'a> Draft<'a> {
         let mut serial = Serial::random(host.entropy());
         let key_identifier = key.identifier();
         let (issuer, signing_key, of_issuer) = match by {
-            SignedBy::Itself(key) => (&subject, key, extension::authority_key(&key_identifier)),
+            SignedBy::Itself(key, urls) => {
+                (&subject, key, [extension::authority_key(&key_identifier).as_slice(), urls].concat())
+            }
             SignedBy::Issuer(signer) => {
                 signer.ancestry.check_started(not_before.max(store::now(host)))?;
                 if self.role.no_store {

@@ -46,10 +46,29 @@ const EXTENDED_USAGES: &[(&str, Oid)] = &[
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Leaf,
+    Root { path_length: Option<u32> },
     Ca { path_length: Option<u32> },
 }
 
-pub(crate) fn subject(role: &Role, names: &Names) -> Result<Vec<u8>, EngineError> {
+/// How a subject holds several values of one attribute. To a verifier, the two layouts are different names.
+#[derive(Clone, Copy)]
+pub(crate) enum Layout {
+    /// `OU=a, OU=b`.
+    Separate,
+    /// `OU=a + OU=b`, as in Vault.
+    Grouped,
+}
+
+impl Layout {
+    /// Returns the layout that reproduces a `known` subject, so that a renewed or cross-signed CA keeps its name.
+    pub(crate) fn matching(role: &Role, names: &Names, known: &[&[u8]]) -> Option<Layout> {
+        [Layout::Separate, Layout::Grouped]
+            .into_iter()
+            .find(|layout| subject(role, names, *layout).is_ok_and(|own| known.contains(&own.as_slice())))
+    }
+}
+
+pub(crate) fn subject(role: &Role, names: &Names, layout: Layout) -> Result<Vec<u8>, EngineError> {
     let attributes: [(Oid, &[String]); 10] = [
         (oid::COUNTRY, &role.country),
         (oid::PROVINCE, &role.province),
@@ -64,6 +83,7 @@ pub(crate) fn subject(role: &Role, names: &Names) -> Result<Vec<u8>, EngineError
     ];
     let mut encoded = Vec::new();
     for (id, values) in attributes {
+        let mut pairs = Vec::new();
         for text in values.iter().filter(|text| !text.is_empty()) {
             ensure!(!text.contains(char::is_control), "the subject must not contain control characters");
             // Vault chooses the same types, so a CA that is renewed here keeps its exact name.
@@ -73,8 +93,15 @@ pub(crate) fn subject(role: &Role, names: &Names) -> Result<Vec<u8>, EngineError
                 if is_printable { asn1::PRINTABLE_STRING } else { asn1::UTF8_STRING },
                 text.as_bytes(),
             );
-            encoded.push(asn1::value(asn1::SET, &sequence(&[&identifier(id), &value])));
+            pairs.push(sequence(&[&identifier(id), &value]));
         }
+        if matches!(layout, Layout::Grouped) && pairs.len() > 1 {
+            // DER orders the members of a set by their encoding.
+            pairs.sort_unstable();
+            pairs.dedup();
+            pairs = vec![pairs.concat()];
+        }
+        encoded.extend(pairs.iter().map(|members| asn1::value(asn1::SET, members)));
     }
     Ok(asn1::sequence_of(encoded))
 }
@@ -95,7 +122,9 @@ pub(crate) fn extensions(
             KeyKind::Ed25519 => AGREEMENT | ENCIPHERMENT,
         };
     let (usage, basic) = match purpose {
-        // A CA signs its own OCSP responses, which needs DigitalSignature.
+        // Salt replaces a root that has other usages than Vault would give it.
+        Purpose::Root { path_length } => (suitable | CERT_SIGN | CRL_SIGN, extension::ca(path_length)),
+        // A CA signs its own OCSP responses, for which strict profiles require DigitalSignature.
         Purpose::Ca { path_length } => {
             (suitable | DIGITAL_SIGNATURE | CERT_SIGN | CRL_SIGN, extension::ca(path_length))
         }
@@ -123,7 +152,7 @@ pub(crate) fn extensions(
 }
 
 pub(crate) fn check_role(role: &Role) -> Result<(), EngineError> {
-    subject(role, &Names::default())?;
+    subject(role, &Names::default(), Layout::Separate)?;
     key_usage(&role.key_usage)?;
     extended_usages(role)?;
     policies::encode(&role.policy_identifiers).map(drop)

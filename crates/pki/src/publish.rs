@@ -62,6 +62,10 @@ pub(crate) async fn crl(
     }
 }
 
+pub(crate) fn delta_crl(catalog: &Catalog, request: &Request<'_>) -> Result<Response, EngineError> {
+    requested(catalog, request).map(|_| Response::empty())
+}
+
 /// Does not reveal who requested the certificate.
 pub(crate) fn certificate(
     host: &dyn Host,
@@ -90,8 +94,10 @@ pub(crate) fn certificate(
 
 /// Returns `None` where Vault responds without content.
 fn requested<'a>(catalog: &'a Catalog, request: &Request<'_>) -> Result<Option<&'a Issuer>, EngineError> {
-    match request.parameters.first() {
-        Some(reference) => catalog.issuer(reference).map(Some),
+    let required = |reference: &str| catalog.find_issuer(reference)?.ok_or(EngineError::NotFound).map(Some);
+    match request.parameters.first().copied() {
+        Some(reference) => required(reference),
+        None if request.route.pattern == "cert/crl" => required(DEFAULT),
         None if request.route.pattern.starts_with("cert/") => catalog.issuer(DEFAULT).map(Some),
         None => catalog.find_issuer(DEFAULT),
     }

@@ -95,6 +95,12 @@ impl Urls {
             .map(drop)
     }
 
+    /// As in Vault, a root names the mount's URLs. Templates don't apply, because its ID is a hash of the result.
+    pub(crate) fn root_extensions(&self) -> Result<Vec<u8>, EngineError> {
+        let has_placeholder = self.lists().into_iter().flatten().any(|url| url.contains("{{"));
+        if has_placeholder { Ok(Vec::new()) } else { self.extensions(&Cluster::default(), "") }
+    }
+
     /// Without any URLs, a mount that knows its address names the issuer's own routes, which survive a rotation.
     pub(crate) fn extensions(&self, cluster: &Cluster, issuer_id: &str) -> Result<Vec<u8>, EngineError> {
         let path = cluster.path.trim_end_matches('/');

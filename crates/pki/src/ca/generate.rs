@@ -13,7 +13,8 @@ use crate::draft::{Draft, SignedBy, Subject};
 use crate::issuer::{Issuer, IssuerSettings};
 use crate::names::{RequestedNames, syntax};
 use crate::output::{Document, Output};
-use crate::profile::{self, Purpose};
+use crate::profile::{self, Layout, Purpose};
+use crate::settings::{self, Urls};
 use crate::validity::RequestedValidity;
 use crate::x509::{Csr, extension, pem};
 
@@ -29,7 +30,7 @@ pub(crate) async fn root(
     let limits = CaLimits::read(fields)?;
     let output = Output::read(fields)?;
     let role = CaProfile::read(fields)?.into_role(ROOT_TTL);
-    let names = RequestedNames::read(fields)?.for_ca()?;
+    let names = RequestedNames::read(fields)?.for_root()?;
     ensure!(!names.common_name.is_empty(), "the common_name field is required");
     let mut issuer_name = fields.text("issuer_name")?.unwrap_or_default();
     let is_rotation = request.route.pattern.starts_with("root/rotate");
@@ -37,13 +38,16 @@ pub(crate) async fn root(
         issuer_name = "next".to_owned();
     }
     let validity = RequestedValidity::read(fields)?.resolve(host, &role, &mut warnings)?;
-    let purpose = limits.purpose(&[])?;
+    let purpose = Purpose::Root { path_length: limits.path_length(&[])? };
     let constraints = limits.constraints()?;
     let key = source.obtain(host, &additions.catalog, request).await?;
     warnings.extend(revoked_key::check(host, cache, &key.public).await?);
-    let draft =
-        Draft { role: &role, subject: Subject::Named(&names, &key.public), validity, purpose, constraints };
-    let (serial, der) = draft.sign(host, SignedBy::Itself(&key)).await?;
+    let subject = Subject::Named(&names, &key.public);
+    let known = additions.catalog.subjects_of(&key.public);
+    let layout = Layout::matching(&role, &names, &known).unwrap_or(Layout::Grouped);
+    let draft = Draft { role: &role, subject, layout, validity, purpose, constraints };
+    let urls = settings::load::<Urls>(host)?.root_extensions()?;
+    let (serial, der) = draft.sign(host, SignedBy::Itself(&key, &urls)).await?;
     let issuer =
         Issuer::new(&der, IssuerSettings { issuer_name: issuer_name.clone(), ..IssuerSettings::default() })?;
     let stored =
@@ -73,9 +77,11 @@ pub(crate) async fn csr(host: &dyn Host, request: &Request<'_>) -> Result<Respon
     let role = CaProfile::read(fields)?.into_role(INTERMEDIATE_TTL);
     let names = RequestedNames::read(fields)?.for_ca()?;
     syntax::check(&names)?;
-    let subject = profile::subject(&role, &names)?;
     let scheme = role.scheme()?;
     let key = source.obtain(host, &additions.catalog, request).await?;
+    let known = additions.catalog.subjects_of(&key.public);
+    let layout = Layout::matching(&role, &names, &known).unwrap_or(Layout::Separate);
+    let subject = profile::subject(&role, &names, layout)?;
     let mut extensions = extension::alternative_names(&names, &subject);
     if fields.flag("add_basic_constraints")? == Some(true) {
         extensions.extend(profile::extensions(
@@ -122,9 +128,10 @@ pub(crate) async fn sign_intermediate(
     warnings.extend(catalog.address_warning(host, signer.issuer));
     let is_verbatim = fields.flag("use_csr_values")? == Some(true);
     let subject = if is_verbatim { Subject::Verbatim(&csr) } else { Subject::Named(&names, &csr.key) };
-    let purpose = limits.purpose(&signer.path)?;
+    let purpose = Purpose::Ca { path_length: limits.path_length(&signer.path)? };
     let constraints = limits.constraints()?;
-    let draft = Draft { role: &role, subject, validity, purpose, constraints };
+    let layout = Layout::matching(&role, &names, &[csr.subject.as_slice()]).unwrap_or(Layout::Separate);
+    let draft = Draft { role: &role, subject, layout, validity, purpose, constraints };
     let (serial, der) = draft.sign(host, SignedBy::Issuer(&signer)).await?;
     let stored = Stored::new(host, signer.issuer, der, validity.not_after);
     // As a change of the CA, this conflicts with a revocation of the signer, and an admin needs no quota for it.

@@ -32,7 +32,7 @@ pub(crate) fn list(catalog: &Catalog, fields: &Fields<'_>) -> Result<Response, E
 
 pub(crate) fn read(host: &dyn Host, reference: &str) -> Result<Response, EngineError> {
     let catalog = Catalog::load(host)?;
-    let issuer = catalog.issuer(reference)?;
+    let issuer = catalog.find_issuer(reference)?.ok_or(EngineError::NotFound)?;
     let settings = &issuer.settings;
     Response::json(&json!({
         "issuer_id": issuer.id,
@@ -121,7 +121,7 @@ pub(crate) async fn delete(host: &dyn Host, reference: &str) -> Result<Response,
     if let Some(Issuer { id, revision: Some(revision), .. }) = catalog.find_issuer(reference)? {
         host.commit(catalog.change(host)?.delete(&ISSUERS, id, *revision)).await?;
     }
-    Ok(Response::empty())
+    deleted()
 }
 
 pub(crate) async fn delete_all(host: &dyn Host) -> Result<Response, EngineError> {
@@ -133,7 +133,12 @@ pub(crate) async fn delete_all(host: &dyn Host) -> Result<Response, EngineError>
         transaction = transaction.delete(table, id, revision);
     }
     host.commit(transaction).await?;
-    Ok(Response::empty())
+    deleted()
+}
+
+/// Vault answers these deletions with 200 and a body, although it has no data to return.
+fn deleted() -> Result<Response, EngineError> {
+    Response::json(&())
 }
 
 pub(crate) fn read_default(host: &dyn Host) -> Result<Response, EngineError> {

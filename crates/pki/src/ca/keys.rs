@@ -33,7 +33,7 @@ pub(crate) fn list(host: &dyn Host, fields: &Fields<'_>) -> Result<Response, Eng
 }
 
 pub(crate) fn read(host: &dyn Host, reference: &str) -> Result<Response, EngineError> {
-    Response::json(&describe(Catalog::load(host)?.key(reference)?))
+    Response::json(&describe(Catalog::load(host)?.find_key(reference)?.ok_or(EngineError::NotFound)?))
 }
 
 pub(crate) async fn generate(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {

@@ -5,7 +5,6 @@ use hyperion_vault_engine::{EngineError, Host, Request, Span, inputs};
 use crate::catalog::Catalog;
 use crate::issuer::Issuer;
 use crate::names::{parse_ranges, syntax};
-use crate::profile::Purpose;
 use crate::role::Role;
 use crate::x509::{Constraints, KeyKind, PrivateKey, Subtree};
 
@@ -58,7 +57,7 @@ inputs! {
         street_address: Vec<String>,
         /// The postal codes of the subject.
         postal_code: Vec<String>,
-        /// Key usages in addition to CertSign, CRLSign and DigitalSignature.
+        /// Key usages in addition to CertSign and CRLSign. An intermediate always has DigitalSignature too.
         key_usage: Vec<String> => api_only,
         /// Limits the CA to these extended key usages, such as ServerAuth.
         ext_key_usage: Vec<String> => labeled("Extended key usage"),
@@ -121,7 +120,7 @@ inputs! {
 
 impl CaLimits {
     /// `path` starts with the CA's issuer.
-    pub(super) fn purpose(&self, path: &[&Issuer]) -> Result<Purpose, EngineError> {
+    pub(super) fn path_length(&self, path: &[&Issuer]) -> Result<Option<u32>, EngineError> {
         let remaining = path.iter().zip(1..).filter_map(|(issuer, depth): (_, i64)| {
             issuer.certificate.path_length.map(|length| i64::from(length) - depth)
         });
@@ -133,7 +132,7 @@ impl CaLimits {
         );
         let limit_or_max = limit.unwrap_or(i32::MAX.into());
         ensure!(self.max_path_length <= limit_or_max, "max_path_length can be at most {limit_or_max}");
-        Ok(Purpose::Ca { path_length: requested.or(limit).and_then(|length| length.try_into().ok()) })
+        Ok(requested.or(limit).and_then(|length| length.try_into().ok()))
     }
 
     pub(super) fn constraints(&self) -> Result<Constraints, EngineError> {
@@ -148,6 +147,7 @@ impl CaLimits {
     }
 }
 
+/// Keeps Vault's order, which Salt compares.
 fn subtrees(
     [domains, emails, hosts]: [&Vec<String>; 3],
     ranges: &[String],
@@ -166,5 +166,5 @@ fn subtrees(
         emails.iter().map(|name| checked(name, name.split_once('@').map_or(name, |(_, domain)| domain)));
     let hosts = hosts.iter().map(|name| checked(name, name).map(Subtree::Uri));
     let ranges = parse_ranges("a constraint on IP addresses", ranges)?.into_iter().map(Subtree::Ip).map(Ok);
-    domains.chain(emails.map(|name| name.map(Subtree::Email))).chain(hosts).chain(ranges).collect()
+    domains.chain(ranges).chain(emails.map(|name| name.map(Subtree::Email))).chain(hosts).collect()
 }

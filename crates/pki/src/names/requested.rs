@@ -80,7 +80,19 @@ impl RequestedNames {
         Ok(names)
     }
 
-    /// The common name of a CA is a title, so it is never an alternative name.
+    /// As in Vault, a common name that is a host name is also an alternative name. Salt replaces a root without it.
+    pub(crate) fn for_root(&self) -> Result<Names, EngineError> {
+        let mut names = self.for_ca()?;
+        if !self.exclude_cn_from_sans
+            && let Ok(name) = dns_name(&self.common_name)
+            && syntax::is_hostname(&name)
+        {
+            names.dns.insert(0, name);
+        }
+        Ok(names)
+    }
+
+    /// The common name of a CA is a title. As an alternative name, it could violate the parent's name constraints.
     pub(crate) fn for_ca(&self) -> Result<Names, EngineError> {
         let mut names = self.alternatives()?;
         self.complete(&mut names)?;

@@ -148,6 +148,7 @@ pub(super) const ROUTES: &[Route] = &[
         .removing(),
     Route::new(Verb::Delete, "issuer/{}", "pki.issuer_delete", Change)
         .titled("Delete", "Deletes the issuer, which ends its CRL and OCSP responses. Its key stays.")
+        .with_data()
         .on(&ISSUER),
     Route::new(Verb::Read, "config/issuers", "pki.default_issuer_read", Inspect)
         .titled("Show the default issuer", "Returns its ID.")
@@ -191,6 +192,7 @@ pub(super) const ROUTES: &[Route] = &[
         .placed(Hidden),
     Route::new(Verb::Delete, "root", "pki.root_delete", Change)
         .titled("Delete all issuers", "Permanently deletes every issuer and key of the mount.")
+        .with_data()
         .with_access(Access::Sudo)
         .placed(Hidden),
 ];

@@ -47,6 +47,7 @@ pub(super) const ROUTES: &[Route] = &[
     Route::new(Verb::Write, "tidy", "pki.tidy", Change)
         .titled("Tidy now", "Starts removing expired certificates. This also happens automatically.")
         .with_fields(Scope::FIELDS)
+        .starting_job()
         .placed(Hidden)
         .removing(),
     Route::new(Verb::Read, "tidy-status", "pki.tidy_status", Inspect)

@@ -95,17 +95,19 @@ impl Names {
         text.or_else(|| self.ips.first().map(IpAddr::to_string)).unwrap_or_default()
     }
 
-    /// Encodes each alternative name once.
+    /// Encodes each alternative name once, in Vault's order, which Salt compares.
     pub(super) fn general_names(&self) -> Vec<Vec<u8>> {
-        let texts = [(DNS, &self.dns), (EMAIL, &self.emails), (URI, &self.uris)].into_iter();
+        let texts = [(DNS, &self.dns), (EMAIL, &self.emails)].into_iter();
         let texts =
             texts.flat_map(|(tag, names)| names.iter().map(move |name| primitive(tag, name.as_bytes())));
         let others = self.others.iter().map(|name| {
             let value = constructed(0, &asn1::value(asn1::UTF8_STRING, name.value.as_bytes()));
             constructed(0, &[asn1::identifier(name.oid), value].concat())
         });
+        let ips = self.ips.iter().map(|ip| primitive(IP, &octets(*ip)));
+        let uris = self.uris.iter().map(|uri| primitive(URI, uri.as_bytes()));
         let mut encoded = Vec::new();
-        for name in texts.chain(self.ips.iter().map(|ip| primitive(IP, &octets(*ip)))).chain(others) {
+        for name in others.chain(texts).chain(ips).chain(uris) {
             if !encoded.contains(&name) {
                 encoded.push(name);
             }

@@ -15,4 +15,5 @@ mod openbao;
 mod openssl;
 mod pkilint;
 mod revocation;
+mod roots;
 mod upkeep;

@@ -19,7 +19,7 @@ async fn default_output_has_no_errors() {
     let (python, openssl, mut commands) =
         (tools::installed("pkilint").join("bin/python"), Openssl::new(), Vec::new());
     for kind in ["rsa", "ec", "ed25519"] {
-        let mount = Mount::with_root(json!({"key_type": kind})).await;
+        let mount = Mount::with_root(json!({"common_name": "Example Root", "key_type": kind})).await;
         mount.post("config/cluster", json!({"path": "http://vault.example.com/v1/pki"})).await;
         mount.post("roles/web", json!({"key_type": kind, "allow_any_name": true})).await;
         let issued = mount.post("issue/web", leaf(json!({"ip_sans": "10.0.0.1"}))).await;

@@ -166,7 +166,7 @@ fn assert_successes_are_recorded_once(records: &[Value], sample: &Sample) {
         let request = (record["action"].as_str(), record["request_id"].as_str());
         statuses.entry(request).or_default().push(record["status"].as_u64());
     }
-    statuses.retain(|_, statuses| matches!(statuses.last(), Some(Some(200 | 204))));
+    statuses.retain(|_, statuses| matches!(statuses.last(), Some(Some(200 | 202 | 204))));
     assert!(!statuses.is_empty() && statuses.values().all(|statuses| statuses.len() == 1), "{statuses:?}");
 }
 
