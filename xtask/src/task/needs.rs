@@ -5,7 +5,7 @@ mod source;
 
 pub(crate) use install::ensure_installed;
 pub(super) use install::instructions;
-use source::{CONDA, NPM, PIP, Source};
+use source::{CONDA, NPM, PIP, PIP_WITH_SOURCES, Source};
 
 /// A tool that a test or task requires.
 #[derive(Debug, Clone, Copy)]
@@ -163,6 +163,18 @@ pub(crate) const DECADE: &[Need] = &[
     debian("curl", "curl", "the test of a CA's life"),
     debian("openssl", "openssl", "the test of a CA's life"),
     debian("python3", "python3", "the test of a CA's life"),
+];
+pub(crate) const PROVISIONING: &[Need] = &[
+    VAULT_CLIENTS,
+    PROGRAMS,
+    POSTGRESQL,
+    SLAPD,
+    debian("python3-dev", "python3-config", "the build of Salt's dependencies"),
+    PIP_WITH_SOURCES.tool(
+        "provisioning",
+        "vault-client-tests/provisioning/requirements.txt",
+        "the test of Ansible and Salt",
+    ),
 ];
 pub(crate) const CXX: Need = debian("g++", "c++", "the build of libFuzzer");
 pub(crate) const CARGO_FUZZ: Need = cargo("cargo-fuzz", "0.13.2", "fuzzing");

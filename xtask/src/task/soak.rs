@@ -50,6 +50,8 @@ const KUBERNETES: &str = r#"cargo build --locked --bin hyperion-vault
 sh xtask/tests/kubernetes/run.sh target/debug/hyperion-vault "$0""#;
 const DECADE: &str = "cargo build --locked --bin hyperion-vault
 python3 -Bu -m xtask.tests.decade.life target/debug/hyperion-vault";
+const PROVISIONING: &str = "cargo build --locked --bin hyperion-vault
+PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m provisioning target/debug/hyperion-vault";
 const SYSTEMD: &str = "cargo build --locked --bin hyperion-vault
 bash xtask/tests/systemd.sh target/debug/hyperion-vault";
 
@@ -334,6 +336,13 @@ const SOAKS: &[Soak] = &[
         needs: &[needs::VAULT_CLIENTS, needs::PROGRAMS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
         step: TESTS,
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "terraform_agent_and_kubernetes"],
+    },
+    Soak {
+        name: "provisioning",
+        description: "Ansible and Salt configure engines, logins and a CA, and a second run changes only what it changes on HashiCorp Vault",
+        needs: needs::PROVISIONING,
+        step: Step::new("sh", &["-ec", PROVISIONING]),
+        args: &[],
     },
     Soak {
         name: "active-directory",

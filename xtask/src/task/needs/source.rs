@@ -47,6 +47,17 @@ pub(super) const PIP: &Installer = &Installer {
     receipt: "requirements.txt",
 };
 
+/// Salt and its `timelib` have no wheels. Compiling all of Ansible's modules to bytecode would take minutes.
+pub(super) const PIP_WITH_SOURCES: &Installer = &Installer {
+    probe: PIP.probe,
+    origin: Origin::Debian("python3-venv"),
+    script: r#"python3 -m venv --clear "$1" &&
+"$1/bin/pip" install --quiet --disable-pip-version-check --no-deps --no-compile --requirement "$0" &&
+"$1/bin/pip" check"#,
+    creates: PIP.creates,
+    receipt: PIP.receipt,
+};
+
 pub(super) const NPM: &Installer = &Installer {
     probe: "command -v npm",
     origin: Origin::Debian("npm"),

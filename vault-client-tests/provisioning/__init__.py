@@ -1,0 +1,1 @@
+"""Ansible and Salt configure this vault as they configure HashiCorp Vault."""
