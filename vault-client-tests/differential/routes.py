@@ -29,6 +29,7 @@ ENGINE_ROUTE = re.compile(r"(?:const (\w+): Route =\s*)?\b[\w:]+" + VERB + r'"([
 # `SIGN.at("sign/{}/{}")`, another path of a route that a constant holds.
 ENGINE_ALIAS = re.compile(r'(\w+)\s*\.at\("([^"]*)"\)')
 ENGINES = ("ssh", "totp", "transit", "database")
+ENGINE_FILES = {"database": ("database-schema/src/lib.rs",), "pki": ("pki/src/routes/*.rs", "pki/src/acme/routes.rs")}
 
 EXEMPT = {
     # Plain text, which programs/test_ssh.py reads.
@@ -82,9 +83,14 @@ def generated() -> set[str]:
     return {generator.route for area in (*AREAS, *HASHICORP_AREAS) for generator in area.generators}
 
 
+def served() -> set[str]:
+    """Includes the routes of PKI, which has no generators."""
+    return {*_served(CRATES), *_engine_routes((*ENGINES, "pki"))}
+
+
 def problems(source: Path = CRATES) -> list[str]:
     """Checks both directions, so the test also fails if the source changes into a form that isn't recognized."""
-    served, covered = {*_served(source), *_engine_routes()}, generated() | EXEMPT
+    served, covered = {*_served(source), *_engine_routes(ENGINES)}, generated() | EXEMPT
     return [
         *(f"{route} has no generator in differential/generators" for route in sorted(served - covered)),
         *(f"{route} was not found in {source}" for route in sorted(covered - served)),
@@ -113,14 +119,16 @@ def _auth_routes(source: Path) -> Iterator[tuple[str, str]]:
         yield from ((method, code) for code in ANY_AUTH_ROUTE.findall(_code(module)))
 
 
-def _engine_routes() -> Iterator[str]:
-    for engine in ENGINES:
-        code = _code(CRATES / ("database-schema/src/lib.rs" if engine == "database" else f"{engine}/src/routes.rs"))
-        routes = ENGINE_ROUTE.findall(code)
+def _engine_routes(engines: tuple[str, ...]) -> Iterator[str]:
+    for engine in engines:
+        patterns = ENGINE_FILES.get(engine, (f"{engine}/src/routes.rs",))
+        code = "".join(_code(file) for pattern in patterns for file in CRATES.glob(pattern)).replace("{*}", "{}")
+        # The ACME protocol has no path in its declarations. Its statuses follow RFC 8555.
+        routes = [route for route in ENGINE_ROUTE.findall(code) if route[2]]
         yield from (f"{METHODS[verb]} {engine}/{pattern}" for _, verb, pattern in routes)
         verbs = {name: METHODS[verb] for name, verb, _ in routes}
         yield from (f"{verbs[name]} {engine}/{pattern}" for name, pattern in ENGINE_ALIAS.findall(code))
-        if len(routes) != code.count(".titled("):
+        if len(routes) != code.count(".titled(") - code.count(".titled(title,"):
             yield f"an unreadable route of {engine}"
 
 
