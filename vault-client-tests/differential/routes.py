@@ -74,6 +74,11 @@ EXEMPT = {
     *(f"{method} sys/audit/{{}}" for method in ("POST", "DELETE")),
     # OpenBao's development server has no Raft storage. ../programs runs `raft list-peers`.
     "GET sys/storage/raft/configuration",
+    # These need Raft storage too. crates/cli/tests/it covers them in backup/snapshot.rs and cluster/vault_operator.rs.
+    *("GET sys/storage/raft/snapshot", "POST sys/storage/raft/snapshot", "POST sys/storage/raft/snapshot-force"),
+    "POST sys/step-down",
+    # Each server has its own nodes and key. ../core/test_sys_tools.py reads them from both.
+    *("GET sys/ha-status", "GET sys/key-status"),
     # Each server has its own metrics.
     "GET sys/metrics",
 }
