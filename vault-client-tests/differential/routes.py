@@ -57,6 +57,7 @@ EXEMPT = {
     *(f"POST sys/{action}{rest}" for action in ("renew", "revoke") for rest in ("", "/{}")),
     *(f"POST sys/revoke-{mode}/{{}}" for mode in ("prefix", "force")),
     # OpenBao lacks these.
+    *(f"{method} auth/approle/role/{{}}/bind-secret-id" for method in ("GET", "POST", "DELETE")),
     "POST database/reload/{}",
     "POST database/config/{}/check",
     "POST database/roles/{}/check",
