@@ -14,6 +14,11 @@ pub(crate) fn translate(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if arguments.get(1).is_none_or(|command| command != "server") {
         return arguments;
     }
+    // In Vault, this option implies `-dev`.
+    let has = |option: &str| arguments.iter().any(|argument| argument == option);
+    if has("-dev-kv-v1") && !["-dev", "-dev=true", "--dev"].into_iter().any(has) {
+        arguments.insert(2, OsString::from("-dev"));
+    }
     let chooses_storage = arguments
         .iter()
         .any(|argument| argument == "--ephemeral" || argument.to_string_lossy().starts_with("--data-dir"));

@@ -96,6 +96,15 @@ async fn options_override_variables() {
 }
 
 #[tokio::test]
+async fn serves_kv_version_1_on_request() {
+    let home = tempfile::tempdir().unwrap();
+    let server = Running::start(&mut command(home.path(), "server -dev-kv-v1 --port 0")).await;
+    expect(server.request(Method::POST, "secret/db", "root").json(&json!({"a": "b"})), 204).await;
+    assert_eq!(expect(server.request(Method::GET, "secret/db", "root"), 200).await["data"]["a"], "b");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn bad_options_are_named() {
     let home = tempfile::tempdir().unwrap();
     for (line, expected) in [

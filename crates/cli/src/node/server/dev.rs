@@ -30,6 +30,7 @@ const LOG: &str = "error";
 const LINK_SECS: u64 = 3_600;
 
 #[derive(Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a command-line flag")]
 pub(super) struct DevArgs {
     /// Run a development server, by default on loopback, with a generated key and admin token
     #[arg(long)]
@@ -48,6 +49,9 @@ pub(super) struct DevArgs {
     /// Start --dev empty and delete its data on exit. This is the default with a chosen token or listen address
     #[arg(long, requires = "dev", conflicts_with = "data_dir")]
     ephemeral: bool,
+    /// Serve secret/ as KV version 1 with --dev
+    #[arg(long = "dev-kv-v1", requires = "dev")]
+    kv_v1: bool,
     /// Ignored, because the token is never saved for the CLI
     #[arg(long = "dev-no-store-token", requires = "dev", hide = true)]
     _no_store_token: bool,
@@ -76,6 +80,7 @@ pub(super) struct DevServer {
     temporary: Option<TempDir>,
     /// Whether it was started as Vault would be, by a caller that may wait for Vault's output.
     replaces_vault: bool,
+    kv_v1: bool,
 }
 
 impl DevArgs {
@@ -100,7 +105,7 @@ impl DevArgs {
         let options = DevOptions { listen, token, log: log.as_deref().unwrap_or(LOG) };
         let vault = DevVault::prepare(&dir, options, &OsEntropy)
             .with_context(|| format!("data directory {}", dir.display()))?;
-        Ok(Some(DevServer { vault, temporary, replaces_vault }))
+        Ok(Some(DevServer { vault, temporary, replaces_vault, kv_v1: self.kv_v1 }))
     }
 
     fn token(&self) -> anyhow::Result<Option<SecretText>> {
@@ -142,9 +147,15 @@ fn temporary_dir() -> anyhow::Result<TempDir> {
 }
 
 impl DevServer {
-    /// Checks that the token works, and prints how to connect.
+    /// Applies the KV version, checks that the token works, and prints how to connect.
     pub(super) async fn announce(&self, address: SocketAddr) -> anyhow::Result<()> {
         let url = format!("http://{}", reachable(address));
+        if self.kv_v1 {
+            let body = serde_json::json!({"options": {"version": "1"}});
+            let client = admin_client(&url, &self.vault.token)?;
+            let tuned = client.write_path::<serde_json::Value>("sys/mounts/secret/tune", &body).await;
+            tuned.context("failed to apply --dev-kv-v1")?;
+        }
         let link = sign_in_link(&url, &self.vault.token).await.with_context(|| {
             let dir = self.vault.dir.display();
             format!("failed to use the admin token; {dir} keeps the token of its first start")
@@ -202,15 +213,18 @@ fn reachable(address: SocketAddr) -> SocketAddr {
     }
 }
 
-/// Creates a one-time web UI sign-in link. Its fragment is the code of a share that contains the token.
-async fn sign_in_link(url: &str, token: &SecretText) -> anyhow::Result<Zeroizing<String>> {
-    let client = Client::new(ClientConfig {
+fn admin_client(url: &str, token: &SecretText) -> anyhow::Result<Client> {
+    Ok(Client::new(ClientConfig {
         addresses: vec![url.to_owned()],
         token: Some(SecretText::new(Zeroizing::new(token.expose().to_owned()))),
         authorities: None,
         identity: None,
         try_for: Duration::ZERO,
-    })?;
-    let share = client.share(token, Some(LINK_SECS)).await?;
+    })?)
+}
+
+/// Creates a one-time web UI sign-in link. Its fragment is the code of a share that contains the token.
+async fn sign_in_link(url: &str, token: &SecretText) -> anyhow::Result<Zeroizing<String>> {
+    let share = admin_client(url, token)?.share(token, Some(LINK_SECS)).await?;
     Ok(Zeroizing::new(format!("{url}/ui/sign-in#{}", share.code)))
 }
