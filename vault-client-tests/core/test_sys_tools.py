@@ -4,7 +4,7 @@ import base64
 import hashlib
 from datetime import UTC, datetime
 
-import hvac
+import hvac  # type: ignore[import-untyped]
 
 from clients import Bao
 
