@@ -181,7 +181,9 @@ impl Admin {
             return Ok(AuthMethodDetails { method, config: None });
         }
         let path = config_path(&method.path, &method.kind);
-        let config = unless_denied(self.get(&path).await)?;
+        // An LDAP method without a configuration reports the defaults, which name no server.
+        let is_set = |config: &Fields| method.kind != "ldap" || !text(config, "url").is_empty();
+        let config = unless_denied(self.get::<Fields>(&path).await)?.map(|found| found.filter(is_set));
         match config {
             None => {
                 self.warn(&format!("the configuration is not shown, because the token lacks read on {path}"))

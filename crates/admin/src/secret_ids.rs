@@ -69,7 +69,7 @@ impl Admin {
             .with_optional("num_uses", options.uses_max)
             .with_optional("cidr_list", Some(options.allowed_ips.clone()).filter(|ips| !ips.is_empty()))
             .with_optional("metadata", (!options.metadata.is_empty()).then(|| metadata.to_string()));
-        let issued = self.post(&format!("{}/secret-id", role.path()), &body).await.map_err(explain)?;
+        let issued = unless_missing(self.post(&format!("{}/secret-id", role.path()), &body).await)?;
         let issued: IssuedSecretId = issued.ok_or_else(|| not_found(role))?;
         if role_id.is_none() {
             self.warn(&format!("the role ID is not shown, because the token may not read {role_id_path}"));
@@ -79,13 +79,15 @@ impl Admin {
 
     /// Lists the valid secret IDs. Each record is named after its accessor.
     pub async fn secret_ids(&self, role: &Resource) -> Result<Vec<Record>> {
-        let accessors = self.list(&format!("{}/secret-id", role.path()), &[]).await.map_err(explain)?.keys;
+        let listed = self.list(&format!("{}/secret-id", role.path()), &[]).await;
+        let accessors = unless_missing(listed.map(Some))?.ok_or_else(|| not_found(role))?.keys;
+        // An older server lists a missing role as empty.
         if accessors.is_empty() {
             self.reject_missing(role).await?;
         }
         let path = &format!("{}/secret-id-accessor/lookup", role.path());
         let look_up = |accessor: String| async move {
-            self.post(path, &Body::default().with(ACCESSOR, accessor)).await
+            unless_missing(self.post(path, &Body::default().with(ACCESSOR, accessor)).await)
         };
         self.with_details(accessors, look_up).await
     }
@@ -94,9 +96,19 @@ impl Admin {
     pub async fn revoke_secret_id(&self, role: &Resource, accessor: &str) -> Result<()> {
         let path = format!("{}/secret-id-accessor/destroy", role.path());
         let body = Body::default().with(ACCESSOR, accessor);
-        let revoked = self.send(PathVerb::Write, &path, &[], Some(&body)).await.map_err(explain)?;
+        let revoked = unless_missing(self.send(PathVerb::Write, &path, &[], Some(&body)).await)?;
         // The message omits the accessor, because it may be a secret ID that was given by mistake.
         revoked.map(drop).ok_or_else(|| not_found(format!("a secret ID of {role} with that accessor")))
+    }
+}
+
+/// Returns `None` if the role or the accessor doesn't exist.
+fn unless_missing<T>(result: Result<Option<T>>) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.mentions("\" does not exist") || error.mentions("failed to find accessor") => {
+            Ok(None)
+        }
+        result => result.map_err(explain),
     }
 }
 

@@ -97,9 +97,10 @@ impl Method for LdapMethod {
     async fn manage(&self, request: &mut Request<'_>) -> Result<Response, AuthError> {
         match (request.route.pattern, request.route.verb) {
             (config::PATH, Verb::Write) => config::write(request, &*self.directory).await,
-            (config::PATH, _) => request
-                .stored::<MethodRole>()?
-                .map_or(Ok(Response::NotFound), |row| Config::decode(row)?.response()),
+            (config::PATH, _) => match request.stored::<MethodRole>()? {
+                Some(row) => Response::json(&Config::decode(row)?.fields()),
+                None => Ok(Response::Defaults(Config::default().fields())),
+            },
             _ => self.check(request.host, request.name.as_str()).await,
         }
     }

@@ -67,6 +67,10 @@ pub enum Response {
     /// The work happens in the background.
     Accepted,
     NotFound,
+    /// Like `NotFound`, with a message that Vault's clients look for.
+    Missing(String),
+    /// The row doesn't exist, and the Vault API shows these defaults in its place.
+    Defaults(Value),
     /// A JSON object.
     Data(Zeroizing<Vec<u8>>),
     /// A JSON object with a new secret ID.

@@ -33,7 +33,8 @@ pub struct IssuedSecretId {
 pub trait SecretIds: Send {
     fn role_id(&self) -> Result<Option<AuthName>, AuthError>;
 
-    fn list_secret_ids(&self) -> Result<Vec<Accessor>, AuthError>;
+    /// Returns `None` if the role does not exist.
+    fn list_secret_ids(&self) -> Result<Option<Vec<Accessor>>, AuthError>;
 
     async fn find_secret_id(
         &mut self,

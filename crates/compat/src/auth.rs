@@ -108,6 +108,8 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
             Reply::json(&()).with_status(202)
         }
         Response::NotFound => Reply::not_found(),
+        Response::Missing(message) => Reply::errors(404, &[&message]),
+        Response::Defaults(defaults) => Reply::json(&defaults),
         Response::Data(json) => Reply::data(json),
         Response::SecretId(json, accessor) => Reply::secret_id(json, accessor),
         Response::Keys(keys) => keys_reply(&keys),

@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::VaultApi;
 use crate::error::invalid;
 use crate::reply::{HandlerResult, Reply};
+use crate::route::Verb;
 use crate::route_match::RouteMatch;
 
 pub(crate) async fn read_peers(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -70,7 +71,15 @@ pub(crate) async fn list_audit_devices(api: &VaultApi, _: &RouteMatch, _: &mut C
     })))
 }
 
-pub(crate) async fn refuse_audit_device(_: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
+/// As in Vault, disabling a device that doesn't exist succeeds.
+pub(crate) async fn refuse_audit_device(
+    _: &VaultApi,
+    matched: &RouteMatch,
+    call: &mut Call,
+) -> HandlerResult {
+    if matched.verb == Verb::Delete && call.parameter.trim_matches('/') != "file" {
+        return Ok(Reply::no_content());
+    }
     Err(invalid(
         "audit devices can't be enabled or disabled, because the built-in audit log is always on; set \
          VAULT_AUDIT_PATH to choose its file, or VAULT_AUDIT_STDOUT=true to copy it to standard output",

@@ -210,10 +210,11 @@ async fn revoke_selected(
     call: &mut Call,
 ) -> HandlerResult {
     let permit = caller.permit(RevokeToken(selector))?;
-    if !api.service_tokens.revoke(&permit, &mut call.audit).await? {
-        api.wrapping.revoke(&permit, &mut call.audit).await?;
-    }
-    Ok(Reply::no_content())
+    let existed = api.service_tokens.revoke(&permit, &mut call.audit).await?
+        || api.wrapping.revoke(&permit, &mut call.audit).await?;
+    let is_unknown_accessor = !existed && matches!(selector, TokenSelector::Accessor(_));
+    let warning = is_unknown_accessor.then(|| "No token found with this accessor".to_owned());
+    Ok(Reply::no_content().with_warnings(warning))
 }
 
 pub(crate) async fn tidy(_: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {

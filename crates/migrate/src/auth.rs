@@ -131,6 +131,11 @@ impl Method {
         let own = if let Some(Layout::Roles(config, _)) = layout(&self.kind) { config } else { None };
         format!("auth/{}/{}", self.path, own.unwrap_or("config"))
     }
+
+    /// Drops the defaults that this vault reports for an LDAP method without a configuration. They name no server.
+    pub(crate) fn stored(&self, login: Option<Fields>) -> Option<Fields> {
+        login.filter(|login| self.kind != "ldap" || fields::is_set(login, "url"))
+    }
 }
 
 pub(crate) async fn copy_settings(

@@ -16,6 +16,8 @@ use zeroize::Zeroizing;
 
 /// The expiry time reported for a secret ID that never expires: Go's zero time.
 const ZERO_TIME: &str = "0001-01-01T00:00:00Z";
+/// Vault's message, without the submitted value, which may be a secret ID that was sent by mistake.
+const NO_ACCESSOR: &str = "failed to find accessor entry for secret_id_accessor";
 
 pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthError> {
     match (request.route.verb, request.route.pattern) {
@@ -24,7 +26,9 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
             None => Ok(Response::NotFound),
         },
         (List, "role/{}/secret-id") => {
-            Ok(Response::Keys(request.target.list_secret_ids()?.iter().map(ToString::to_string).collect()))
+            let accessors = request.target.list_secret_ids()?;
+            let accessors = accessors.ok_or_else(|| AuthError::Invalid(no_role(request)))?;
+            Ok(Response::Keys(accessors.iter().map(ToString::to_string).collect()))
         }
         (Write, "role/{}/secret-id") => create(request, None).await,
         (Write, "role/{}/custom-secret-id") => {
@@ -53,7 +57,11 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
 
 async fn create(request: &mut Request<'_>, custom: Option<&str>) -> Result<Response, AuthError> {
     let issued = request.target.issue_secret_id(custom, secret_id_input(request.fields)?).await?;
-    issued.as_ref().map_or(Ok(Response::NotFound), secret_id_reply)
+    issued.as_ref().map_or_else(|| Ok(Response::Missing(no_role(request))), secret_id_reply)
+}
+
+fn no_role(request: &Request<'_>) -> String {
+    format!("role \"{}\" does not exist", request.name)
 }
 
 /// A secret ID or its accessor, from the request body.
@@ -77,7 +85,7 @@ impl SecretIdRef {
     fn not_found(&self) -> Response {
         match self {
             SecretIdRef::SecretId(_) => Response::Empty,
-            SecretIdRef::Accessor(_) => Response::NotFound,
+            SecretIdRef::Accessor(_) => Response::Missing(NO_ACCESSOR.to_owned()),
         }
     }
 

@@ -6,7 +6,7 @@ use hyperion_vault_core::auth::{AuthName, GuardedBytes, MethodRole, TokenSetting
 use hyperion_vault_engine::FieldKind::Lines;
 use hyperion_vault_engine::{Inputs, Span, WriteOnly, inputs, secret_json};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::directory::{Aliases, Directory, Tls};
 use super::syntax::{is_attribute, is_server_url, render_filter};
@@ -166,8 +166,8 @@ impl Config {
         })
     }
 
-    pub(super) fn response(&self) -> Result<Response, AuthError> {
-        Response::json(&merged([json!(self.settings), json!(TokenFields::new(&self.token))]))
+    pub(super) fn fields(&self) -> Value {
+        merged([json!(self.settings), json!(TokenFields::new(&self.token))])
     }
 
     pub(super) fn tls(&self) -> Tls<'_> {

@@ -31,7 +31,7 @@ pub(super) async fn copy(run: &Run<'_>, comparison: &Comparison<'_>, method: &Me
         differences.extend(additions(run, &folder, &names).await?);
     }
     let path = method.config_path();
-    let Some(config) = run.source.read::<Fields>(&path).await?.map(settings) else { return Ok(()) };
+    let Some(config) = method.stored(run.source.read(&path).await?).map(settings) else { return Ok(()) };
     differences.extend(ldap_aliases::difference(&config, comparison.usernames(method)));
     let policies = mappings.iter().flat_map(|mapping| fields::list(&mapping.wanted, "policies"));
     let policies = BTreeSet::from_iter(policies.map(str::to_owned));
@@ -90,5 +90,7 @@ async fn copy_config(run: &Run<'_>, method: &Method, path: &str, mut wanted: Fie
             format!("Unless the directory allows that, run `{edit} binddn=DN bindpass=-`. {relink}"),
         ),
     });
-    Resource::new(Item::at(path), Kind::AuthSettings, wanted).copy(run).await
+    let read = async || run.destination.read::<Fields>(path).await;
+    let found = method.stored(read().await?);
+    Resource::new(Item::at(path), Kind::AuthSettings, wanted).copy_over(run, found, read).await
 }

@@ -94,7 +94,7 @@ impl<'a> MethodReview<'a> {
         listing::report(run, path, &self.holdings(&role, only_alias.as_deref()));
         let mut differences = self.compare(&role, only_alias.as_deref());
         if differences.iter().any(Difference::is_gain) && !is_accepted(run, path) {
-            let outcome = match run.destination.read::<Fields>(path).await? {
+            let outcome = match self.method.stored(run.destination.read(path).await?) {
                 Some(_) => "These logins already work at the destination, and could have more rights there",
                 None => "These logins are not enabled, because they could gain rights",
             };
@@ -103,7 +103,7 @@ impl<'a> MethodReview<'a> {
         }
         let copied = copy.await;
         if !matches!(copied, Err(Stop::Run(_))) {
-            differences.extend(match at_destination(run, path).await? {
+            differences.extend(match self.method.stored(at_destination(run, path).await?) {
                 Some(found) => settings::of_copy(&role, &found, copied.is_ok()),
                 None => [Other("the destination does not have them".to_owned())].into(),
             });

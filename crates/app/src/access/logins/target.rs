@@ -135,8 +135,8 @@ impl SecretIds for RouteTarget<'_> {
         Ok(self.logins.role_id(&self.permit(call::ReadRoleId)?)?)
     }
 
-    fn list_secret_ids(&self) -> Result<Vec<Accessor>, AuthError> {
-        Ok(self.logins.secret_ids(&self.permit(call::ListSecretIds)?)?.unwrap_or_default())
+    fn list_secret_ids(&self) -> Result<Option<Vec<Accessor>>, AuthError> {
+        Ok(self.logins.secret_ids(&self.permit(call::ListSecretIds)?)?)
     }
 
     async fn find_secret_id(

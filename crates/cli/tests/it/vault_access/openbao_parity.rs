@@ -85,3 +85,38 @@ async fn creation_path_of_a_wrapped_list_ends_with_a_slash() {
     let wrapped = expect(request.header("x-vault-token", ADMIN).header("x-vault-wrap-ttl", "60"), 200).await;
     assert_eq!(wrapped["wrap_info"]["creation_path"], "sys/policies/acl/");
 }
+
+/// Scripts recognize a missing role or secret ID by these messages.
+#[tokio::test]
+async fn missing_roles_and_accessors_are_named_in_errors() {
+    let api = Api::start().await;
+    for (method, status) in [("LIST", 400), ("POST", 404)] {
+        let refused = api.send(ADMIN, method, "auth/approle/role/shop/secret-id", Value::Null, status).await;
+        assert_eq!(refused["errors"], json!([r#"role "shop" does not exist"#]));
+    }
+    api.set("auth/approle/role/shop", json!({"role_id": "shop"})).await;
+    for action in ["lookup", "destroy"] {
+        let path = format!("auth/approle/role/shop/secret-id-accessor/{action}");
+        let refused = api.post(ADMIN, &path, json!({"secret_id_accessor": "unknown"}), 404).await;
+        assert_eq!(refused["errors"], json!(["failed to find accessor entry for secret_id_accessor"]));
+    }
+}
+
+/// Ansible's `hashivault_auth_ldap` configured nothing after a 404.
+#[tokio::test]
+async fn unset_ldap_configuration_shows_defaults_that_can_be_written_back() {
+    let api = Api::start().await;
+    api.set("sys/auth/ldap", json!({"type": "ldap"})).await;
+    let mut config = api.send(ADMIN, "GET", "auth/ldap/config", Value::Null, 200).await["data"].take();
+    assert_eq!([&config["url"], &config["userattr"]], [&json!(""), &json!("cn")]);
+    config["url"] = json!("ldaps://directory.invalid");
+    api.set("auth/ldap/config", config.clone()).await;
+    assert_eq!(api.send(ADMIN, "GET", "auth/ldap/config", Value::Null, 200).await["data"], config);
+}
+
+#[tokio::test]
+async fn only_a_missing_audit_device_can_be_disabled() {
+    let api = Api::start().await;
+    api.send(ADMIN, "DELETE", "sys/audit/syslog", Value::Null, 204).await;
+    api.send(ADMIN, "DELETE", "sys/audit/file/", Value::Null, 400).await;
+}

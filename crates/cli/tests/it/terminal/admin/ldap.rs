@@ -72,6 +72,7 @@ async fn second_factors_and_groups_go_to_whom_the_directory_names() {
     let (slapd, vault) = (Slapd::start().await, start());
     let cli = Cli::admin(&vault);
     cli.ok("write sys/auth/ldap type=ldap");
+    cli.expect("auth show ldap", 0, "is not configured yet");
     cli.save("config.json", slapd.config().to_string());
     cli.ok("write auth/ldap/config @config.json");
     cli.ok("mfa require people --auth ldap");
