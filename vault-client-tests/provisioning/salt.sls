@@ -99,7 +99,7 @@ certificate role:
     - allowed_uri_sans: ["spiffe://example.com/*"]
     - key_type: ec
     - max_ttl: 720h
-    - not_before_duration: 1m
+    - not_before_duration: 20s
 
 {% for name, is_verbatim in {"certificate": false, "verbatim certificate": true}.items() %}
 {{ name }}:
