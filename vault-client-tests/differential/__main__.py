@@ -11,6 +11,7 @@ from .search import search
 from .session import Difference, Session, Statistics
 from .shrink import shrink
 from .step import Step, load, save
+from .sweep import sweep
 
 TARGET = Path(__file__).resolve().parents[2] / "target"
 SHRINK_SECS_MAX = 60
@@ -24,6 +25,8 @@ def main() -> int:
     comparison = Comparison(arguments.program, arguments.reference)
     if arguments.replay:
         return _replay(comparison, load(arguments.replay))
+    if arguments.sweep:
+        return _sweep(comparison)
     if problems := routes.problems():
         print(*problems, sep="\n")
         return 1
@@ -39,6 +42,15 @@ def main() -> int:
         print("too few operations of limited tokens succeeded: check the generators")
         return 1
     return 0
+
+
+def _sweep(comparison: Comparison) -> int:
+    with environment.start_without_services(comparison) as clients:
+        requests, differences = sweep(clients, comparison.reference)
+    for difference in differences:
+        print(f"{difference.step}\n{difference}\n")
+    print(f"{requests} requests, {len(differences)} unexplained differences")
+    return int(bool(differences))
 
 
 def _report(comparison: Comparison, seed: int, steps: list[Step], difference: Difference) -> None:
@@ -76,6 +88,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--operations", type=int, default=3500, help="run whole sequences until this many are done")
     parser.add_argument("--same-area", action="store_true", help="stay in the area of the first sequence")
     parser.add_argument("--replay", type=Path, help="run a saved sequence instead")
+    parser.add_argument("--sweep", action="store_true", help="call every route for missing resources instead")
     return parser
 
 

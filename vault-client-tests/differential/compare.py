@@ -34,13 +34,14 @@ def mismatches(exchange: Exchange) -> Mismatches:
     if openbao["status"] != vault["status"]:
         return {"status": exchange.statuses}
     if openbao == vault:
-        return {}
+        # A warning turns 204 into 200, and warnings aren't compared.
+        has_warning = exchange.openbao.warns("") or exchange.vault.warns("")
+        return {} if has_warning or exchange.openbao.status == exchange.vault.status else {"status": exchange.statuses}
     pairs = {name: (openbao.get(name), vault.get(name)) for name in sorted(openbao | vault)}
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
 
 
 def _properties(step: Step, response: Response) -> Object:
-    # A warning turns 204 into 200, and warnings aren't compared.
     properties: Object = {"status": 200 if response.ok else response.status}
     if not STATUS_ONLY.fullmatch(step.path):
         for section in ("data", "auth", "wrap_info"):

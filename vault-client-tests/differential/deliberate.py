@@ -218,7 +218,7 @@ def anonymous_mount_list(case: Case) -> bool:
 @_rule("Lenient requests")
 def own_token(case: Case) -> bool:
     if case.at("auth/token/revoke-accessor") and subject(case.step) == case.step.caller:
-        return case.statuses(400, 204) and case.openbao_says("token not found")
+        return case.statuses(400, 200, 204) and case.openbao_says("token not found")
     if case.step.route == "POST auth/token/lookup-self":
         return case.statuses(403, 200) and case.openbao_says("error occurred")
     return case.at("sys/capabilities-self") and case.statuses(400, 200) and case.openbao_says("invalid token")
@@ -287,18 +287,20 @@ def refused_alias_write(case: Case) -> bool:
     return case.world.alias_write_refused and of_alias and (is_written_field or is_unchanged_on_one)
 
 
-@_rule("Responses")
+@_rule("Error statuses")
 def error_status(case: Case) -> bool:
     if case.at(r".*/secret-id(-accessor)?/(lookup|destroy)") and case.name == "status":
         finds_nothing = case.openbao_says("does not exist|invalid secret id accessor|failed to find")
-        return case.vault in (204, 404) and (finds_nothing or (case.openbao == 204 and case.at(".*/lookup")))
+        # OpenBao's lookup returns 204 for the accessor of another role.
+        finds_nothing |= case.openbao == 204 and case.at(".*/lookup")
+        return finds_nothing and bool(case.vault == (404 if case.at(".*-accessor/.*") else 204))
     if case.at("sys/wrapping/(un|re)wrap") and case.openbao_says("wrapping token is not valid"):
         return case.statuses(400, 403)
     if case.openbao_says("no such CRL"):
         return case.statuses(400, 204 if case.step.method == "DELETE" else 404)
     if case.at("auth/token/revoke-orphan") and case.openbao_says("sudo privileges required"):
         return case.statuses(400, 403)
-    return case.statuses(500, 400, 404) or (case.step.method == "LIST" and case.statuses(400, 404))
+    return case.statuses(500, 400)
 
 
 @_rule("Responses", discard)
@@ -313,7 +315,7 @@ def used_up_wrapping_token(case: Case) -> bool:
     # OpenBao removes the token in the background. Until then it finds the accessor, but not its token.
     token = subject(case.step)
     is_used_up = token.startswith("$wrapping:") and token in case.world.stale
-    is_pending = case.statuses(400, 204) and case.openbao_says("^token not found$")
+    is_pending = case.statuses(400, 200, 204) and case.openbao_says("^token not found$")
     return case.at("auth/token/revoke-accessor") and is_used_up and is_pending
 
 

@@ -40,19 +40,40 @@ class Comparison:
 @contextlib.contextmanager
 def start(comparison: Comparison) -> Iterator[tuple[Pair, str]]:
     """Yields the clients and a CA certificate in PEM. The servers stop after `servers.LIFETIME_SECS` at the latest."""
-    parent = MEMORY_DIRECTORY if os.access(MEMORY_DIRECTORY, os.W_OK) else None
-    with tempfile.TemporaryDirectory(prefix="differential-", dir=parent) as directory:
+    with (
+        _servers(comparison) as (openbao, vault, home, certificates),
+        postgres.start(_memory_directory()) as database,
+        _services(comparison, home, certificates) as logins,
+        _client(openbao, logins | database.add_tenant(postgres.TENANTS[0]), certificates) as openbao_client,
+        _client(vault, logins | database.add_tenant(postgres.TENANTS[1]), certificates) as vault_client,
+    ):
+        yield Pair(openbao_client, vault_client, database), certificates.certificate("ca").read_text()
+
+
+@contextlib.contextmanager
+def start_without_services(comparison: Comparison) -> Iterator[tuple[Client, Client]]:
+    with (
+        _servers(comparison) as (openbao, vault, _, certificates),
+        _client(openbao, {}, certificates) as openbao_client,
+        _client(vault, {}, certificates) as vault_client,
+    ):
+        yield openbao_client, vault_client
+
+
+@contextlib.contextmanager
+def _servers(comparison: Comparison) -> Iterator[tuple[servers.Server, servers.Server, Path, pki.Pki]]:
+    with tempfile.TemporaryDirectory(prefix="differential-", dir=_memory_directory()) as directory:
         home = Path(directory)
         certificates = pki.make(home / "pki")
         with (
             servers.openbao(home, certificates, *REFERENCES[comparison.reference]) as openbao,
             servers.vault(comparison.program.resolve(), home, certificates, with_tls=True) as vault,
-            postgres.start(parent) as database,
-            _services(comparison, home, certificates) as logins,
-            _client(openbao, logins | database.add_tenant(postgres.TENANTS[0]), certificates) as openbao_client,
-            _client(vault, logins | database.add_tenant(postgres.TENANTS[1]), certificates) as vault_client,
         ):
-            yield Pair(openbao_client, vault_client, database), certificates.certificate("ca").read_text()
+            yield openbao, vault, home, certificates
+
+
+def _memory_directory() -> str | None:
+    return MEMORY_DIRECTORY if os.access(MEMORY_DIRECTORY, os.W_OK) else None
 
 
 @contextlib.contextmanager

@@ -13,7 +13,9 @@ def find(step: Step, data: Object) -> Iterator[tuple[str, str]]:
         yield data["signed_key"], f"$certificate:{step.number}:{_describe(data['signed_key'])}"
         yield from ((data[name], f"${name}:{step.number}") for name in ("serial_number", "private_key") if name in data)
     elif step.method == "POST" and "public_key" in data and not step.path.startswith("ssh/issuer/"):
-        yield data["issuer_id"], f"$issuer:{step.number}"
+        # HashiCorp Vault has no issuers.
+        if "issuer_id" in data:
+            yield data["issuer_id"], f"$issuer:{step.number}"
         yield data["public_key"], f"$ca:{step.number}:{data['public_key'].split()[0]}"
 
 

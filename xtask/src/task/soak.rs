@@ -318,7 +318,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "hashicorp",
-        description: "20,000 random operations with AWS and LDAP logins get the same responses as from HashiCorp Vault",
+        description: "Missing resources and 20,000 AWS and LDAP operations get the same responses as from HashiCorp Vault",
         needs: &[needs::PROGRAMS, needs::VAULT_CLIENTS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
         step: TESTS.with_env(&[("VAULT_TEST_OPERATIONS", "20000")]),
         args: &[
@@ -327,7 +327,7 @@ const SOAKS: &[Soak] = &[
             "--run-ignored",
             "only",
             "--no-capture",
-            "vault_clients::aws_and_ldap",
+            "same_responses_as_from_hashicorp_vault",
         ],
     },
     Soak {

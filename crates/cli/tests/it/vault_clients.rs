@@ -66,13 +66,24 @@ fn terraform_agent_and_kubernetes_work() {
 /// A fixed sample of `cargo xtask soak differential`: two sequences per area.
 #[test]
 fn random_operations_get_the_same_responses_as_from_openbao() {
-    compare_with("openbao");
+    compare_with("openbao", &[]);
+}
+
+#[test]
+fn missing_resources_get_the_same_responses_as_from_openbao() {
+    compare_with("openbao", &["--sweep"]);
+}
+
+#[test]
+#[ignore = "needs HashiCorp Vault from conda-forge: run `cargo xtask soak hashicorp`"]
+fn missing_resources_get_the_same_responses_as_from_hashicorp_vault() {
+    compare_with("hashicorp", &["--sweep"]);
 }
 
 #[test]
 #[ignore = "needs HashiCorp Vault from conda-forge: run `cargo xtask soak hashicorp`"]
 fn aws_and_ldap_get_the_same_responses_as_from_hashicorp_vault() {
-    compare_with("hashicorp");
+    compare_with("hashicorp", &[]);
 }
 
 /// Takes about 15 seconds, because it starts moto and waits for a timeout.
@@ -82,7 +93,7 @@ fn clients_log_in_with_aws_iam() {
     run_groups(&["aws"]);
 }
 
-fn compare_with(reference: &str) {
+fn compare_with(reference: &str, options: &[&str]) {
     postgres_server::require_installed();
     let mut test = python();
     test.args([
@@ -96,7 +107,7 @@ fn compare_with(reference: &str) {
     for (option, variable) in [("--seed", "VAULT_TEST_SEED"), ("--operations", "VAULT_TEST_OPERATIONS")] {
         test.args(test_env::text(variable).map(|value| format!("{option}={value}")));
     }
-    assert_succeeds(&mut test);
+    assert_succeeds(test.args(options));
 }
 
 #[test]
