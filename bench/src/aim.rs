@@ -15,7 +15,7 @@ pub(crate) struct Verdict {
     what: String,
     value: f64,
     bound: Bound,
-    is_reached: bool,
+    pub(crate) is_reached: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]

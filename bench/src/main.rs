@@ -6,6 +6,7 @@
 mod aim;
 mod authority;
 mod bare_route;
+mod callgrind;
 mod chart;
 mod clients;
 mod deployment;
@@ -21,16 +22,17 @@ mod rounds;
 mod servers;
 mod slow_kms;
 mod vault_api;
+mod workloads;
 
 use std::path::PathBuf;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{Parser, Subcommand, ValueEnum};
 
 use part::headline::Headline;
 use part::{
-    builds, certificates, connections, greedy, growth, key_modes, leases, one_node, remote_kms, three_nodes,
-    transit, watch,
+    builds, certificates, connections, counts, greedy, growth, key_modes, leases, one_node, remote_kms,
+    three_nodes, transit, watch,
 };
 use peers::Product;
 use report::Report;
@@ -58,7 +60,7 @@ struct RunArguments {
     /// The `dist` build, which the part `builds` compares with `--vault`
     #[arg(long)]
     dist: Option<PathBuf>,
-    /// A build without the change log, whose writes the part `watch` compares with `--vault`
+    /// Another build, which the parts `counts` and `watch` compare with `--vault`
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// Path of the OpenBao binary to compare with
@@ -76,6 +78,9 @@ struct RunArguments {
     /// Parts to run
     #[arg(long, value_enum, value_delimiter = ',', default_value = "headline,key-modes,certificates")]
     only: Vec<Part>,
+    /// Fail if a goal is missed
+    #[arg(long)]
+    check: bool,
     #[arg(long, default_value_t = 5)]
     rounds: u32,
     /// Duration of each measurement
@@ -100,6 +105,7 @@ enum Part {
     Headline,
     KeyModes,
     Certificates,
+    Counts,
     Connections,
     Builds,
     OneNode,
@@ -141,6 +147,10 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     if is_wanted(Part::Certificates) {
         report.add(certificates::run(&environment, schedule).await.context("certificates")?)?;
     }
+    if is_wanted(Part::Counts) {
+        let baseline = arguments.baseline.as_deref();
+        report.add(counts::run(&environment, baseline, schedule.rounds).await.context("counts")?)?;
+    }
     if is_wanted(Part::Connections) {
         let part = connections::run(&environment, &peers, arguments.clients, schedule).await;
         report.add(part.context("connections")?)?;
@@ -177,5 +187,7 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     if is_wanted(Part::Greedy) {
         report.add(greedy::run(&environment, schedule).await.context("greedy clients")?)?;
     }
-    report.write(&arguments.json)
+    report.write(&arguments.json)?;
+    ensure!(!arguments.check || report.reaches_all_aims(), "a goal was missed");
+    Ok(())
 }

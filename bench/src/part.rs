@@ -3,6 +3,7 @@
 pub(crate) mod builds;
 pub(crate) mod certificates;
 pub(crate) mod connections;
+pub(crate) mod counts;
 pub(crate) mod greedy;
 pub(crate) mod growth;
 pub(crate) mod headline;

@@ -48,6 +48,10 @@ impl Report {
         Ok(())
     }
 
+    pub(crate) fn reaches_all_aims(&self) -> bool {
+        self.parts.iter().flat_map(|part| &part.aims).all(|aim| aim.is_reached)
+    }
+
     pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
         Ok(std::fs::write(path, serde_json::to_vec_pretty(self)?)?)
     }

@@ -31,8 +31,11 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const FILL_CONCURRENCY: usize = 128;
 
 /// Paths shared by all parts of the benchmark.
+#[derive(Clone)]
 pub(crate) struct Environment {
     vault: PathBuf,
+    /// A command line that precedes the server's.
+    launcher: Vec<String>,
     pub(crate) folder: PathBuf,
     /// Path of the script for `wrk`.
     pub(crate) script: String,
@@ -43,7 +46,11 @@ impl Environment {
         let script = folder.join("workload.lua");
         fs::write(&script, include_str!("workload.lua"))?;
         let script = script.to_str().context("the folder's name isn't UTF-8")?.to_owned();
-        Ok(Environment { vault, folder, script })
+        Ok(Environment { vault, launcher: Vec::new(), folder, script })
+    }
+
+    pub(crate) fn launched_by(&self, launcher: Vec<String>) -> Environment {
+        Environment { launcher, ..self.clone() }
     }
 
     /// Creates a temporary directory on the measured disk.
@@ -54,6 +61,10 @@ impl Environment {
     /// Returns the server command with the common settings. Data and logs are stored in `home`.
     fn command(&self, home: &Path, name: &str) -> anyhow::Result<Command> {
         let mut command = Command::new(&self.vault);
+        if let Some((program, options)) = self.launcher.split_first() {
+            command = Command::new(program);
+            command.args(options).arg(&self.vault);
+        }
         command
             .arg("server")
             .env_clear()

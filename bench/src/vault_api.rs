@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use futures::{StreamExt, TryStreamExt, stream};
 use reqwest::{Certificate, ClientBuilder, Method};
 use serde_json::{Value, json};
 
@@ -100,6 +101,27 @@ impl VaultApi {
             numbers: Numbers::Cycle(1),
             headers: vec![self.token_header()],
         }
+    }
+
+    /// Sends an exact number of requests of a load, which `wrk` cannot do. Each has one of the load's headers.
+    pub(crate) async fn send_load(&self, load: &Load, requests: u32) -> anyhow::Result<()> {
+        let send = async |sent: u32| {
+            let number = match load.numbers {
+                Numbers::Cycle(length) => sent % length,
+                Numbers::CountUp => sent,
+            };
+            let fill = |template: &str| template.replace('#', &number.to_string());
+            let mut request =
+                self.http.request(load.method.parse()?, load.address.clone() + &fill(&load.path));
+            let header = load.headers.iter().cycle().nth(number as usize);
+            if let Some((name, value)) = header.and_then(|header| header.split_once(": ")) {
+                request = request.header(name, value);
+            }
+            let request = request.header("Content-Type", "application/json").body(fill(&load.body));
+            request.send().await?.error_for_status()?.bytes().await?;
+            Ok(())
+        };
+        stream::iter(0..requests).map(&send).buffer_unordered(load.connections as usize).try_collect().await
     }
 
     pub(crate) fn token_header(&self) -> String {

@@ -4,24 +4,23 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::aim::{Verdict, per_second};
-use crate::authority;
 use crate::chart::{Bar, Chart, Group};
-use crate::deployment::{Deployment, FOLDER, ROLES, Subject, credentials, secret};
+use crate::deployment::{Deployment, FOLDER, Subject, secret};
 use crate::failover::Writer;
-use crate::load::{Load, Numbers};
+use crate::load::Load;
 use crate::peers::Product;
 use crate::process::{IDLE, MIB, peak_resident_bytes, resident_bytes};
 use crate::report::{Measurement, Part};
 use crate::rounds::{Case, Row, Schedule, measure, median, warm_up};
 use crate::servers::{Environment, Tls};
+use crate::{authority, workloads};
 
-const LISTED_SECRETS: u32 = 100;
+const CAUGHT_UP_READ: &str = "read at a follower";
+const LOCAL_READ: &str = "local read at a follower";
+const CAUGHT_UP_SHARE_MIN: f64 = 0.8;
 const FAILOVER_SECS_MAX: f64 = 0.4;
 const FAILOVER_ROUNDS: usize = 7;
 
@@ -29,7 +28,7 @@ const FAILOVER_ROUNDS: usize = 7;
 const GOALS: [(&str, &str, f64); 7] = [
     ("read", "KV read", 15.0),
     ("update", "KV update", 10.0),
-    ("list", "List a folder of 100", 10.0),
+    ("list", "List a folder of 100", 15.0),
     ("encrypt", "Transit encrypt", 12.0),
     ("login", "AppRole login", 10.0),
     ("sign", "Sign and store a P-256 certificate", 8.0),
@@ -67,6 +66,10 @@ impl Headline<'_> {
             groups.push(Group { title, bars });
         }
         aims.push(failover);
+        drop(servers);
+        let (reads, share) = self.follower_reads(&tls).await?;
+        rows.extend(reads);
+        aims.push(share);
         let title = "Requests per second with TLS, login tokens and an audit file. Bars are medians, lines are ranges.";
         std::fs::write(chart, Chart { title, groups }.to_string()).context("cannot write the chart")?;
         Ok(Part::new("headline", rows, aims).with(facts))
@@ -78,7 +81,8 @@ impl Headline<'_> {
         let signing_request = authority::signing_request(tls).await?;
         let mut cases = Vec::new();
         for subject in &servers.subjects {
-            cases.extend(prepare_cases(subject, &signing_request).await?.into_iter().enumerate());
+            let loads = workloads::prepare(subject, &signing_request).await?;
+            cases.extend(loads.into_iter().map(|(work, load)| subject.case(work, load)).enumerate());
         }
         // The servers take turns at each workload, so that the rates of a ratio are measured seconds apart.
         cases.sort_by_key(|(workload, _)| *workload);
@@ -92,13 +96,30 @@ impl Headline<'_> {
 
     /// Returns the rows, and the number of the vault's elections under that load.
     async fn three_nodes(&self, servers: &Deployment) -> anyhow::Result<(Vec<Row>, Measurement)> {
-        let updates = servers.subjects.iter().map(|subject| update(subject, "update, 3 nodes"));
+        let updates = servers
+            .subjects
+            .iter()
+            .map(|subject| subject.case("update, 3 nodes", workloads::update(subject)));
         let client = servers.vault.client()?;
         let before = client.cluster().await?.term;
         let rows = self.measure(&updates.collect::<Vec<_>>()).await?;
         let value = u32::try_from(client.cluster().await?.term.saturating_sub(before))?.into();
         let what = servers.own()?.label("elections during the updates, 3 nodes");
         Ok((rows, Measurement { what, value, unit: "terms" }))
+    }
+
+    /// Compares reads for which a follower first catches up with the leader to those that it answers at once.
+    async fn follower_reads(&self, tls: &Tls) -> anyhow::Result<(Vec<Row>, Verdict)> {
+        let servers = Deployment::start(self.environment, &[], 3, Some(tls)).await?;
+        let subject = servers.own()?;
+        let (_, follower) = servers.vault.leader_and_follower().await?;
+        let caught_up = Load { address: follower.address.clone(), ..workloads::read(subject) };
+        let local = Load { path: format!("{}?consistency=local", caught_up.path), ..caught_up.clone() };
+        let rows =
+            self.measure(&[subject.case(CAUGHT_UP_READ, caught_up), subject.case(LOCAL_READ, local)]).await?;
+        let rate = |work| subject.row(&rows, work).map(|row| row.median(per_second));
+        let share = rate(CAUGHT_UP_READ)? / rate(LOCAL_READ)?;
+        Ok((rows, Verdict::at_least(&format!("{CAUGHT_UP_READ} / {LOCAL_READ}"), share, CAUGHT_UP_SHARE_MIN)))
     }
 
     /// Returns the verdict on the vault's median failover time, and the range of the times.
@@ -125,27 +146,6 @@ impl Headline<'_> {
         warm_up(cases, &self.environment.script).await?;
         measure(cases, &self.environment.script, self.schedule).await
     }
-}
-
-async fn prepare_cases(subject: &Subject, signing_request: &Value) -> anyhow::Result<[Case; 6]> {
-    subject.fill("secret/data/shop/staging/", LISTED_SECRETS).await?;
-    subject.admin.post("sys/mounts/transit", &json!({"type": "transit"})).await?;
-    subject.admin.post("transit/keys/shop", &json!({})).await?;
-    authority::create(&subject.admin).await?;
-    let plaintext = json!({"plaintext": STANDARD.encode([7; 1_024])});
-    let login = subject.load("auth/approle/login", Some(&credentials('#')));
-    Ok([
-        subject.case("read", subject.load(&format!("{FOLDER}#"), None)),
-        update(subject, "update"),
-        subject.case("list", subject.load("secret/metadata/shop/staging/?list=true", None)),
-        subject.case("encrypt", subject.load("transit/encrypt/shop", Some(&plaintext))),
-        subject.case("login", Load { headers: Vec::new(), numbers: Numbers::Cycle(ROLES), ..login }),
-        subject.case("sign", subject.load(authority::SIGN, Some(signing_request))),
-    ])
-}
-
-fn update(subject: &Subject, work: &str) -> Case {
-    subject.case(work, subject.load(&format!("{FOLDER}#"), Some(&secret())))
 }
 
 fn memory(
