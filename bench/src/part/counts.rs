@@ -34,7 +34,7 @@ struct Counted {
     rounds: Vec<Counts>,
 }
 
-/// Leaves the last profile of each workload in the environment's folder.
+/// Leaves the profile of each round in the environment's folder.
 pub(crate) async fn run(
     environment: &Environment,
     baseline: Option<&Path>,
@@ -78,9 +78,9 @@ async fn count(environment: &Environment, build: &str, rounds: u32) -> anyhow::R
         };
         // Opens the connections and fills the caches.
         round().await?;
-        let profile = environment.folder.join(format!("{build}-{work}.callgrind"));
         let mut counted = Counted { work, rounds: Vec::new() };
-        for _ in 0..rounds {
+        for number in 1..=rounds {
+            let profile = environment.folder.join(format!("{build}-{work}-{number}.callgrind"));
             counted.rounds.push(callgrind.count(pid, &profile, round()).await?);
         }
         all.push(counted);
@@ -93,18 +93,22 @@ impl Counted {
         self.rounds.iter().map(|counts| count(counts) / f64::from(REQUESTS)).collect()
     }
 
-    /// The median, in thousands.
+    /// Periodic work, such as a snapshot or the check of all tokens, falls into some rounds and can double them.
+    fn lowest(&self, count: fn(&Counts) -> f64) -> f64 {
+        self.per_request(count).into_iter().fold(f64::INFINITY, f64::min)
+    }
+
     fn instructions(&self) -> f64 {
-        median(self.per_request(thousands_of_instructions))
+        self.lowest(thousands_of_instructions)
     }
 
     fn facts(&self, build: &str) -> [Measurement; 4] {
-        let instructions = self.per_request(thousands_of_instructions).into_iter();
+        let instructions = self.per_request(thousands_of_instructions);
         [
-            ("instructions", self.instructions(), "thousand"),
-            ("instructions, lowest", instructions.clone().fold(f64::INFINITY, f64::min), "thousand"),
-            ("instructions, highest", instructions.fold(0.0, f64::max), "thousand"),
-            ("allocations", median(self.per_request(|counts| counts.allocations)), ""),
+            ("instructions, lowest", self.instructions(), "thousand"),
+            ("instructions, median", median(instructions.clone()), "thousand"),
+            ("instructions, highest", instructions.into_iter().fold(0.0, f64::max), "thousand"),
+            ("allocations, lowest", self.lowest(|counts| counts.allocations), ""),
         ]
         .map(|(what, value, unit)| Measurement {
             what: format!("{build} {}: {what}", self.work),

@@ -90,6 +90,8 @@ pub(crate) const CARGO_DENY: Need = Need {
 /// Prerequisites of `cargo xtask compat`.
 pub(crate) const COMPAT_NEEDS: &[Need] = &[VAULT_CLIENTS, NODE_VAULT, POSTGRESQL];
 
+pub(crate) const VALGRIND: Need = debian("valgrind", "valgrind", "counting instructions");
+
 /// Prerequisites of `cargo xtask bench`.
 pub(crate) const BENCH_NEEDS: &[Need] = &[
     POSTGRESQL,

@@ -54,6 +54,10 @@ const PROVISIONING: &str = "cargo build --locked --bin hyperion-vault
 PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m provisioning target/debug/hyperion-vault";
 const SYSTEMD: &str = "cargo build --locked --bin hyperion-vault
 bash xtask/tests/systemd.sh target/debug/hyperion-vault";
+/// The profile `bench` keeps the symbols by which allocations are recognized.
+const COUNTS: &str = "cargo build --locked --profile bench --package hyperion-vault
+cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 3 --check \
+    --vault target/release/hyperion-vault --folder target/bench --json target/counts.json";
 
 /// The test that needs the executable of the latest release.
 const UPGRADE: &str = "upgrade";
@@ -225,6 +229,13 @@ const SOAKS: &[Soak] = &[
             "-E",
             "test(/^load::|the_longest_history/)",
         ],
+    },
+    Soak {
+        name: "counts",
+        description: "the benchmark's requests stay within their budgets of instructions",
+        needs: &[needs::VALGRIND],
+        step: Step::new("sh", &["-ec", COUNTS]),
+        args: &[],
     },
     Soak {
         name: "trickle",
