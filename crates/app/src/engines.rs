@@ -27,6 +27,7 @@ use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::policy::{Denied, Permit, Principal, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::usage::Owner;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_telemetry::request_id::RequestIds;
 
@@ -46,9 +47,12 @@ use crate::access::auth_settings::AuthSettings;
 use crate::error::AppError;
 use crate::ports::BlockingExecutor;
 use crate::secrets::mounts::{KvMountChange, SecretMounts};
+use crate::state::derived::DerivedCache;
 use crate::state::replica::Replica;
 
 const NO_SUCH_MOUNT: AppError = AppError::NotFound("no such mount");
+/// Enough for a few thousand tokens.
+const OWNERS_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 pub struct EngineDependencies {
     pub replica: Arc<Replica>,
@@ -77,6 +81,8 @@ pub struct Engines {
     entropy: Arc<dyn Entropy>,
     blocking: BlockingJobs,
     kept: KeptResponses,
+    /// Whose quota counts what a token creates, by its fingerprint.
+    owners: DerivedCache<[u8; 32], Owner>,
     /// The result of the latest check.
     expiring_issuers: Mutex<Vec<ExpiringIssuer>>,
     changes_outside: bool,
@@ -100,6 +106,7 @@ impl Engines {
         Engines {
             registered: engines,
             kept: KeptResponses::default(),
+            owners: DerivedCache::new(OWNERS_BYTES_MAX),
             expiring_issuers: Mutex::default(),
             blocking: BlockingJobs::new(dependencies.executor, dependencies.blocking_jobs_max),
             replica: dependencies.replica,

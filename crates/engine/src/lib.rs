@@ -74,6 +74,17 @@ pub trait Engine: Send + Sync + 'static {
 
     fn tables(&self) -> &'static [Table];
 
+    /// Whether concurrent requests share the rows that they decrypt from this table. Those stay in memory for up to two
+    /// seconds, so this suits settings that every request reads and that hold no secret.
+    fn shares_reads(&self, _: &Table) -> bool {
+        false
+    }
+
+    /// Whether a handler reads [`Request::display_name`]. If none does, the host leaves it empty and saves a lookup.
+    fn uses_display_name(&self) -> bool {
+        true
+    }
+
     /// Handles an authorized request.
     ///
     /// If this returns [`EngineError::Conflict`] before it has committed anything, the host calls it again with newer

@@ -101,6 +101,14 @@ impl Engine for Pki {
         store::TABLES
     }
 
+    fn shares_reads(&self, table: &Table) -> bool {
+        matches!(*table, store::ROLES | store::DEFAULTS)
+    }
+
+    fn uses_display_name(&self) -> bool {
+        false
+    }
+
     /// Boxing the rarer handlers keeps the future of the frequent ones small.
     async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
         let cache = &self.cache;

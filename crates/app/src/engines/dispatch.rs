@@ -106,7 +106,9 @@ impl Engines {
             host.check_mount()?;
         }
         let display_name = match &authorized.permit {
-            Some(permit) if route.effect != Effect::Compute => self.display_name(permit.caller())?,
+            Some(permit) if route.effect != Effect::Compute && host.engine.uses_display_name() => {
+                self.display_name(permit.caller())?
+            }
             _ => String::new(),
         };
         let request = Request {

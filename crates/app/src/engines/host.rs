@@ -9,6 +9,7 @@ use hyperion_vault_core::policy::{Capability, CapabilitySet, Denied, PasswordPol
 use hyperion_vault_core::policy::{Placeholder, Principal};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::{RowCharge, RowPurpose};
+use hyperion_vault_core::state::owners;
 use hyperion_vault_core::state::table::{holdings, meta, restore};
 use hyperion_vault_core::target::DatabaseAccount;
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -179,10 +180,11 @@ impl<'a> MountHost<'a> {
         if !holdings::are_kept_for_records(&*view)? {
             return Ok(None);
         }
-        Ok(Some(RowCharge {
-            owner: request::owner_for(&*view, caller)?,
-            certificates: self.certificate_table(),
-        }))
+        let token = &caller.fingerprint;
+        let owner = request::owner_from(|| {
+            self.engines.owners.record(*token.as_bytes(), &view, |rows| owners::for_fingerprint(rows, token))
+        })?;
+        Ok(Some(RowCharge { owner, certificates: self.certificate_table() }))
     }
 
     /// A transaction that also writes to other tables changes the authority itself. No quota may keep an admin from
@@ -367,7 +369,9 @@ impl Host for MountHost<'_> {
     }
 
     fn get(&self, table: &Table, key: &str) -> Result<Option<Row>, EngineError> {
-        self.rows.get(&self.view(), table, key).map_err(|error| self.engine_error(error))
+        let sharing = self.engine.shares_reads(table).then(|| self.rows.clone().sharing_reads());
+        let rows = sharing.as_ref().unwrap_or(&self.rows);
+        rows.get(&self.view(), table, key).map_err(|error| self.engine_error(error))
     }
 
     fn list(

@@ -127,9 +127,16 @@ pub(crate) fn set_used_token_owner(owner: Owner) {
 
 /// Returns whose quota counts what `caller` creates.
 pub(crate) fn owner_for(rows: &dyn Rows, caller: &Principal) -> Result<Owner, StateFault> {
+    owner_from(|| owners::for_fingerprint(rows, &caller.fingerprint))
+}
+
+/// Like [`owner_for`], with `find` to look up the owner that the caller's token has in the state.
+pub(crate) fn owner_from(
+    find: impl FnOnce() -> Result<Option<Owner>, StateFault>,
+) -> Result<Owner, StateFault> {
     let owner = match with(|request| request.used_token_owner.clone()).flatten() {
         Some(owner) => Some(owner),
-        None => owners::for_fingerprint(rows, &caller.fingerprint)?,
+        None => find()?,
     };
     // The token was revoked during the request.
     Ok(owner.unwrap_or_else(Owner::anonymous))

@@ -78,8 +78,9 @@ impl ChangeEngineRows {
                 RowChange::None => {}
                 RowChange::Put(public, sealed) => {
                     let id = RowId { mount: self.mount, table: step.table, key: step.key.clone() };
-                    let charged_to = match engine_rows::get(rows, &self.mount, step.table, &step.key)? {
-                        Some(old) => old.charged_to,
+                    let charged_to = match step.expected {
+                        Some(_) => engine_rows::get(rows, &self.mount, step.table, &step.key)?
+                            .and_then(|old| old.charged_to),
                         None => self.owner_of(step).cloned(),
                     };
                     let public = public.clone();
