@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
@@ -67,12 +68,30 @@ impl fmt::Display for Accessor {
 /// A short token attribute, such as its creation path or display name.
 pub type TokenText = ShortText<TOKEN_TEXT_BYTES_MAX>;
 
-/// Key-value pairs attached to a token, such as claims from its login.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-#[cbor(transparent)]
+/// Key-value pairs attached to a token, such as claims from its login. Clones share the entries.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TokenMetadata(
-    #[n(0)] BTreeMap<ShortText<TOKEN_METADATA_KEY_BYTES_MAX>, ShortText<TOKEN_METADATA_VALUE_BYTES_MAX>>,
+    Arc<BTreeMap<ShortText<TOKEN_METADATA_KEY_BYTES_MAX>, ShortText<TOKEN_METADATA_VALUE_BYTES_MAX>>>,
 );
+
+impl<C> Encode<C> for TokenMetadata {
+    fn encode<W: minicbor::encode::Write>(
+        &self,
+        e: &mut minicbor::Encoder<W>,
+        context: &mut C,
+    ) -> Result<(), minicbor::encode::Error<W::Error>> {
+        e.encode_with(&*self.0, context)?.ok()
+    }
+}
+
+impl<'b, C> Decode<'b, C> for TokenMetadata {
+    fn decode(
+        d: &mut minicbor::Decoder<'b>,
+        context: &mut C,
+    ) -> Result<TokenMetadata, minicbor::decode::Error> {
+        Ok(TokenMetadata(Arc::new(d.decode_with(context)?)))
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenMetadataError {
@@ -97,7 +116,7 @@ impl TokenMetadata {
                 return Err(TokenMetadataError::TooManyKeys);
             }
         }
-        Ok(TokenMetadata(metadata))
+        Ok(TokenMetadata(Arc::new(metadata)))
     }
 
     #[must_use]
@@ -425,6 +444,14 @@ mod tests {
         for bad in ["", "00", "+00102030405060708090a0b0c0d0eff", "0g0102030405060708090a0b0c0d0eff"] {
             assert_eq!(Accessor::parse(bad), None, "{bad}");
         }
+    }
+
+    #[test]
+    fn metadata_is_stored_as_a_map() {
+        let metadata = TokenMetadata::parse([("k", "v")]).unwrap();
+        let stored = [0xa1, 0x61, b'k', 0x61, b'v'];
+        assert_eq!(encode_after(&[], &metadata).unwrap(), stored);
+        assert_eq!(minicbor::decode::<TokenMetadata>(&stored).unwrap(), metadata);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Length-limited user-supplied strings. Control characters are rejected to prevent log injection.
 
 use std::fmt;
+use std::sync::Arc;
 
 /// An invalid short string. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -13,19 +14,20 @@ pub enum ShortTextError {
     ControlCharacter,
 }
 
-/// A possibly empty string of at most `BYTES_MAX` bytes without control characters.
+/// A possibly empty string of at most `BYTES_MAX` bytes without control characters. Clones share the text.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ShortText<const BYTES_MAX: usize>(String);
+pub struct ShortText<const BYTES_MAX: usize>(Arc<str>);
 
 impl<const BYTES_MAX: usize> ShortText<BYTES_MAX> {
     pub fn parse(text: &str) -> Result<ShortText<BYTES_MAX>, ShortTextError> {
         if text.len() > BYTES_MAX {
             return Err(ShortTextError::TooLong { max: BYTES_MAX });
         }
-        if text.chars().any(char::is_control) {
+        let is_printable_ascii = text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+        if !is_printable_ascii && text.chars().any(char::is_control) {
             return Err(ShortTextError::ControlCharacter);
         }
-        Ok(ShortText(text.to_owned()))
+        Ok(ShortText(Arc::from(text)))
     }
 
     #[must_use]
@@ -66,9 +68,10 @@ mod tests {
     #[test]
     fn rejects_long_text_and_control_characters() {
         assert!(ShortText::<4>::parse("").is_ok());
+        assert!(ShortText::<4>::parse(" é~").is_ok());
         assert!(ShortText::<4>::parse("é é").is_err(), "five bytes");
         assert_eq!(ShortText::<4>::parse("abcde"), Err(ShortTextError::TooLong { max: 4 }));
-        for bad in ["a\n", "\0", "\u{7f}", "\u{85}"] {
+        for bad in ["a\n", "\0", "\u{1f}", "\u{7f}", "\u{85}"] {
             assert_eq!(ShortText::<4>::parse(bad), Err(ShortTextError::ControlCharacter), "{bad:?}");
         }
     }
