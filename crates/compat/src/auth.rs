@@ -131,9 +131,9 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
     let login = Login { api, mounted: &mounted, origin };
     let result = match route.purpose {
         Purpose::Login => login.with_request(call).await?,
-        Purpose::PasswordLogin => login.with_password(name, call).await?,
+        Purpose::PasswordLogin => Box::pin(login.with_password(name, call)).await?,
         Purpose::SignOn if route.verb == Verb::Write => return login.begin_sign_on(call).await,
-        Purpose::SignOn => login.finish_sign_on(call).await?,
+        Purpose::SignOn => Box::pin(login.finish_sign_on(call)).await?,
         Purpose::Setting(_) | Purpose::SecretIds | Purpose::Transition => return Ok(unsupported()),
     };
     match result {
@@ -169,8 +169,8 @@ impl Login<'_> {
         let certificates = chain.as_ref().map_or(&[][..], |chain| &chain.0);
         if let Some(unknown) = self.api.logins.unknown_secret_id(self.mounted, fields, call.client)? {
             call.admit_password(&unknown.guess)?;
-            let adopted =
-                self.api.logins.adopt_secret_id(self.mounted, &unknown, self.origin, &mut call.audit).await;
+            let adopt = self.api.logins.adopt_secret_id(self.mounted, &unknown, self.origin, &mut call.audit);
+            let adopted = Box::pin(adopt).await;
             record_guess(call, &unknown.guess, &adopted)?;
             if let Err(error) = adopted {
                 return Ok(Err(error));

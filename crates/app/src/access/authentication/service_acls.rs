@@ -1,6 +1,6 @@
 //! Caches the compiled ACL for each combination of policies and roles that tokens hold.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::identity::{Identity, ResolvedEntity};
@@ -70,6 +70,19 @@ struct Compiled {
     /// The ACL if there is no entity or no template.
     acl: Arc<Acl>,
     templated: Option<TemplatedRules>,
+    login_purpose: OnceLock<TokenPurpose>,
+}
+
+impl Compiled {
+    fn new(acl: Arc<Acl>, templated: Option<TemplatedRules>) -> Compiled {
+        Compiled { acl, templated, login_purpose: OnceLock::new() }
+    }
+
+    fn login_purpose(&self) -> TokenPurpose {
+        *self.login_purpose.get_or_init(|| {
+            if may_revoke_others(&self.acl) { TokenPurpose::AdminLogin } else { TokenPurpose::Login }
+        })
+    }
 }
 
 /// The rows to compile.
@@ -137,11 +150,7 @@ impl ServiceAcls {
             .and_then(|entity| Some(ResolvedEntity { groups: reader.groups_of(&entity).ok()?, entity }));
         let compiled =
             self.compiled(Names::new(&grant.policies, &grant.roles, entity.as_ref()), view, grants)?;
-        Ok(if compiled.is_some_and(|compiled| may_revoke_others(&compiled.acl)) {
-            TokenPurpose::AdminLogin
-        } else {
-            TokenPurpose::Login
-        })
+        Ok(compiled.map_or(TokenPurpose::Login, |compiled| compiled.login_purpose()))
     }
 
     fn compiled(
@@ -156,10 +165,10 @@ impl ServiceAcls {
         let recording = Recording::of(view);
         let sources = Sources::read(&names, &recording.view(), grants)?;
         let compiled = Arc::new(if names.policies.contains_root() {
-            Compiled { acl: Arc::new(Acl::root()), templated: None }
+            Compiled::new(Arc::new(Acl::root()), None)
         } else {
             let Some(rules) = sources.verify(&names, grants)? else { return Ok(None) };
-            Compiled { acl: rules.compile(&TemplateValues::new()), templated: self.templated.prepare(rules) }
+            Compiled::new(rules.compile(&TemplateValues::new()), self.templated.prepare(rules))
         });
         self.compiled.insert(names, Arc::clone(&compiled), recording);
         Ok(Some(compiled))

@@ -279,6 +279,9 @@ fn login_limits(
 
 /// Truncates `text` to the token text limit and replaces control characters with spaces.
 fn truncate_text(text: &str) -> TokenText {
+    if let Ok(valid) = TokenText::parse(text) {
+        return valid;
+    }
     let mut kept = String::with_capacity(text.len().min(TOKEN_TEXT_BYTES_MAX));
     for ch in text.chars().map(|ch| if ch.is_control() { ' ' } else { ch }) {
         if kept.len() + ch.len_utf8() > TOKEN_TEXT_BYTES_MAX {

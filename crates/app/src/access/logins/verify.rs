@@ -50,7 +50,7 @@ impl Logins {
                 return Err(LoginError::WrongCredentials("invalid username or password"));
             }
             self.check_directory_address(mounted, origin)?;
-            self.adopt_password(mounted, (name, password), origin.client, audit).await?;
+            Box::pin(self.adopt_password(mounted, (name, password), origin.client, audit)).await?;
             let verified = method.verify(host, credential).await?;
             return Ok(Box::pin(self.with_account(mounted, verified, audit)).await?);
         }

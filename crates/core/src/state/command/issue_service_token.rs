@@ -72,7 +72,8 @@ impl IssueServiceToken {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        if let Some(refusal) = self.refusal(now, rows)? {
+        let keeps_owners = holdings::are_kept(rows)?;
+        if let Some(refusal) = self.refusal(now, keeps_owners, rows)? {
             return Ok(refusal.outcome());
         }
         if let Some(change) = &self.entity_change
@@ -93,7 +94,11 @@ impl IssueServiceToken {
             latest_previous_expiry: None,
             ownership: self.charge.as_ref().map(|charge| charge.ownership.clone()),
         };
-        service_tokens::put(rows, &token)?;
+        if keeps_owners {
+            service_tokens::insert(rows, &token)?;
+        } else {
+            service_tokens::insert(rows, &ServiceToken { ownership: None, ..token.clone() })?;
+        }
         Ok(Effect::ServiceToken(Box::new(token)).outcome())
     }
 
@@ -113,10 +118,10 @@ impl IssueServiceToken {
             && identities::find(rows, IdentityKind::Entity, UniqueKey::Id(id))?.is_none())
     }
 
-    fn limit_refusal(&self, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
+    fn limit_refusal(&self, keeps_owners: bool, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
         let mut tokens_max = SERVICE_TOKENS_MAX;
         if let Some(TokenCharge { ownership, purpose }) = &self.charge
-            && holdings::are_kept(rows)?
+            && keeps_owners
         {
             let (extra, withheld) = match purpose {
                 TokenPurpose::AdminLogin => (ADMIN_EXTRA_TOKENS, 0),
@@ -139,7 +144,12 @@ impl IssueServiceToken {
         }
     }
 
-    fn refusal(&self, now: Timestamp, rows: &dyn Rows) -> Result<Option<Refusal>, StateFault> {
+    fn refusal(
+        &self,
+        now: Timestamp,
+        keeps_owners: bool,
+        rows: &dyn Rows,
+    ) -> Result<Option<Refusal>, StateFault> {
         let is_taken = service_tokens::get(rows, &self.grant.accessor)?.is_some()
             || bearer::find(rows, &self.grant.fingerprint)?.is_some()
             || self.is_id_taken(now, rows)?;
@@ -147,7 +157,7 @@ impl IssueServiceToken {
             Some(Refusal::TokenKnown)
         } else if self.grant.sealed.is_none() && self.grant.is_too_large() {
             Some(Refusal::TokenTooLarge)
-        } else if let Some(refusal) = self.limit_refusal(rows)? {
+        } else if let Some(refusal) = self.limit_refusal(keeps_owners, rows)? {
             Some(refusal)
         } else if !bearer::is_live(rows, self.grant.parent, now)? {
             Some(Refusal::TokenParentGone)

@@ -68,19 +68,20 @@ pub(crate) fn put(rows: &mut dyn RowsMut, token: &ServiceToken) -> Result<(), St
     if token.ownership.is_some() && !holdings::are_kept(rows)? {
         return put(rows, &ServiceToken { ownership: None, ..token.clone() });
     }
-    let old = get(rows, &token.grant.accessor)?;
-    change_owner(rows, old.as_ref().and_then(|old| old.ownership.as_ref()), token.ownership.as_ref())?;
-    match old {
-        Some(old) if old.grant == token.grant => {}
-        Some(old) => {
-            remove_from_indexes(rows, &old.grant)?;
-            add_to_indexes(rows, &token.grant)?;
-        }
-        None => {
-            add_to_indexes(rows, &token.grant)?;
-            access_counts::change(rows, |counts| counts.service_tokens += 1)?;
-        }
+    let Some(old) = get(rows, &token.grant.accessor)? else { return insert(rows, token) };
+    change_owner(rows, old.ownership.as_ref(), token.ownership.as_ref())?;
+    if old.grant != token.grant {
+        remove_from_indexes(rows, &old.grant)?;
+        add_to_indexes(rows, &token.grant)?;
     }
+    row::put(rows, &token.key(), token)
+}
+
+/// Inserts a token whose accessor is unused. It may have an owner only if [`holdings::are_kept`].
+pub(crate) fn insert(rows: &mut dyn RowsMut, token: &ServiceToken) -> Result<(), StateFault> {
+    change_owner(rows, None, token.ownership.as_ref())?;
+    add_to_indexes(rows, &token.grant)?;
+    access_counts::change(rows, |counts| counts.service_tokens += 1)?;
     row::put(rows, &token.key(), token)
 }
 
