@@ -202,6 +202,9 @@ impl<'b, C> minicbor::Decode<'b, C> for SecretName {
     /// Also accepts hidden names, names with a mount and engine keys, but only in canonical form.
     fn decode(d: &mut minicbor::Decoder<'b>, _: &mut C) -> Result<SecretName, minicbor::decode::Error> {
         let text = d.str()?;
+        if let Ok(name) = SecretName::parse(text) {
+            return Ok(name);
+        }
         let name = match text.split_once(HIDDEN_SEPARATOR) {
             Some((name, id)) if is_hidden_id(id) => name,
             _ => text,
@@ -231,13 +234,14 @@ fn check_secret_name(text: &str) -> Result<(), NameError> {
     if text.len() > SECRET_NAME_BYTES_MAX {
         return Err(NameError::TooManyBytes { max: SECRET_NAME_BYTES_MAX });
     }
-    if !text.chars().all(is_secret_name_char) {
+    let is_plain = text.bytes().all(|byte| is_printable_ascii(byte) && byte != b'*');
+    if !is_plain && !text.chars().all(is_secret_name_char) {
         return Err(NameError::Character { allowed: "characters other than '*' and control characters" });
     }
-    for segment in text.split('/') {
+    for segment in text.as_bytes().split(|byte| *byte == b'/') {
         match segment {
-            "" => return Err(NameError::EmptySegment),
-            "." | ".." => return Err(NameError::DotSegment),
+            b"" => return Err(NameError::EmptySegment),
+            b"." | b".." => return Err(NameError::DotSegment),
             _ => {}
         }
     }
@@ -252,7 +256,9 @@ fn check_grant_name(text: &str) -> Result<(), NameError> {
 fn check_author(text: &str) -> Result<(), NameError> {
     match text.len() {
         0 => Err(NameError::Empty),
-        1..=AUTHOR_BYTES_MAX if text.chars().any(char::is_control) => {
+        1..=AUTHOR_BYTES_MAX
+            if !text.bytes().all(is_printable_ascii) && text.chars().any(char::is_control) =>
+        {
             Err(NameError::Character { allowed: "non-control characters" })
         }
         1..=AUTHOR_BYTES_MAX => Ok(()),
@@ -276,6 +282,11 @@ fn check_characters(
         return Err(NameError::Character { allowed: allowed_text });
     }
     Ok(())
+}
+
+/// Names are checked whenever a row is decoded. This lets most of them pass without decoding their characters.
+fn is_printable_ascii(byte: u8) -> bool {
+    matches!(byte, b' '..=b'~')
 }
 
 fn is_grant_name_byte(byte: u8) -> bool {

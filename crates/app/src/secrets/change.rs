@@ -82,16 +82,14 @@ impl Secrets {
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
         // Roles predate `cas_required`, and their clients send no version.
-        if change.is_unconditional_write() && !permit.is_update_by_role() {
-            self.replica.check_state(|view| self.allows_unconditional_write(view, name)).await?;
-        }
+        let lacks_version = change.is_unconditional_write() && !permit.is_update_by_role();
         let Some(custom_metadata) = &change.custom_metadata else {
-            return self.update_secret(name, &change, kms_timeout, audit).await;
+            return self.update_secret(name, &change, lacks_version, kms_timeout, audit).await;
         };
         // The update can take two commands, so check up front that the cluster supports the second.
         self.require_history_support().await?;
         let updated = match change.changes_secret_row() {
-            true => Some(self.update_secret(name, &change, kms_timeout, audit).await?),
+            true => Some(self.update_secret(name, &change, lacks_version, kms_timeout, audit).await?),
             false => None,
         };
         let id = match &updated {
@@ -117,15 +115,6 @@ impl Secrets {
         }
     }
 
-    fn allows_unconditional_write(&self, view: &View, name: &SecretName) -> Result<(), ChangeError> {
-        secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
-        if self.requires_check_and_set(name)? {
-            let message = "check-and-set is required for this secret (cas_required): send its current version in If-Match";
-            return Err(AppError::Invalid(message.to_owned()).into());
-        }
-        Ok(())
-    }
-
     /// Fails unless all members support version history.
     async fn require_history_support(&self) -> Result<(), AppError> {
         let needed = HISTORY_SINCE;
@@ -140,7 +129,7 @@ impl Secrets {
         if change.expected_version.is_some() {
             self.replica.barrier().await?;
         }
-        let (_, secret) = self.replica.check_state(|view| self.changeable(view, name, change)).await?;
+        let (_, secret) = self.replica.check_state(|view| self.changeable(view, name, change, false)).await?;
         Ok(secret.id)
     }
 
@@ -148,12 +137,14 @@ impl Secrets {
         &self,
         name: &SecretName,
         change: &SecretChange,
+        lacks_version: bool,
         kms_timeout: KeyTimeout,
         audit: &mut AuditContext,
     ) -> Result<Secret, AppError> {
         let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
         while Instant::now() < deadline {
-            let (view, secret) = self.replica.check_state(|view| self.changeable(view, name, change)).await?;
+            let (view, secret) =
+                self.replica.check_state(|view| self.changeable(view, name, change, lacks_version)).await?;
             // Older members cannot track the fallback passwords that the target may still have.
             let adopts =
                 change.adopts_for(&secret) && meta::feature_level(&*view)? >= PASSWORD_VERIFICATION_SINCE;
@@ -211,14 +202,20 @@ impl Secrets {
             .await
     }
 
-    /// Validates the change and returns the secret with the view it was read from.
+    /// Validates the change and returns the secret with the view it was read from. `cas_required` refuses a change that
+    /// `lacks_version`.
     fn changeable(
         &self,
         view: &View,
         name: &SecretName,
         change: &SecretChange,
+        lacks_version: bool,
     ) -> Result<(View, Secret), ChangeError> {
         let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
+        if lacks_version && self.requires_check_and_set(name)? {
+            let message = "check-and-set is required for this secret (cas_required): send its current version in If-Match";
+            return Err(AppError::Invalid(message.to_owned()).into());
+        }
         change.check_against(&secret)?;
         if let Some(ValueSource::Earlier(number)) = &change.payload {
             check_earlier(view, &secret, *number, self.replica.now(view)?)?;

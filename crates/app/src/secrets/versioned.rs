@@ -40,7 +40,7 @@ pub struct VersionedSecret {
 pub struct FoundVersion {
     pub metadata: VersionMetadata,
     pub settings: HistorySettings,
-    /// `None` if the version is deleted or destroyed, or only metadata was requested.
+    /// `None` if the version is deleted or destroyed.
     pub payload: Option<SecretPayload>,
 }
 
@@ -70,6 +70,11 @@ pub struct HistoryChange {
 }
 
 impl Secrets {
+    /// Returns whether the secret exists in the local state.
+    pub fn exists(&self, name: &SecretName) -> Result<bool, AppError> {
+        Ok(secrets::exists(&*self.replica.view(), name)?)
+    }
+
     /// Looks up a secret's format and readability in the local state.
     pub fn state(&self, name: &SecretName) -> Result<Option<SecretState>, AppError> {
         let view = self.replica.view();
@@ -131,11 +136,9 @@ impl Secrets {
         self.versioned(&self.replica.view(), permit.name_for(Operation::ReadMetadata)?)
     }
 
-    /// Returns the metadata of the version that a write just created, or `None` if later writes have pruned it.
-    pub fn describe_version(&self, secret: &Secret) -> Result<Option<FoundVersion>, AppError> {
-        let view = self.replica.view();
-        let found = versions::describe(&*view, &secret.name, secret.current, self.replica.now(&view)?)?;
-        Ok(found.map(|(settings, metadata)| FoundVersion { metadata, settings, payload: None }))
+    /// Returns the history settings of a secret that the caller has just written.
+    pub fn history_settings(&self, secret: &Secret) -> Result<HistorySettings, AppError> {
+        Ok(histories::settings(&*self.replica.view(), &secret.name)?)
     }
 
     /// Soft-deletes the current version, if there is one.

@@ -101,7 +101,7 @@ impl<'a> WriteRequest<'a> {
 pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let name = secret_name(call)?;
-    permit_write(&api.secrets, &principal, &name)?;
+    permit_write(&principal, &name, api.secrets.exists(&name)?)?;
     let body = call.bytes().await?;
     let fields = Fields::parse(&body)?;
     let secret = store(&api.secrets, &name, &WriteRequest::parse(&fields)?, call).await?;
@@ -117,7 +117,8 @@ pub(super) async fn store(
 ) -> Result<Secret, RequestError> {
     let principal = call.principal()?;
     for _ in 0..WRITE_ATTEMPTS_MAX {
-        let (permit, state) = permit_write(secrets, &principal, name)?;
+        let state = secrets.state(name)?;
+        let permit = permit_write(&principal, name, state.is_some())?;
         check_cas_required(secrets, name, new)?;
         let result = match state {
             Some(state) => update(secrets, permit, state, new, call).await,
@@ -139,13 +140,12 @@ pub(super) async fn store(
 
 /// Requires `update` if the secret exists, and `create` otherwise.
 pub(super) fn permit_write(
-    secrets: &Secrets,
     principal: &Principal,
     name: &SecretName,
-) -> Result<(SecretPermit, Option<SecretState>), RequestError> {
-    let state = secrets.state(name)?;
-    let operation = if state.is_some() { Operation::Update } else { Operation::Create };
-    Ok((principal.authorize(operation, name)?, state))
+    exists: bool,
+) -> Result<SecretPermit, RequestError> {
+    let operation = if exists { Operation::Update } else { Operation::Create };
+    Ok(principal.authorize(operation, name)?)
 }
 
 /// Enforces `cas_required`.
@@ -213,10 +213,6 @@ fn authenticated_secret_name(call: &mut Call) -> Result<SecretName, RequestError
 /// Builds the response to a write: the metadata of the new version.
 fn write_reply(secrets: &Secrets, secret: &Secret, call: &mut Call) -> HandlerResult {
     call.audit.version(secret.current.get());
-    let found = secrets.describe_version(secret)?;
-    // Concurrent writes may already have pruned this version.
-    let found = found.ok_or_else(|| {
-        AppError::unavailable("the version was written, but a concurrent change removed it", "dropped")
-    })?;
-    Ok(Reply::json(&Version::new(&found)))
+    let settings = secrets.history_settings(secret)?;
+    Ok(Reply::json(&Version::written(secret, &settings.custom_metadata)))
 }

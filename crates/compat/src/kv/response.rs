@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::secrets::FoundVersion;
 use hyperion_vault_core::history::{CustomMetadata, VersionMetadata};
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_crypto::{Plaintext, SecretPayload};
 use serde::Serialize;
 use zeroize::Zeroizing;
@@ -46,6 +47,17 @@ impl Version<'_> {
             deletion_time,
             destroyed,
             version: found.metadata.number.get(),
+        }
+    }
+
+    /// Describes a new version, given the secret that its write returned.
+    pub(super) fn written<'a>(secret: &Secret, custom_metadata: &'a CustomMetadata) -> Version<'a> {
+        Version {
+            created_time: rfc3339(secret.updated_at),
+            custom_metadata: metadata_map(custom_metadata),
+            deletion_time: secret.unreadable_from.map(rfc3339).unwrap_or_default(),
+            destroyed: false,
+            version: secret.current.get(),
         }
     }
 }

@@ -55,7 +55,7 @@ fn lease_duration(api: &VaultApi, data: &[u8], call: &Call) -> Result<Seconds, R
 pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let name = secret_name(call)?;
-    permit_write(&api.secrets, &principal, &name)?;
+    permit_write(&principal, &name, api.secrets.exists(&name)?)?;
     let body = call.bytes().await?;
     if matches!(body.trim_ascii(), b"" | b"null")
         || body.iter().filter(|byte| !byte.is_ascii_whitespace()).eq(b"{}")

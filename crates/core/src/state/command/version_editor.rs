@@ -55,8 +55,8 @@ pub(super) fn attempted(
     }))
 }
 
-/// Edits a secret's versions within one command. Version rows are written immediately; the secret and its history are
-/// written by [`VersionEditor::save`].
+/// Edits a secret's versions within one command. Version rows are written immediately; the secret, its history and the
+/// counts are written by [`VersionEditor::save`].
 pub(super) struct VersionEditor<'a> {
     rows: &'a mut dyn RowsMut,
     before: Secret,
@@ -64,17 +64,19 @@ pub(super) struct VersionEditor<'a> {
     /// `None` below feature level [`HISTORY_SINCE`], where only version rows are used, for compatibility with older
     /// nodes.
     edit: Option<HistoryEdit>,
+    batch: versions::Batch,
+    /// Versions added minus versions removed, or `None` if there are neither.
+    growth: Option<i64>,
     level: u32,
     now: Timestamp,
 }
 
-/// A secret's history before and during an edit.
+/// A secret's history during an edit.
 struct HistoryEdit {
-    before: History,
+    expiries_before: histories::Expiries,
     history: History,
     /// Mount-wide settings.
     mount: SecretsMount,
-    is_stored: bool,
     /// Whether this edit produced a past version, which may exceed the retention limit.
     added_past_version: bool,
 }
@@ -91,7 +93,8 @@ impl<'a> VersionEditor<'a> {
             HISTORY_SINCE.. => Some(edit(rows, &secret.name)?),
             _ => None,
         };
-        Ok(VersionEditor { rows, before: secret.clone(), secret, edit, level, now })
+        let batch = versions::Batch::default();
+        Ok(VersionEditor { rows, before: secret.clone(), secret, edit, batch, growth: None, level, now })
     }
 
     /// Whether the cluster has reached a feature level.
@@ -175,14 +178,15 @@ impl<'a> VersionEditor<'a> {
     ) -> Result<(), StateFault> {
         let number = self.secret.current.next();
         let version = Version { sealed: sealed.clone(), created_at: self.now, expires_at: None };
-        versions::add(self.rows, &self.secret.name, number, &version)?;
+        self.batch.add(self.rows, &self.secret.name, number, &version)?;
         self.secret.stored_versions += 1;
         if let Some(HistoryEdit { history, mount, .. }) = &mut self.edit {
             let lifetime = history.settings.lifetime(self.secret.kind, mount);
             let metadata = VersionMetadata::new(number, sealed, author, lifetime, self.now);
             history.versions.push(metadata);
         }
-        meta::count(self.rows, |counts| counts.versions += 1)
+        *self.growth.get_or_insert(0) += 1;
+        Ok(())
     }
 
     /// Makes the pending version current and resets its creation time.
@@ -259,9 +263,10 @@ impl<'a> VersionEditor<'a> {
 
     fn remove_value(&mut self, number: VersionNumber) -> Result<(), StateFault> {
         let Some(stored) = versions::get(self.rows, &self.secret.name, number)? else { return Ok(()) };
-        versions::remove(self.rows, &self.secret.name, number, &stored)?;
+        self.batch.remove(self.rows, &self.secret.name, number, stored.sealed.group())?;
         self.secret.stored_versions = self.secret.stored_versions.saturating_sub(1);
-        meta::count(self.rows, |counts| counts.versions = counts.versions.saturating_sub(1))
+        *self.growth.get_or_insert(0) -= 1;
+        Ok(())
     }
 
     /// Marks a version as expired if its deadline is `at` and has passed. Returns whether it did.
@@ -398,26 +403,40 @@ impl<'a> VersionEditor<'a> {
             _ => Vec::new(),
         };
         surplus.into_iter().try_for_each(|number| self.forget(number))?;
-        if let Some(HistoryEdit { before, history, is_stored, .. }) = &self.edit {
+        self.save_counts()?;
+        if let Some(HistoryEdit { expiries_before, history, .. }) = &self.edit {
             self.secret.unreadable_from = history.unreadable_from(self.secret.current);
-            if !is_stored || before != history {
-                histories::put(self.rows, Some(before), history)?;
-            }
+            histories::replace(self.rows, expiries_before, history)?;
         }
         save(self.rows, Some(&self.before), &self.secret)?;
         Ok(self.secret)
     }
+
+    fn save_counts(&mut self) -> Result<(), StateFault> {
+        self.batch.finish(self.rows)?;
+        match self.growth {
+            None => Ok(()),
+            // A preview must still find damage here, because the growth may differ when the command is applied.
+            Some(0) => meta::counts(self.rows).map(|_| ()),
+            Some(growth) => meta::count(self.rows, |counts| {
+                counts.versions = counts.versions.saturating_add_signed(growth);
+            }),
+        }
+    }
 }
 
 fn edit(rows: &dyn Rows, name: &SecretName) -> Result<HistoryEdit, StateFault> {
-    let stored = histories::get(rows, name)?;
-    let is_stored = stored.is_some();
-    let history = match stored {
+    let history = match histories::get(rows, name)? {
         Some(stored) => stored,
         None => versions::derive_history(rows, name)?,
     };
     let mount = kv_mounts::settings_for(rows, name)?.unwrap_or_default();
-    Ok(HistoryEdit { before: history.clone(), history, mount, is_stored, added_past_version: false })
+    Ok(HistoryEdit {
+        expiries_before: histories::expiries(&history),
+        history,
+        mount,
+        added_past_version: false,
+    })
 }
 
 /// Replaces `before` with `secret`, which may have a different name, and updates the rotation and purge indexes.

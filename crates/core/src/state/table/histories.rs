@@ -17,6 +17,9 @@ use crate::secret::VersionNumber;
 use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 
+/// A history's entries in the expiry index.
+pub(crate) type Expiries = BTreeSet<(Timestamp, VersionNumber)>;
+
 impl Keyed for History {
     fn key(&self) -> Vec<u8> {
         key_of(&self.name)
@@ -80,12 +83,16 @@ pub(crate) fn put(
     before: Option<&History>,
     history: &History,
 ) -> Result<(), StateFault> {
-    let old = before.map(expiries).unwrap_or_default();
+    replace(rows, &before.map(expiries).unwrap_or_default(), history)
+}
+
+/// Like [`put`], given only the [`expiries`] of the previous history.
+pub(crate) fn replace(rows: &mut dyn RowsMut, old: &Expiries, history: &History) -> Result<(), StateFault> {
     let new = expiries(history);
     for (at, version) in old.difference(&new) {
         expiry_due::remove(rows, &due(history, *at, *version))?;
     }
-    for (at, version) in new.difference(&old) {
+    for (at, version) in new.difference(old) {
         expiry_due::put(rows, &due(history, *at, *version))?;
     }
     row::put(rows, &key_of(&history.name), history)
@@ -99,7 +106,7 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, history: &History) -> Result<(), St
     Ok(rows.remove(&key_of(&history.name))?)
 }
 
-fn expiries(history: &History) -> BTreeSet<(Timestamp, VersionNumber)> {
+pub(crate) fn expiries(history: &History) -> Expiries {
     history.versions.iter().filter_map(|version| Some((version.due_at()?, version.number))).collect()
 }
 

@@ -66,6 +66,11 @@ pub fn get(rows: &dyn Rows, name: &SecretName) -> Result<Option<Secret>, StateFa
     record(rows, &key_of(name))
 }
 
+/// Returns whether a secret has a row, without decoding it.
+pub fn exists(rows: &dyn Rows, name: &SecretName) -> Result<bool, StateFault> {
+    Ok(rows.get(&key_of(name))?.is_some())
+}
+
 /// Returns up to `limit` visible secrets in `scope` that sort after `after_name`, ordered by name.
 pub fn page<'a>(
     rows: &dyn Rows,

@@ -1,7 +1,8 @@
 //! Versions by secret name and number. Mutable metadata lives in the secret's [history](super::histories), if it has
 //! one, so a version row changes only on promotion, on rewrap or when it gets a recovery copy.
 
-use super::{SEPARATOR, Tag, after, cubbyhole_charges, end_of_prefix, histories, key, wraps};
+use super::wraps::GroupEdit;
+use super::{SEPARATOR, Tag, after, cubbyhole_charges, end_of_prefix, histories, key};
 use crate::history::{History, HistorySettings, VersionMetadata, VersionState};
 use crate::limits::{PAST_VERSIONS_MAX, STORED_VERSIONS_MAX};
 use crate::name::SecretName;
@@ -169,6 +170,51 @@ fn number_of(key: &[u8]) -> Result<VersionNumber, CorruptRow> {
     }
 }
 
+/// Adds and removes versions. Consecutive ones in the same wrap group share one update of its count, which is up to date
+/// only after [`Batch::finish`].
+#[derive(Default)]
+pub(in crate::state) struct Batch {
+    open: Option<GroupEdit>,
+}
+
+impl Batch {
+    pub(in crate::state) fn add(
+        &mut self,
+        rows: &mut dyn RowsMut,
+        name: &SecretName,
+        number: VersionNumber,
+        version: &Version,
+    ) -> Result<(), StateFault> {
+        self.group(rows, version.sealed.group())?.add(rows, name, number)?;
+        cubbyhole_charges::put(rows, name, number, &version.sealed)?;
+        row::put(rows, &key_of(name, number), version)
+    }
+
+    pub(in crate::state) fn remove(
+        &mut self,
+        rows: &mut dyn RowsMut,
+        name: &SecretName,
+        number: VersionNumber,
+        group: WrapGroup,
+    ) -> Result<(), StateFault> {
+        self.group(rows, group)?.remove(rows, name, number)?;
+        cubbyhole_charges::remove(rows, name, number)?;
+        Ok(rows.remove(&key_of(name, number))?)
+    }
+
+    pub(in crate::state) fn finish(&mut self, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
+        self.open.take().map_or(Ok(()), |edit| edit.finish(rows))
+    }
+
+    fn group(&mut self, rows: &mut dyn RowsMut, group: WrapGroup) -> Result<&mut GroupEdit, StateFault> {
+        if let Some(edit) = self.open.take_if(|edit| edit.is_for(&group)) {
+            return Ok(self.open.insert(edit));
+        }
+        self.finish(rows)?;
+        Ok(self.open.insert(GroupEdit::open(rows, group)?))
+    }
+}
+
 /// Inserts a new version and adds it to the wrap index.
 pub(crate) fn add(
     rows: &mut dyn RowsMut,
@@ -176,9 +222,9 @@ pub(crate) fn add(
     number: VersionNumber,
     version: &Version,
 ) -> Result<(), StateFault> {
-    wraps::add(rows, &version.sealed.group(), name, number)?;
-    cubbyhole_charges::put(rows, name, number, &version.sealed)?;
-    row::put(rows, &key_of(name, number), version)
+    let mut batch = Batch::default();
+    batch.add(rows, name, number, version)?;
+    batch.finish(rows)
 }
 
 /// Overwrites an existing version. Its wrap group must be unchanged.
@@ -199,8 +245,10 @@ pub(crate) fn rewrap(
     before: &Version,
     after: &Version,
 ) -> Result<(), StateFault> {
-    wraps::remove(rows, &before.sealed.group(), name, number)?;
-    add(rows, name, number, after)
+    let mut batch = Batch::default();
+    batch.group(rows, before.sealed.group())?.remove(rows, name, number)?;
+    batch.add(rows, name, number, after)?;
+    batch.finish(rows)
 }
 
 /// Removes a version and its wrap index entry. `version` must match the stored row.
@@ -220,7 +268,7 @@ pub(in crate::state) fn remove_in_group(
     number: VersionNumber,
     group: &WrapGroup,
 ) -> Result<(), StateFault> {
-    wraps::remove(rows, group, name, number)?;
-    cubbyhole_charges::remove(rows, name, number)?;
-    Ok(rows.remove(&key_of(name, number))?)
+    let mut batch = Batch::default();
+    batch.remove(rows, name, number, group.clone())?;
+    batch.finish(rows)
 }

@@ -157,45 +157,59 @@ pub(super) fn page(
     Ok(found)
 }
 
-pub(super) fn add(
-    rows: &mut dyn RowsMut,
-    group: &WrapGroup,
-    name: &SecretName,
-    version: VersionNumber,
-) -> Result<(), StateFault> {
-    let wrap = Wrap { epoch: group.id(), name: name.clone(), version };
-    row::put(rows, &wrap.key(), &wrap)?;
-    recount(rows, group, &wrap.epoch, |versions| versions.saturating_add(1))
+/// Changes the entries of one group, and writes its count once at the end.
+pub(super) struct GroupEdit {
+    group: WrapGroup,
+    id: WrapEpochId,
+    stored: u64,
+    versions: u64,
 }
 
-pub(super) fn remove(
-    rows: &mut dyn RowsMut,
-    group: &WrapGroup,
-    name: &SecretName,
-    version: VersionNumber,
-) -> Result<(), StateFault> {
-    let wrap = Wrap { epoch: group.id(), name: name.clone(), version };
-    rows.remove(&wrap.key())?;
-    recount(rows, group, &wrap.epoch, |versions| versions.saturating_sub(1))
-}
-
-/// Updates a group's count. `id` must equal `group.id()`, and is passed in to avoid recomputing the hash.
-fn recount(
-    rows: &mut dyn RowsMut,
-    group: &WrapGroup,
-    id: &WrapEpochId,
-    counted: impl FnOnce(u64) -> u64,
-) -> Result<(), StateFault> {
-    let key = count_key(id);
-    let WrapGroup { epoch, recipients } = group;
-    let before: Option<EpochCount> = row::get(rows, &key)?;
-    if before.as_ref().is_some_and(|before| before.epoch != *epoch || before.recipients != *recipients) {
-        return Err(row::corrupt(&key, "record does not match its key").into());
+impl GroupEdit {
+    pub(super) fn open(rows: &dyn Rows, group: WrapGroup) -> Result<GroupEdit, StateFault> {
+        let id = group.id();
+        let key = count_key(&id);
+        let stored = match row::get::<EpochCount>(rows, &key)? {
+            None => 0,
+            Some(count) if count.epoch == group.epoch && count.recipients == group.recipients => {
+                count.versions
+            }
+            Some(_) => return Err(row::corrupt(&key, "record does not match its key").into()),
+        };
+        Ok(GroupEdit { group, id, stored, versions: stored })
     }
-    match counted(before.map_or(0, |before| before.versions)) {
-        0 => Ok(rows.remove(&key)?),
-        versions => {
-            row::put(rows, &key, &EpochCount { epoch: epoch.clone(), versions, recipients: *recipients })
+
+    pub(super) fn is_for(&self, group: &WrapGroup) -> bool {
+        self.group == *group
+    }
+
+    pub(super) fn add(
+        &mut self,
+        rows: &mut dyn RowsMut,
+        name: &SecretName,
+        version: VersionNumber,
+    ) -> Result<(), StateFault> {
+        self.versions = self.versions.saturating_add(1);
+        let wrap = Wrap { epoch: self.id, name: name.clone(), version };
+        row::put(rows, &wrap.key(), &wrap)
+    }
+
+    pub(super) fn remove(
+        &mut self,
+        rows: &mut dyn RowsMut,
+        name: &SecretName,
+        version: VersionNumber,
+    ) -> Result<(), StateFault> {
+        self.versions = self.versions.saturating_sub(1);
+        Ok(rows.remove(&Wrap { epoch: self.id, name: name.clone(), version }.key())?)
+    }
+
+    pub(super) fn finish(self, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
+        let GroupEdit { group: WrapGroup { epoch, recipients }, id, stored, versions } = self;
+        match versions {
+            0 => Ok(rows.remove(&count_key(&id))?),
+            _ if versions == stored => Ok(()),
+            _ => row::put(rows, &count_key(&id), &EpochCount { epoch, versions, recipients }),
         }
     }
 }
