@@ -43,6 +43,11 @@ pub(crate) trait Operation: Sync {
         item: &Fields<'_>,
     ) -> impl Future<Output = Result<Self::Output, EngineError>> + Send;
 
+    /// Builds the response to a request that is not a batch.
+    fn response(output: &Self::Output) -> Result<Response, EngineError> {
+        Response::json(output)
+    }
+
     /// Whether an output is a negative answer, which a newer key could change.
     fn is_rejection(_: &Self::Output) -> bool {
         false
@@ -191,7 +196,7 @@ fn respond<O: Operation>(
     if !items.is_batch()
         && let Some(result) = results.pop()
     {
-        return Response::json(&result.map_err(EngineError::Invalid)?);
+        return O::response(&result.map_err(EngineError::Invalid)?);
     }
     let mut batch_results = Vec::with_capacity(results.len());
     for (item, result) in items.as_slice().iter().zip(results) {

@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 
 use base64::Engine as _;
 use base64::alphabet;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
 use hyperion_vault_core::ports::Entropy;
 use serde::de::{self, Visitor};
@@ -12,10 +13,41 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 /// Like Go's decoder, this accepts nonzero trailing bits.
-pub(crate) const BASE64: GeneralPurpose = GeneralPurpose::new(
+const LENIENT: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true),
 );
+
+#[derive(Clone, Copy)]
+pub(crate) enum Base64 {
+    Standard,
+    /// URL-safe, without padding.
+    Jws,
+}
+
+impl Base64 {
+    pub(crate) fn append(self, bytes: &[u8], text: &mut String) {
+        match self {
+            Base64::Standard => base64_simd::STANDARD.encode_append(bytes, text),
+            Base64::Jws => URL_SAFE_NO_PAD.encode_string(bytes, text),
+        }
+    }
+
+    pub(crate) fn decode(self, text: &[u8]) -> Option<Bytes> {
+        // Room for either decoder, because growing would leave a copy in freed memory.
+        let mut bytes = Bytes::from(Vec::with_capacity(base64::decoded_len_estimate(text.len())));
+        let buffer: &mut Vec<u8> = &mut bytes.0;
+        let is_valid = match self {
+            // The fast decoder accepts only the canonical form.
+            Base64::Standard => {
+                base64_simd::STANDARD.decode_append(text, buffer).is_ok()
+                    || LENIENT.decode_vec(text, buffer).is_ok()
+            }
+            Base64::Jws => URL_SAFE_NO_PAD.decode_vec(text, buffer).is_ok(),
+        };
+        is_valid.then_some(bytes)
+    }
+}
 
 /// Bytes that are zeroized on drop and serialized as base64.
 #[derive(Clone, Default)]
@@ -38,17 +70,11 @@ impl Bytes {
 
     /// Ignores line breaks, which the `base64` command inserts.
     pub(crate) fn from_base64(text: &[u8]) -> Option<Bytes> {
-        Bytes::decode(text).or_else(|| {
+        Base64::Standard.decode(text).or_else(|| {
             let mut joined = Zeroizing::new(Vec::with_capacity(text.len()));
             joined.extend(text.iter().filter(|byte| !matches!(byte, b'\r' | b'\n')));
-            Bytes::decode(&joined)
+            Base64::Standard.decode(&joined)
         })
-    }
-
-    fn decode(text: &[u8]) -> Option<Bytes> {
-        let mut bytes = Bytes::default();
-        BASE64.decode_vec(text, &mut bytes.0).ok()?;
-        Some(bytes)
     }
 
     pub(crate) fn truncated(mut self, length: usize) -> Bytes {
@@ -59,6 +85,13 @@ impl Bytes {
     /// Prepends zeros to a big-endian number. Returns `None` if it is longer than `length`.
     pub(crate) fn left_padded(number: &[u8], length: usize) -> Option<Bytes> {
         Some(Bytes::concat(&[&vec![0; length.checked_sub(number.len())?], number]))
+    }
+}
+
+impl Drop for Bytes {
+    fn drop(&mut self) {
+        // `Zeroizing` wipes spare capacity in bulk, but elements one by one.
+        self.0.clear();
     }
 }
 
@@ -118,7 +151,7 @@ pub(crate) struct Text(Zeroizing<String>);
 
 impl Text {
     pub(crate) fn base64(bytes: &[u8]) -> Text {
-        Text::from(BASE64.encode(bytes))
+        Text::from(base64_simd::STANDARD.encode_to_string(bytes))
     }
 }
 
@@ -139,5 +172,21 @@ impl Deref for Text {
 impl Serialize for Text {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fast_decoder_does_not_change_what_is_accepted() {
+        for groups in 0..20 {
+            for end in ["", "QQ==", "QR==", "QUJ=", "QQ", "QQ=", "Q===", "====", "QQ==QQ==", "-_-_", "QQ=Q"] {
+                let text = "a+/9".repeat(groups) + end;
+                let decoded = Base64::Standard.decode(text.as_bytes()).map(|bytes| bytes.to_vec());
+                assert_eq!(decoded, LENIENT.decode(&text).ok(), "{text}");
+            }
+        }
     }
 }

@@ -1,11 +1,9 @@
 //! Request fields that need more than [`Fields`] provides, and the `vault:v1:…` format.
 
-use base64::Engine as _;
-use base64::engine::GeneralPurpose;
 use hyperion_vault_engine::EngineError;
 use hyperion_vault_engine::fields::Fields;
 
-use crate::bytes::Bytes;
+use crate::bytes::{Base64, Bytes};
 
 const PREFIX: &str = "vault:v";
 
@@ -84,15 +82,11 @@ pub(crate) fn unsigned(fields: &Fields<'_>, name: &'static str) -> Result<Option
 /// A ciphertext, signature or HMAC, with the key version that produced it.
 pub(crate) struct Versioned {
     pub(crate) version: u32,
-    pub(crate) bytes: Vec<u8>,
+    pub(crate) bytes: Bytes,
 }
 
 impl Versioned {
-    pub(crate) fn read(
-        fields: &Fields<'_>,
-        name: &str,
-        encoding: &GeneralPurpose,
-    ) -> Result<Versioned, EngineError> {
+    pub(crate) fn read(fields: &Fields<'_>, name: &str, encoding: Base64) -> Result<Versioned, EngineError> {
         let parse = |text: &[u8]| {
             Versioned::parse(text, encoding)
                 .map_err(|reason| EngineError::Invalid(format!("invalid {name}: {reason}")))
@@ -100,21 +94,23 @@ impl Versioned {
         read_string(fields, name, parse)?.ok_or_else(|| missing(name))
     }
 
-    fn parse(text: &[u8], encoding: &GeneralPurpose) -> Result<Versioned, &'static str> {
+    fn parse(text: &[u8], encoding: Base64) -> Result<Versioned, &'static str> {
         let rest = text.strip_prefix(PREFIX.as_bytes()).ok_or("no prefix")?;
         let mut parts = rest.splitn(2, |byte| *byte == b':');
         let (version, encoded) = parts.next().zip(parts.next()).ok_or("wrong number of fields")?;
         let version = str::from_utf8(version).ok().and_then(|version| version.parse::<u32>().ok());
         let joined = || Vec::from_iter(encoded.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n')));
-        let bytes = encoding.decode(encoded.trim_ascii_end()).or_else(|_| encoding.decode(joined()));
+        let bytes = encoding.decode(encoded.trim_ascii_end()).or_else(|| encoding.decode(&joined()));
         Ok(Versioned {
             // The first releases of Vault numbered versions from 0.
             version: version.ok_or("version number could not be decoded")?.max(1),
-            bytes: bytes.map_err(|_| "could not decode base64")?,
+            bytes: bytes.ok_or("could not decode base64")?,
         })
     }
 
-    pub(crate) fn format(version: u32, bytes: &[u8], encoding: &GeneralPurpose) -> String {
-        [PREFIX, &version.to_string(), ":", &encoding.encode(bytes)].concat()
+    pub(crate) fn format(version: u32, bytes: &[u8], encoding: Base64) -> String {
+        let mut text = [PREFIX, &version.to_string(), ":"].concat();
+        encoding.append(bytes, &mut text);
+        text
     }
 }

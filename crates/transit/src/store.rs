@@ -31,7 +31,9 @@ const fn table(id: u8, name: &'static str, on_restore: OnRestore) -> Table {
 
 /// The number is padded so that byte order is numeric order.
 pub(crate) fn version_row(name: &str, key: &Key, number: u32) -> String {
-    format!("{name}/{}/{number:010}", key.id)
+    let digits = number.to_string();
+    let padding = "0000000000".get(digits.len()..).unwrap_or_default();
+    [name, "/", &key.id, "/", padding, &digits].concat()
 }
 
 /// A key as of one snapshot, or with changes that are not yet committed.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::config::MountSettings;
 use super::keys;
 use crate::batch::{self, Items, Operation};
-use crate::bytes::{BASE64, Bytes};
+use crate::bytes::{Base64, Bytes};
 use crate::cache::KeyCache;
 use crate::input::{self, Versioned};
 use crate::key::{Key, is_default, read_type, require};
@@ -137,14 +137,14 @@ async fn encrypt_item(
     let key_version = ring.producing_version(input::unsigned(item, "key_version")?.unwrap_or(0))?;
     let ciphertext = ring.encrypt(key_version, plaintext, &read_binding(item)?).await?;
     Ok(Encrypted {
-        ciphertext: Versioned::format(key_version, &ciphertext, &BASE64),
+        ciphertext: Versioned::format(key_version, &ciphertext, Base64::Standard),
         key_version,
         plaintext: None,
     })
 }
 
 async fn decrypt_item(ring: &Ring<'_>, item: &Fields<'_>) -> Result<Bytes, EngineError> {
-    ring.decrypt(Versioned::read(item, "ciphertext", &BASE64)?, &read_binding(item)?).await
+    ring.decrypt(Versioned::read(item, "ciphertext", Base64::Standard)?, &read_binding(item)?).await
 }
 
 struct Encrypt;
@@ -155,6 +155,13 @@ impl Operation for Encrypt {
 
     async fn apply(&self, ring: &Ring<'_>, item: &Fields<'_>) -> Result<Encrypted, EngineError> {
         encrypt_item(ring, item, input::required_base64(item, "plaintext")?).await
+    }
+
+    /// A ciphertext needs no escaping, and a serializer's search for it costs more than the encryption.
+    fn response(output: &Encrypted) -> Result<Response, EngineError> {
+        let version = output.key_version.to_string();
+        let json = [r#"{"ciphertext":""#, &output.ciphertext, r#"","key_version":"#, &version, "}"].concat();
+        Ok(Response { data: Some(json.into_bytes().into()), ..Response::default() })
     }
 }
 

@@ -1,7 +1,5 @@
 //! Creates and verifies signatures and HMACs.
 
-use base64::engine::GeneralPurpose;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Request, Response};
 use serde::Serialize;
@@ -10,7 +8,7 @@ use crate::algorithm::SignatureOptions;
 use crate::algorithm::hash::Hash;
 use crate::algorithm::rsa::{Padding, Salt};
 use crate::batch::{self, Items, Operation};
-use crate::bytes::{BASE64, Bytes};
+use crate::bytes::{Base64, Bytes};
 use crate::cache::KeyCache;
 use crate::input::{self, Versioned};
 use crate::key::{is_default, require};
@@ -100,8 +98,8 @@ fn read_salt(fields: &Fields<'_>) -> Result<Salt, EngineError> {
     }
 }
 
-fn encoding(options: SignatureOptions) -> &'static GeneralPurpose {
-    if options.is_jws { &URL_SAFE_NO_PAD } else { &BASE64 }
+fn encoding(options: SignatureOptions) -> Base64 {
+    if options.is_jws { Base64::Jws } else { Base64::Standard }
 }
 
 struct Sign {
@@ -166,7 +164,7 @@ impl Operation for Hmac {
     async fn apply(&self, ring: &Ring<'_>, item: &Fields<'_>) -> Result<Authenticated, EngineError> {
         let version = ring.producing_version(self.version)?;
         let hmac = ring.hmac(version, self.hash, &input::required_base64(item, "input")?)?;
-        Ok(Authenticated { hmac: Versioned::format(version, &hmac, &BASE64) })
+        Ok(Authenticated { hmac: Versioned::format(version, &hmac, Base64::Standard) })
     }
 }
 
@@ -196,7 +194,7 @@ impl Operation for Verify {
         let input = input::required_base64(item, "input")?;
         let context = input::optional_base64(item, "context")?;
         let valid = if self.is_hmac {
-            ring.verify_hmac(&Versioned::read(item, "hmac", &BASE64)?, self.options.hash, &input)?
+            ring.verify_hmac(&Versioned::read(item, "hmac", Base64::Standard)?, self.options.hash, &input)?
         } else {
             let signature = Versioned::read(item, "signature", encoding(self.options))?;
             ring.verify(signature, input, &context, self.options).await?
