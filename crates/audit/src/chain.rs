@@ -134,7 +134,12 @@ impl Head {
 /// If encoding fails, `out` may contain a partial line.
 pub fn seal(record: &Record, prev: &Hash, out: &mut Vec<u8>) -> io::Result<Head> {
     let start = out.len();
-    record.serialize(&mut serde_json::Serializer::with_formatter(&mut *out, AsciiFormatter))?;
+    serde_json::to_writer(&mut *out, record)?;
+    // Plain JSON escapes everything below the space. Few records need more, and one check of the whole line is cheap.
+    if out.get(start..).unwrap_or_default().iter().copied().fold(0, u8::max) > b'~' {
+        out.truncate(start);
+        record.serialize(&mut serde_json::Serializer::with_formatter(&mut *out, AsciiFormatter))?;
+    }
     out.pop(); // Remove the closing brace to append the chain fields.
     out.extend_from_slice(PREV_OPEN);
     out.extend_from_slice(&prev.to_hex().map_err(io::Error::other)?);

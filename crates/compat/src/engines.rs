@@ -8,7 +8,7 @@ use hyperion_vault_app::engines::{EngineCall, EngineMount, EngineReply, Engines}
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_engine::{Response, Route, Status};
+use hyperion_vault_engine::{Response, Route, Status, secret_json};
 use hyperion_vault_pipeline::{Call, RequestError};
 use zeroize::Zeroizing;
 
@@ -66,6 +66,7 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     let path = call.parameter.as_str();
     let request = EngineCall { caller: caller.as_ref(), client, mount: &mount, verb, path, body: &body };
     let result = api.engines.host.call(request, &mut call.audit).await;
+    secret_json::discard(body);
     if route.may_be_guess() {
         let is_rejected =
             matches!(result, Err(AppError::Invalid(_) | AppError::NotFound(_) | AppError::Denied { .. }));

@@ -71,9 +71,9 @@ impl Envelope<'_> {
         let mut json = Zeroizing::new(Vec::with_capacity(OVERHEAD_BYTES + payload_bytes + text_bytes));
         let warnings = (!self.warnings.is_empty()).then(|| to_json(self.warnings));
         json.extend_from_slice(b"{\"request_id\":");
-        json.extend_from_slice(&to_json(self.request_id));
-        json.extend_from_slice(b",\"lease_id\":");
         // Writing to a `Vec` cannot fail.
+        let _ = serde_json::to_writer(&mut *json, self.request_id);
+        json.extend_from_slice(b",\"lease_id\":");
         let _ = serde_json::to_writer(&mut *json, self.lease_id);
         json.extend_from_slice(b",\"renewable\":");
         let _ = serde_json::to_writer(&mut *json, &!self.lease_id.is_empty());

@@ -6,7 +6,7 @@ use hyperion_vault_app::engines::LeaseGrant;
 use hyperion_vault_app::operations::backup::BackupStream;
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::time::Seconds;
-use hyperion_vault_engine::MediaType;
+use hyperion_vault_engine::{MediaType, secret_json};
 use hyperion_vault_pipeline::{RequestError, respond};
 use serde::Serialize;
 use zeroize::Zeroizing;
@@ -149,7 +149,9 @@ impl Reply {
                 return respond::secret_bytes(status, HeaderValue::from_static(media_type.as_str()), body);
             }
             Content::Data { json, is_flattened, .. } => {
-                Envelope { data: Some(&json), is_flattened, ..envelope }.to_json()
+                let body = Envelope { data: Some(&json), is_flattened, ..envelope }.to_json();
+                secret_json::discard(json);
+                body
             }
             Content::Auth { json, .. } => Envelope { auth: Some(&json), ..envelope }.to_json(),
             Content::Unwrapped(json) => envelope.unwrapped_json(&json),

@@ -61,8 +61,8 @@ impl Row {
     /// Decodes a value written by [`Transaction::put`].
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, EngineError> {
         // The parser's message could quote the value.
-        serde_json::from_slice(&self.value)
-            .map_err(|_| EngineError::Internal(format!("invalid stored {}", std::any::type_name::<T>())))
+        let decoded = str::from_utf8(&self.value).ok().and_then(|json| serde_json::from_str(json).ok());
+        decoded.ok_or_else(|| EngineError::Internal(format!("invalid stored {}", std::any::type_name::<T>())))
     }
 }
 

@@ -476,11 +476,13 @@ struct Admitted<A> {
 impl<A: Handler> Admitted<A> {
     /// Boxes the large future up front, to avoid copying it as it moves through hyper.
     fn respond(self, request: Request<Body>) -> ResponseFuture {
-        Box::pin(async move {
+        // Allocating first lets the compiler build the future in place.
+        let future = Box::write(Box::new_uninit(), async move {
             // Moves the guards into the future, which would otherwise capture only the fields that it uses.
             let admitted = self;
             track_body_activity(admitted.handler.handle(request).await, admitted.activity)
-        })
+        });
+        Box::into_pin(future)
     }
 
     /// Serves a health check, or any request once the connection fits the limits. Until then, eviction cancels it.

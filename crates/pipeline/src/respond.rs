@@ -67,6 +67,13 @@ fn build_response(status: StatusCode, content_type: HeaderValue, body: Body) -> 
 
 struct Wiped(Zeroizing<Vec<u8>>);
 
+impl Drop for Wiped {
+    fn drop(&mut self) {
+        // `Zeroizing` wipes spare capacity in bulk, but elements one by one.
+        self.0.clear();
+    }
+}
+
 impl AsRef<[u8]> for Wiped {
     fn as_ref(&self) -> &[u8] {
         &self.0
