@@ -31,9 +31,7 @@ const fn table(id: u8, name: &'static str, on_restore: OnRestore) -> Table {
 
 /// The number is padded so that byte order is numeric order.
 pub(crate) fn version_row(name: &str, key: &Key, number: u32) -> String {
-    let digits = number.to_string();
-    let padding = "0000000000".get(digits.len()..).unwrap_or_default();
-    [name, "/", &key.id, "/", padding, &digits].concat()
+    format!("{name}/{}/{number:010}", key.id)
 }
 
 /// A key as of one snapshot, or with changes that are not yet committed.
