@@ -21,6 +21,7 @@ mod rows;
 mod salvage;
 pub mod sealed;
 mod slot;
+mod sort_key;
 pub mod table;
 
 pub use access_content::AccessRecord;
@@ -50,3 +51,4 @@ pub use row::CorruptRow;
 pub use rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
 pub use salvage::discard_damaged_secrets;
 pub use slot::Slot;
+pub use sort_key::SortKey;

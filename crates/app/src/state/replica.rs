@@ -5,7 +5,7 @@ mod sealed_records;
 mod time;
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ pub struct Replica {
     grants_lock: Mutex<()>,
     prepared: OnceLock<()>,
     grants: OnceLock<Arc<GrantVerifier>>,
-    conditions_supported: OnceLock<()>,
+    level_seen: AtomicU32,
     is_refused_by_kms: AtomicBool,
 }
 
@@ -125,7 +125,7 @@ impl Replica {
             grants_lock: Mutex::new(()),
             prepared: OnceLock::new(),
             grants: OnceLock::new(),
-            conditions_supported: OnceLock::new(),
+            level_seen: AtomicU32::new(FIRST_FEATURE_LEVEL),
             is_refused_by_kms: AtomicBool::new(false),
         }
     }
@@ -252,17 +252,22 @@ impl Replica {
         self.consensus.staleness()
     }
 
-    /// Whether every member supports conditional commands. The feature level never decreases, so `true` is cached.
+    /// Whether every member supports conditional commands.
     ///
     /// # Errors
     /// [`StateFault`].
     pub fn supports_conditions(&self) -> Result<bool, StateFault> {
-        if self.conditions_supported.get().is_none()
-            && meta::feature_level(&*self.view())? >= CONDITIONS_SINCE
-        {
-            self.conditions_supported.get_or_init(|| ());
+        self.has_level(CONDITIONS_SINCE)
+    }
+
+    /// The feature level never decreases, so the state is read only until it has been reached.
+    fn has_level(&self, needed: u32) -> Result<bool, StateFault> {
+        if self.level_seen.load(Ordering::Acquire) >= needed {
+            return Ok(true);
         }
-        Ok(self.conditions_supported.get().is_some())
+        let level = meta::feature_level(&*self.view())?;
+        self.level_seen.fetch_max(level, Ordering::AcqRel);
+        Ok(level >= needed)
     }
 
     /// Evaluates a precondition. A failure is rechecked after a read barrier, because the local state may be stale.
@@ -333,11 +338,11 @@ impl Replica {
     /// Waits briefly for a feature level, which a new cluster is about to reach. A timeout is not an error: the later
     /// proposal is rejected instead.
     pub(crate) async fn wait_for_level(&self, needed: u32) -> Result<(), AppError> {
-        if needed <= FIRST_FEATURE_LEVEL {
+        if self.has_level(needed)? {
             return Ok(());
         }
         let until = Instant::now() + LEVEL_WAIT_MAX;
-        while meta::feature_level(&*self.view())? < needed && Instant::now() < until {
+        while !self.has_level(needed)? && Instant::now() < until {
             sleep(LEVEL_POLL_INTERVAL).await;
         }
         Ok(())

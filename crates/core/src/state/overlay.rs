@@ -1,20 +1,24 @@
 //! A write overlay on read-only rows, used to preview a command before proposing it.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use super::rows::{RawRow, Rows, RowsMut, StorageFault};
 use super::sealed::RowKeys;
+use super::sort_key::SortKey;
 use super::table::after;
 
 /// A key and its new value, or `None` if the row was removed.
 pub type ChangedRow = (Vec<u8>, Option<Vec<u8>>);
 
+/// `None` marks a removed row. Stored keys are owned, and lookups borrow theirs.
+type Changes<'k> = BTreeMap<SortKey<Cow<'k, [u8]>>, Option<Vec<u8>>>;
+
 /// Buffers changes on top of a read-only view of the state.
 pub struct Overlay<'a> {
     base: &'a dyn Rows,
-    /// `None` marks a removed row.
-    changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    changes: Changes<'static>,
 }
 
 impl<'a> Overlay<'a> {
@@ -25,7 +29,14 @@ impl<'a> Overlay<'a> {
 
     /// Returns each changed key once, with its final value or `None` if it was removed.
     pub fn into_changes(self) -> impl Iterator<Item = ChangedRow> {
-        self.changes.into_iter()
+        self.changes.into_iter().map(|(key, value)| (key.into_bytes().into_owned(), value))
+    }
+
+    fn changed(&self, from: &[u8], to: Option<&[u8]>) -> Vec<ChangedRow> {
+        let changes: &Changes<'_> = &self.changes;
+        let start = Bound::Included(SortKey::new(Cow::Borrowed(from)));
+        let end = to.map_or(Bound::Unbounded, |to| Bound::Excluded(SortKey::new(Cow::Borrowed(to))));
+        changes.range((start, end)).map(|(key, value)| (key.as_bytes().to_vec(), value.clone())).collect()
     }
 }
 
@@ -35,18 +46,16 @@ impl Rows for Overlay<'_> {
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
-        match self.changes.get(key) {
+        let changes: &Changes<'_> = &self.changes;
+        let sort_key = SortKey::new(Cow::Borrowed(key));
+        match changes.get(&sort_key) {
             Some(change) => Ok(change.clone()),
             None => self.base.get(key),
         }
     }
 
     fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
-        let changed = |from: &[u8], to: Option<&[u8]>| {
-            let end = to.map_or(Bound::Unbounded, Bound::Excluded);
-            let changed = self.changes.range::<[u8], _>((Bound::Included(from), end));
-            changed.map(|(key, value)| (key.clone(), value.clone())).collect()
-        };
+        let changed = |from: &[u8], to: Option<&[u8]>| self.changed(from, to);
         scan_changed(self.base, changed, from, to, limit)
     }
 }
@@ -99,12 +108,12 @@ fn merge(page: Vec<RawRow>, changed: Vec<ChangedRow>, rows: &mut Vec<RawRow>) {
 
 impl RowsMut for Overlay<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageFault> {
-        self.changes.insert(key.to_vec(), Some(value.to_vec()));
+        self.changes.insert(SortKey::new(Cow::Owned(key.to_vec())), Some(value.to_vec()));
         Ok(())
     }
 
     fn remove(&mut self, key: &[u8]) -> Result<(), StorageFault> {
-        self.changes.insert(key.to_vec(), None);
+        self.changes.insert(SortKey::new(Cow::Owned(key.to_vec())), None);
         Ok(())
     }
 }

@@ -174,6 +174,7 @@ pub(super) fn inactive_slot_ranges() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)>
 /// Separates a name from what follows it in a key; no name contains it, so keys sort by name first.
 const SEPARATOR: u8 = 0;
 
+#[inline]
 fn key(tag: Tag, parts: &[&[u8]]) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(tag as u8);

@@ -7,7 +7,7 @@ use std::ops::Bound;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use foldhash::fast::RandomState;
-use hyperion_vault_core::state::ChangedRow;
+use hyperion_vault_core::state::{ChangedRow, SortKey};
 
 use crate::fault::Fault;
 use crate::types::LogId;
@@ -32,7 +32,7 @@ pub(super) struct Changes {
 struct ChangedRows {
     /// The versions of each key, oldest first.
     versions: HashMap<Arc<[u8]>, Vec<Change>, RandomState>,
-    keys: BTreeSet<Arc<[u8]>>,
+    keys: BTreeSet<SortKey<Arc<[u8]>>>,
 }
 
 struct Change {
@@ -70,9 +70,10 @@ impl Changes {
 
     /// The rows that changed from `from` to `to`, as of a revision.
     pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>, read_revision: Revision) -> Vec<ChangedRow> {
-        let end = to.map_or(Bound::Unbounded, Bound::Excluded);
+        let start = Bound::Included(SortKey::new(Arc::<[u8]>::from(from)));
+        let end = to.map_or(Bound::Unbounded, |to| Bound::Excluded(SortKey::new(Arc::<[u8]>::from(to))));
         let rows = self.rows();
-        let keys = rows.keys.range::<[u8], _>((Bound::Included(from), end));
+        let keys = rows.keys.range((start, end)).map(SortKey::as_bytes);
         keys.filter_map(|key| Some((key.to_vec(), rows.as_of(key, read_revision)?.clone()))).collect()
     }
 
@@ -82,7 +83,8 @@ impl Changes {
         mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let rows = self.rows();
-        let mut last = rows.keys.iter().filter_map(|key| Some((key, rows.versions.get(key)?.last()?)));
+        let keys = rows.keys.iter().map(SortKey::as_bytes);
+        let mut last = keys.filter_map(|key| Some((key, rows.versions.get(key)?.last()?)));
         last.try_for_each(|(key, change)| visit(key, change.value.as_deref()))
     }
 }
@@ -92,8 +94,8 @@ impl ChangedRows {
         if let Some(versions) = self.versions.get_mut(key.as_slice()) {
             versions.push(change);
         } else {
-            let key = Arc::from(key);
-            self.keys.insert(Arc::clone(&key));
+            let key = Arc::<[u8]>::from(key);
+            self.keys.insert(SortKey::new(Arc::clone(&key)));
             self.versions.insert(key, vec![change]);
         }
     }

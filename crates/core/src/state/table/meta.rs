@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{Tag, after, key};
+use super::{Tag, after};
 use crate::auth::GuardedBytes;
 use crate::state::feature_level::{FIRST_FEATURE_LEVEL, OWNERS_SINCE, supported};
 use crate::state::slot::{OTHER_SLOT, Slot};
@@ -10,21 +10,25 @@ use crate::state::{Rows, RowsMut, StateFault, row};
 use crate::time::Timestamp;
 use crate::wrap::{RecoveryCopy, WrapEpoch};
 
-const CLOCK: &[u8] = b"clock";
-const CLUSTER: &[u8] = b"cluster";
-const COUNTS: &[u8] = b"counts";
-const INTEGRITY_KEY: &[u8] = b"integrity key";
-const ACTIVE_SLOT: &[u8] = b"bank";
-const SOURCE_REMOVALS: &[u8] = b"source removals";
-const SETTINGS_REVISION: &[u8] = b"settings revision";
+// Every request reads some of these rows, so their keys are written out with the table's tag.
+const _: () = assert!(Tag::Meta as u8 == 0x01);
+const CLOCK: &[u8] = b"\x01clock";
+const CLUSTER: &[u8] = b"\x01cluster";
+const COUNTS: &[u8] = b"\x01counts";
+const INTEGRITY_KEY: &[u8] = b"\x01integrity key";
+const ACTIVE_SLOT: &[u8] = b"\x01bank";
+const SOURCE_REMOVALS: &[u8] = b"\x01source removals";
+const SETTINGS_REVISION: &[u8] = b"\x01settings revision";
+
+const COUNTS_NAME: &[u8] = COUNTS.split_at(1).1;
 
 /// Returns whether this row belongs to a storage slot. Only the counts do.
 pub(super) fn is_slotted(name: &[u8]) -> bool {
-    name == COUNTS
+    name == COUNTS_NAME
 }
 
 pub(super) fn inactive_slot_range() -> (Vec<u8>, Vec<u8>) {
-    let counts: Vec<u8> = [&[Tag::Meta as u8 | OTHER_SLOT], COUNTS].concat();
+    let counts: Vec<u8> = [&[Tag::Meta as u8 | OTHER_SLOT], COUNTS_NAME].concat();
     (counts.clone(), after(counts))
 }
 
@@ -115,7 +119,7 @@ pub struct Counts {
 /// # Errors
 /// [`StateFault`].
 pub fn clock(rows: &dyn Rows) -> Result<Timestamp, StateFault> {
-    Ok(row::get(rows, &key(Tag::Meta, &[CLOCK]))?.unwrap_or(Timestamp::EPOCH))
+    Ok(row::get(rows, CLOCK)?.unwrap_or(Timestamp::EPOCH))
 }
 
 /// Counts the applied commands that may have changed permissions or settings.
@@ -123,17 +127,17 @@ pub fn clock(rows: &dyn Rows) -> Result<Timestamp, StateFault> {
 /// # Errors
 /// [`StateFault`].
 pub fn settings_revision(rows: &dyn Rows) -> Result<u64, StateFault> {
-    Ok(row::get(rows, &key(Tag::Meta, &[SETTINGS_REVISION]))?.unwrap_or(0))
+    Ok(row::get(rows, SETTINGS_REVISION)?.unwrap_or(0))
 }
 
 pub(crate) fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let next = settings_revision(rows)?.wrapping_add(1);
-    row::put(rows, &key(Tag::Meta, &[SETTINGS_REVISION]), &next)
+    row::put(rows, SETTINGS_REVISION, &next)
 }
 
 /// Counts the deletions of auth settings and identities, which can invalidate tokens without removing their rows.
 pub fn source_removals(rows: &dyn Rows) -> Result<u64, StateFault> {
-    Ok(row::get(rows, &key(Tag::Meta, &[SOURCE_REMOVALS]))?.unwrap_or(0))
+    Ok(row::get(rows, SOURCE_REMOVALS)?.unwrap_or(0))
 }
 
 pub(crate) fn note_source_removal(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
@@ -141,12 +145,12 @@ pub(crate) fn note_source_removal(rows: &mut dyn RowsMut) -> Result<(), StateFau
         return Ok(());
     }
     let next = source_removals(rows)?.wrapping_add(1);
-    row::put(rows, &key(Tag::Meta, &[SOURCE_REMOVALS]), &next)
+    row::put(rows, SOURCE_REMOVALS, &next)
 }
 
 /// Returns the cluster record, or `None` before initialization.
 pub fn cluster(rows: &dyn Rows) -> Result<Option<Cluster>, StateFault> {
-    row::get(rows, &key(Tag::Meta, &[CLUSTER]))
+    row::get(rows, CLUSTER)
 }
 
 /// Returns the feature level, or [`FIRST_FEATURE_LEVEL`] before initialization. Fails if this build does not support
@@ -158,7 +162,7 @@ pub fn feature_level(rows: &dyn Rows) -> Result<u32, StateFault> {
 
 /// Returns the wrapped integrity key, if it has been installed.
 pub fn integrity_key(rows: &dyn Rows) -> Result<Option<WrappedIntegrityKey>, StateFault> {
-    row::get(rows, &key(Tag::Meta, &[INTEGRITY_KEY]))
+    row::get(rows, INTEGRITY_KEY)
 }
 
 pub fn key_ring(rows: &dyn Rows) -> Result<Option<KeyRing>, StateFault> {
@@ -167,36 +171,36 @@ pub fn key_ring(rows: &dyn Rows) -> Result<Option<KeyRing>, StateFault> {
 
 /// Returns the record counts, which default to zero.
 pub fn counts(rows: &dyn Rows) -> Result<Counts, StateFault> {
-    Ok(row::get(rows, &key(Tag::Meta, &[COUNTS]))?.unwrap_or_default())
+    Ok(row::get(rows, COUNTS)?.unwrap_or_default())
 }
 
 /// Returns the active slot.
 pub(crate) fn active_slot(rows: &dyn Rows) -> Result<Slot, StateFault> {
-    Ok(row::get(rows, &key(Tag::Meta, &[ACTIVE_SLOT]))?.unwrap_or_default())
+    Ok(row::get(rows, ACTIVE_SLOT)?.unwrap_or_default())
 }
 
 pub(crate) fn put_active_slot(rows: &mut dyn RowsMut, active_slot: Slot) -> Result<(), StateFault> {
-    row::put(rows, &key(Tag::Meta, &[ACTIVE_SLOT]), &active_slot)
+    row::put(rows, ACTIVE_SLOT, &active_slot)
 }
 
 pub(crate) fn put_clock(rows: &mut dyn RowsMut, now: Timestamp) -> Result<(), StateFault> {
-    row::put(rows, &key(Tag::Meta, &[CLOCK]), &now)
+    row::put(rows, CLOCK, &now)
 }
 
 pub(crate) fn put_cluster(rows: &mut dyn RowsMut, cluster: &Cluster) -> Result<(), StateFault> {
-    row::put(rows, &key(Tag::Meta, &[CLUSTER]), cluster)
+    row::put(rows, CLUSTER, cluster)
 }
 
 pub(crate) fn put_integrity_key(
     rows: &mut dyn RowsMut,
     integrity_key: &WrappedIntegrityKey,
 ) -> Result<(), StateFault> {
-    row::put(rows, &key(Tag::Meta, &[INTEGRITY_KEY]), integrity_key)
+    row::put(rows, INTEGRITY_KEY, integrity_key)
 }
 
 /// Reads, changes and writes back the counts.
 pub(crate) fn count(rows: &mut dyn RowsMut, change: impl FnOnce(&mut Counts)) -> Result<(), StateFault> {
     let mut counts = counts(rows)?;
     change(&mut counts);
-    row::put(rows, &key(Tag::Meta, &[COUNTS]), &counts)
+    row::put(rows, COUNTS, &counts)
 }
