@@ -19,6 +19,11 @@ pub(crate) async fn match_version(run: &Run<'_>, all: &[SourceMount]) -> Result<
         all.iter().find(|mount| mount.destination == BUILT_IN_MOUNT && matches!(mount.engine, Engine::Kv));
     let Some(mount) = found else { return Ok(()) };
     let version = if mount.is_versioned() { 2 } else { 1 };
+    if version == 1 {
+        let problem = "Unlike the source, this mount keeps overwritten values, and `read` shows them through the native API and the web UI.";
+        let next_step = "Destroy a value that must not stay readable with `hyperion-vault secret delete NAME --version N`.";
+        run.report(Category::Manual.at(MOUNT, problem, next_step));
+    }
     let reason = match switch(run, version).await {
         Ok(None) => return Ok(()),
         Ok(Some(reason)) => reason,
@@ -48,7 +53,7 @@ async fn switch(run: &Run<'_>, version: u8) -> Step<Option<String>> {
     Ok(None)
 }
 
-/// Includes the server's own checks, so that a dry run predicts them.
+/// Includes the server's own checks, except the one for roles, so that a dry run predicts them.
 async fn obstacle(run: &Run<'_>, is_versioned: bool) -> Step<Option<String>> {
     let root = if is_versioned { "secret/metadata" } else { BUILT_IN_MOUNT };
     if !run.destination.list(root).await?.is_empty() {

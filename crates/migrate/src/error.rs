@@ -46,8 +46,8 @@ pub enum MigrationError {
     DuplicateMount(String),
     #[error(
         "nothing was copied, because {mount}/ is KV version {version} and the destination's secret/ cannot be changed \
-         to match: {reason}; run `hyperion-vault mount edit secret --kv-version {version}` first, or run again with \
-         --rename-mount {mount}=NEW"
+         to match: {reason}; run `hyperion-vault mount edit secret --kv-version {version}` first (secrets that an earlier \
+         run copied then need --overwrite), or run again with --rename-mount {mount}=NEW"
     )]
     BuiltInVersion { mount: String, version: u8, reason: String },
     #[error("the state file {}: {error}", path.display())]

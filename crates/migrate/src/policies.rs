@@ -4,6 +4,7 @@ mod adapt;
 pub(crate) mod listing;
 pub(crate) mod precedence;
 mod rewrite;
+mod wildcards;
 
 use hyperion_vault_core::policy::{DEFAULT_POLICY, Placeholder, Policy, ROOT_POLICY};
 use serde_json::json;
@@ -74,6 +75,7 @@ async fn copy_policy(run: &Run<'_>, name: &str, methods: Option<&Methods>, rules
             format!("These policies were not copied, so their deny rules don't apply either: {error}");
         Category::Limit.at(&path, problem, "Change them at the source and run again.")
     })?;
+    wildcards::report(run, &path, &policy);
     if policy.has_templated_denial() {
         rules
             .differences

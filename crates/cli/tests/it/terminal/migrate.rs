@@ -310,7 +310,7 @@ async fn keeps_version_1_at_the_built_in_path() {
     servers.vault.expect(Method::DELETE, "/v1/sys/policies/acl/own", Value::Null, 204).await;
     assert_eq!(servers.migrate(&["--dry-run"], 0)["counts"]["secrets"]["created"], 1);
     assert_eq!(servers.read("sys/mounts/secret").await["options"]["version"], "2");
-    servers.migrate(&[], 0);
+    assert!(servers.migrate(&[], 0).to_string().contains("keeps overwritten values"));
     assert_eq!(servers.read("secret/app/db").await, servers.source.read("secret/app/db").await);
     let again = servers.migrate(&[], 0);
     assert_eq!((total(&again, "created"), total(&again, "updated")), (0, 0), "{again}");
