@@ -42,6 +42,8 @@ pub struct FoundVersion {
     pub settings: HistorySettings,
     /// `None` if the version is deleted or destroyed.
     pub payload: Option<SecretPayload>,
+    /// The time until an automatic secret is due for rotation.
+    pub rotates_in: Option<Seconds>,
 }
 
 /// The properties of a secret that determine how it can be updated.
@@ -123,12 +125,13 @@ impl Secrets {
             return Ok(None);
         }
         memory::reserve_values(metadata.ciphertext_bytes).await?;
+        let rotates_in = secret.next_rotation_at.map(|at| at.since(now));
         let payload = match metadata.state(&secret, now) {
             VersionState::Current => Some(self.open_current(&view, secret).await?.payload),
             state if state.is_readable() => Some(self.open_stored(&view, secret, number).await?.payload),
             _ => None,
         };
-        Ok(Some(FoundVersion { metadata, settings, payload }))
+        Ok(Some(FoundVersion { metadata, settings, payload, rotates_in }))
     }
 
     /// Returns a secret's metadata and version history.

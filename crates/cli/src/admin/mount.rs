@@ -256,8 +256,9 @@ async fn edit(admin: &Admin, args: &EditMount) -> anyhow::Result<()> {
     }
     if let Some(version) = version.filter(|_| path.trim_matches('/') == BUILT_IN_MOUNT) {
         let route = if version == 1 { "secret/NAME" } else { "secret/data/NAME" };
-        let warning =
-            format!("Vault clients and policies must then use {route}. Secrets keep their history.");
+        let warning = format!(
+            "Vault clients, policies and rate limit quotas must then use {route}. Secrets keep their history."
+        );
         args.confirmation.require(&warning, path)?;
     } else if version == Some(2) {
         let warning = format!(

@@ -16,6 +16,11 @@ use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
 use crate::{VaultApi, duration};
 
+/// Keeps clients from polling without a pause while a rotation is overdue.
+const ROTATING_REFRESH_MIN: Seconds = Seconds::new(5);
+/// A secret can also be rotated ahead of its schedule. Vault Agent reads version 2 secrets at this interval.
+const ROTATING_REFRESH_MAX: Seconds = Seconds::new(300);
+
 pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let principal = call.principal()?;
     let permit = principal.authorize(Operation::Read, &secret_name(call)?)?;
@@ -24,7 +29,9 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     let Some(payload) = &found.payload else { return Ok(Reply::not_found()) };
     call.audit.version(found.metadata.number.get());
     let data = response::data(payload);
-    let lease_duration = lease_duration(api, &data, call)?;
+    let configured = lease_duration(api, &data, call)?;
+    let limit = found.rotates_in.map(|left| left.clamp(ROTATING_REFRESH_MIN, ROTATING_REFRESH_MAX));
+    let lease_duration = limit.map_or(configured, |limit| limit.min(configured));
     Ok(Reply { lease_duration, ..Reply::data(data) })
 }
 

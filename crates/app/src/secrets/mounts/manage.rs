@@ -9,7 +9,7 @@ use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::command::PutAuthSetting;
-use hyperion_vault_core::state::table::{auth_settings, kv_mounts, rotation_due, secrets};
+use hyperion_vault_core::state::table::{auth_settings, kv_mounts, meta, rotation_due, secrets};
 use hyperion_vault_core::time::Timestamp;
 
 use super::version::Switch;
@@ -19,6 +19,8 @@ use crate::error::AppError;
 
 /// The option that selects the KV version.
 const VERSION: &str = "version";
+/// The first feature level at which the built-in mount's record can hold a version.
+const SERVED_VERSION_SINCE: u32 = 15;
 /// Page size for scanning the rotation schedule.
 const PAGE_ROTATIONS: usize = 1_000;
 
@@ -152,8 +154,9 @@ impl SecretMounts {
             None => change.initialize(settings),
         };
         if version != self.built_in_version()? {
-            // Scripts send this to a development server too, and expect version 2 to stay.
-            if change.version()?.is_none() {
+            // Scripts send this to a development server too, and expect version 2 to stay unless they disabled it.
+            let was_disabled = self.settings(&Mount::default())?.served_version == Some(KvVersion::V2);
+            if change.version()?.is_none() && !was_disabled {
                 let message = "path is already in use at secret/ by the built-in mount, which is KV version 2; for \
                                version 1, run `vault secrets enable -path=secret -version=1 kv`";
                 return Err(AppError::Invalid(message.to_owned()));
@@ -260,9 +263,7 @@ impl SecretMounts {
         if mount.is_built_in() {
             // The response carries a warning.
             audit.set_success_status(200);
-            if self.settings(&mount)?.options.is_some() {
-                self.change_built_in(end_adoption, audit).await?;
-            }
+            self.disable_built_in(audit).await?;
             return Ok(Disabled::BuiltIn);
         }
         self.check_no_rotation_target(&mount)?;
@@ -272,6 +273,23 @@ impl SecretMounts {
             Ok(())
         };
         self.change_enabled(&mount, disable, audit).await.map(|()| Disabled::Removed)
+    }
+
+    /// Ends an adoption. Only a disable stores version 2 explicitly, which is how a later enable recognizes it.
+    async fn disable_built_in(&self, audit: &mut AuditContext) -> Result<(), AppError> {
+        let level = meta::feature_level(&*self.replica.view())?;
+        let explicit = (level >= SERVED_VERSION_SINCE).then_some(KvVersion::V2);
+        if explicit.is_none() && self.settings(&Mount::default())?.options.is_none() {
+            return Ok(());
+        }
+        let disable = |settings: &mut SecretsMount| {
+            settings.served_version = settings.served_version.or(explicit);
+            if settings.options.is_some() {
+                end_adoption(settings);
+            }
+            Ok(())
+        };
+        self.change_built_in(disable, audit).await
     }
 
     /// Otherwise the vault would keep changing a database password that nobody can read.
@@ -379,7 +397,7 @@ impl SecretMounts {
 
 /// Keeps the KV configuration, because a lower version limit would drop versions of the secrets that stay. Keeps
 /// the KV version, because policies depend on it.
-fn end_adoption(settings: &mut SecretsMount) -> Result<(), AppError> {
+fn end_adoption(settings: &mut SecretsMount) {
     let SecretsMount { versions_max, requires_check_and_set, delete_after, served_version, .. } = *settings;
     *settings = SecretsMount {
         versions_max,
@@ -388,5 +406,4 @@ fn end_adoption(settings: &mut SecretsMount) -> Result<(), AppError> {
         served_version,
         ..SecretsMount::default()
     };
-    Ok(())
 }

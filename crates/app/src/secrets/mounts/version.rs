@@ -2,14 +2,16 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, AuthSetting, SecretsMount};
-use hyperion_vault_core::mount::{KvVersion, Mount};
-use hyperion_vault_core::policy::{Policy, Principal};
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount};
+use hyperion_vault_core::policy::{Acl, Attempt, Capability, CapabilitySet, Policy, Principal, Requirement};
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutAuthSetting;
 use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::{kv_mounts, policies, secrets};
+use hyperion_vault_core::state::table::{histories, kv_mounts, policies, roles, secrets};
 
 use super::{SecretMounts, built_in_settings};
+use crate::access::review::scan;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::replica::request;
@@ -17,8 +19,8 @@ use crate::state::revision;
 
 /// Page size for scanning policies.
 const PAGE_POLICIES: usize = 100;
-/// The number of policies that a refusal names.
-const NAMED_POLICIES_MAX: usize = 50;
+/// The number of policies or secrets that a refusal names.
+const NAMES_MAX: usize = 50;
 
 /// A change of the built-in mount's version.
 #[derive(Clone, Copy)]
@@ -50,7 +52,7 @@ impl SecretMounts {
         Ok(if mount.is_built_in() { Mount::built_in(self.built_in_version()?) } else { mount })
     }
 
-    /// Applies `change` together with the switch. The command fails if a policy is written after the check.
+    /// Applies `change` together with the switch. The command fails if a policy or role is written after the check.
     pub(super) async fn switch_version(
         &self,
         caller: &Principal,
@@ -92,22 +94,27 @@ impl SecretMounts {
                  version {number}, run `vault secrets tune -version={number} secret`"
             )));
         }
-        let mut names = self.dependent_policies(view)?;
+        if switch.version == KvVersion::V1 {
+            check_secrets(view)?;
+        }
+        let has_roles = has_role_rules(view)?;
+        let names = self.dependent_policies(view, has_roles)?;
         if names.is_empty() {
             return Ok(());
         }
-        let omitted = names.len().saturating_sub(NAMED_POLICIES_MAX);
-        names.truncate(NAMED_POLICIES_MAX);
-        names.extend((omitted > 0).then(|| format!("and {omitted} more")));
+        let condition = if has_roles { ", alone or combined with a role," } else { "" };
         Err(AppError::Invalid(format!(
-            "cannot serve secret/ as KV version {number}, because these policies would change their meaning: {}; \
-             replace their rules for this mount with a deny on secret/*, switch, and then write the new paths",
-            names.join(", ")
+            "cannot serve secret/ as KV version {number}, because these policies{condition} would change their \
+             meaning: {}; removing a rule can expose secrets, so follow the steps under \"Switch a vault that has \
+             policies\" in docs/concepts/mounts.md",
+            abbreviated(names)
         )))
     }
 
     /// Includes the policies that were altered or can't be parsed.
-    fn dependent_policies(&self, view: &View) -> Result<Vec<String>, AppError> {
+    fn dependent_policies(&self, view: &View, has_roles: bool) -> Result<Vec<String>, AppError> {
+        let depends =
+            |policy: &Policy| policy.depends_on_built_in_version() || (has_roles && yields_to_roles(policy));
         let mut names = Vec::new();
         let mut last = None;
         loop {
@@ -118,10 +125,66 @@ impl SecretMounts {
                 let name = stored.name.to_string();
                 let policy =
                     self.grants.authentic(stored)?.and_then(|stored| Policy::parse(&stored.text).ok());
-                if policy.as_ref().is_none_or(Policy::depends_on_built_in_version) {
+                if policy.as_ref().is_none_or(depends) {
                     names.push(name);
                 }
             }
         }
     }
+}
+
+/// Whether any role has a rule in the built-in mount. A login or a group can combine that role with any policy.
+fn has_role_rules(view: &View) -> Result<bool, AppError> {
+    let all = roles::all(&**view)?;
+    let mut rules = all.iter().filter(|role| !role.is_admin).flat_map(|role| &role.rules);
+    Ok(rules.any(|rule| rule.path.within(BUILT_IN_MOUNT).is_some()))
+}
+
+/// Whether the policy has a rule for the whole mount other than a `deny`. Roles override such a rule on different
+/// paths in each version.
+fn yields_to_roles(policy: &Policy) -> bool {
+    let attempt = Attempt::Route {
+        path: format!("{BUILT_IN_MOUNT}/any"),
+        requirement: Requirement::Only(Capability::Read),
+    };
+    let rules = Acl::of_policy_alone(policy, KvVersion::V1).rules_for(&attempt);
+    rules.iter().any(|rule| rule.capabilities != CapabilitySet::from(Capability::Deny))
+}
+
+/// Fails if a secret has a state that version 1 clients can neither see nor change.
+fn check_secrets(view: &View) -> Result<(), AppError> {
+    let mut names = Vec::new();
+    scan::<Secret>(
+        usize::MAX,
+        |last, limit| {
+            let scope = secrets::Scope { mount: None, prefix: "" };
+            secrets::page(&**view, scope, last.map(|last| last.name.as_str()), limit)
+        },
+        |secret| {
+            let settings = histories::settings(&**view, &secret.name)?;
+            if settings.requires_check_and_set
+                || settings.delete_after.is_some()
+                || secret.unreadable_from.is_some()
+            {
+                names.push(secret.name.as_str().to_owned());
+            }
+            Ok(())
+        },
+    )?;
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(AppError::Invalid(format!(
+        "cannot serve secret/ as KV version 1, because these secrets have cas_required, delete_version_after, or a \
+         current version that is missing, deleted or expiring: {}; turn the settings off with `vault kv metadata \
+         put`, and write or remove the secrets that have no lasting value",
+        abbreviated(names)
+    )))
+}
+
+fn abbreviated(mut names: Vec<String>) -> String {
+    let omitted = names.len().saturating_sub(NAMES_MAX);
+    names.truncate(NAMES_MAX);
+    names.extend((omitted > 0).then(|| format!("and {omitted} more")));
+    names.join(", ")
 }

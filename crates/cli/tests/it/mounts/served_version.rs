@@ -25,9 +25,9 @@ async fn a_test_set_up_can_disable_and_enable_the_mount_repeatedly() {
     let vault = Vault::start(&[]);
     let admin = Caller::sign_in(&vault, ADMIN).await;
     assert!(admin.expect(r#"POST /v1/sys/mounts/secret {"type":"kv"}"#, 400).await.contains("-version=1"));
-    for _ in 0..2 {
+    for enable in [r#"POST /v1/sys/mounts/secret {"type":"kv"}"#, ENABLE_V1] {
         admin.json("DELETE /v1/sys/mounts/secret").await;
-        admin.expect(ENABLE_V1, 204).await;
+        admin.expect(enable, 204).await;
         admin.expect(r#"POST /v1/secret/config {"key":"a secret"}"#, 204).await;
     }
     assert_eq!(
@@ -66,6 +66,8 @@ async fn neither_a_switch_nor_a_restore_lifts_a_denial() {
     admin.expect(TO_V1, 204).await;
     limited(&vault, &admin, &[("secret/*", "read"), ("secret/app/*", "deny")]).await;
     assert!(admin.expect(TO_V2, 400).await.contains("meaning: limited;"));
+    let preview = restore(&vault, "?dry_run=true", file.clone()).await.text().await.unwrap();
+    assert!(preview.contains("secret/ changes its KV version"), "{preview}");
     admin.json("DELETE /v1/sys/mounts/secret").await;
     for (query, path) in [("?prefix=app/", "secret/app/db"), ("", "secret/data/app/db")] {
         assert_eq!(restore(&vault, query, file.clone()).await.status(), 204);
@@ -120,4 +122,65 @@ async fn parameter_constraints_apply_to_the_keys() {
     writer.expect(r#"POST /v1/secret/app/db {"key":"new"}"#, 204).await;
     writer.expect(r#"POST /v1/secret/app/db {"root":"new"}"#, 403).await;
     writer.expect(r#"PUT /v1/secrets/app/db {"data":{"root":"new"}}"#, 403).await;
+}
+
+#[tokio::test]
+async fn the_documented_steps_never_lift_a_denial() {
+    let (vault, admin) = start(TOKEN_READS).await;
+    let rule =
+        |path: &str, granted: &str| format!("path \"secret/{path}\" {{ capabilities = [{granted:?}] }}\n");
+    let put =
+        |name: &str, policy: &str| format!("PUT /v1/sys/policies/acl/{name} {}", json!({"policy": policy}));
+    admin.json(&put("block", &rule("data/app/db", "deny"))).await;
+    admin.json(&put("dev", &rule("data/app/*", "read"))).await;
+    let token = issue_token(&vault, json!({"name": "both", "policies": ["block", "dev"]})).await;
+    let reader = Caller::sign_in(&vault, &token).await;
+    let closed = rule("*", "deny");
+    // Each step takes the riskier order: the restriction goes first, and returns last.
+    for request in [
+        put("dev", &rule("data/app/*", "deny")),
+        put("block", &closed),
+        put("dev", &closed),
+        TO_V1.to_owned(),
+        put("dev", &[closed.clone(), rule("app/*", "deny")].concat()),
+        put("block", &[closed.clone(), rule("app/db", "deny")].concat()),
+        put("dev", &rule("app/*", "read")),
+        put("block", &rule("app/db", "deny")),
+    ] {
+        admin.json(&request).await;
+        reader.expect("GET /v1/secrets/app/db", 403).await;
+    }
+    reader.expect("GET /v1/secret/app/missing", 404).await;
+}
+
+#[tokio::test]
+async fn a_switch_is_refused_while_a_role_could_override_a_policy() {
+    let (vault, admin) = start(&[]).await;
+    limited(&vault, &admin, &[("secret/*", "read list")]).await;
+    admin.expect(TO_V1, 204).await;
+    token_with_permissions(&vault, "rotator", &[("rotate", "app/*")]).await;
+    assert!(admin.expect(TO_V2, 400).await.contains("role, would change their meaning: limited;"));
+    limited(&vault, &admin, &[("*", "read"), ("secret/*", "deny")]).await;
+    admin.expect(TO_V2, 204).await;
+}
+
+#[tokio::test]
+async fn a_switch_names_the_secrets_that_need_version_2() {
+    let (_vault, admin) = start(&[]).await;
+    for name in ["a", "b", "c"] {
+        admin.json(&format!("POST /v1/secret/data/{name} {}", json!({"data": {"key": "value"}}))).await;
+    }
+    admin.json(r#"POST /v1/secret/metadata/a {"cas_required":true}"#).await;
+    admin.json(r#"POST /v1/secret/metadata/b {"delete_version_after":"1h"}"#).await;
+    admin.json("DELETE /v1/secret/data/c").await;
+    assert!(admin.expect(TO_V1, 400).await.contains(": a, b, c;"));
+}
+
+#[tokio::test]
+async fn clients_refresh_an_automatic_secret_within_minutes() {
+    let (_vault, admin) = start(&[]).await;
+    admin.json(r#"POST /v1/secrets {"name":"auto","kind":"automatic","rotation_interval_secs":86400}"#).await;
+    admin.expect(TO_V1, 204).await;
+    assert_eq!(admin.json("GET /v1/secret/auto").await["lease_duration"], 300);
+    assert_eq!(admin.json("GET /v1/secret/app/db").await["lease_duration"], 2_764_800);
 }

@@ -9,6 +9,8 @@ pub enum Kind {
     Policies,
     /// Auth method and mount settings, by their Vault API paths.
     Settings,
+    /// The version as which the built-in mount is served.
+    KvVersions,
     DeletedSecrets,
     /// The rows of one table of a secrets engine, under the label that it declares.
     EngineRows(String),
@@ -35,6 +37,10 @@ impl Kind {
             Kind::Tokens => ("tokens", None),
             Kind::Policies => ("policies", None),
             Kind::Settings => ("settings", None),
+            Kind::KvVersions => (
+                "KV versions",
+                Some("secret/ changes its KV version, so every Vault client must change its paths"),
+            ),
             Kind::DeletedSecrets => ("deleted secrets", Some("these can no longer be undeleted")),
             Kind::EngineRows(label) => (label, None),
             Kind::ServiceTokens => {

@@ -8,7 +8,7 @@ use hyperion_vault_core::auth::{
 };
 use hyperion_vault_core::engine_row::{EngineRow, RowId};
 use hyperion_vault_core::identity::{Identity, IdentityKind, StoredIdentity};
-use hyperion_vault_core::mount::MountId;
+use hyperion_vault_core::mount::{KvVersion, MountId};
 use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::table::auth_settings::StoredSetting;
@@ -26,6 +26,7 @@ use super::{Difference, Kind};
 use crate::access::app_role_paths::AppRolePaths;
 use crate::access::review::scan;
 use crate::error::AppError;
+use crate::secrets::mounts::served_version;
 
 /// A record before and after the restore.
 type Pair<'a, T> = (Option<&'a T>, Option<&'a T>);
@@ -44,6 +45,7 @@ impl TableComparison<'_> {
     pub(super) fn run(mut self) -> Result<(), AppError> {
         self.grants()?;
         self.settings()?;
+        self.kv_version()?;
         self.service_tokens()?;
         self.secret_ids()?;
         self.cubbyholes()?;
@@ -154,6 +156,17 @@ impl TableComparison<'_> {
                 Ok(())
             },
         )
+    }
+
+    fn kv_version(&mut self) -> Result<(), StateFault> {
+        let old = served_version(kv_mounts::built_in(self.before)?.as_ref());
+        let new = served_version(kv_mounts::built_in(self.after)?.as_ref());
+        for (version, name) in
+            [(KvVersion::V1, "version 1 at secret/"), (KvVersion::V2, "version 2 at secret/")]
+        {
+            self.note_validity(Kind::KvVersions, name, (old == version, new == version));
+        }
+        Ok(())
     }
 
     fn cubbyholes(&mut self) -> Result<(), StateFault> {
