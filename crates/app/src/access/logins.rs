@@ -43,6 +43,7 @@ pub use own_password::VerifiedUser;
 pub use settings::MountedAuthMethod;
 
 pub(crate) use groups::{group_mappings, user_mapping, with_group_rights};
+pub(crate) use manage::check_field_rule;
 pub(crate) use namesakes::{Account, Doubt, Namesakes};
 pub(crate) use renewal::current_login_limits;
 pub(crate) use stored_credentials::reencrypt_credentials;

@@ -67,6 +67,14 @@ impl RoleField {
         if members.is_empty() && !self.holds_addresses() {
             return Err(AuthError::invalid(format!("missing {}", self.name)));
         }
+        // As in Vault, so that a script with an unset variable does not lift the restriction.
+        let restricts_logins = matches!(self.name, "secret_id_bound_cidrs" | "bound_cidr_list");
+        if restricts_logins && fields.strings(self.name)?.is_some_and(|addresses| addresses.is_empty()) {
+            return Err(AuthError::invalid(format!(
+                "missing {}; to lift the restriction, delete secret-id-bound-cidrs",
+                self.name
+            )));
+        }
         Ok(format!("{{{}}}", members.join(",")))
     }
 }

@@ -5,7 +5,7 @@ use hyperion_vault_auth::form::Submission;
 use hyperion_vault_auth::{Purpose, Request, Response, Route, Verb, groups};
 use hyperion_vault_core::auth::{AuthKind, AuthName};
 use hyperion_vault_core::policy::canonical;
-use hyperion_vault_core::policy::{Capability, Principal, Requirement, call};
+use hyperion_vault_core::policy::{Acl, Capability, Principal, Requirement, call};
 use hyperion_vault_engine::fields::Fields;
 use serde_json::Value;
 
@@ -63,7 +63,7 @@ impl Logins {
         let mut warnings = Vec::new();
         match (route.purpose, verb) {
             _ if route.changes_field() => {
-                check_field_rule(entry.caller, &path)?;
+                check_field_rule(&entry.caller.acl, &path)?;
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
             }
             (Purpose::Setting(_), Verb::List) => return Ok((self.list(mount, kind, name)?, Vec::new())),
@@ -179,14 +179,14 @@ pub(super) fn kind_of(route: &Route) -> Option<AuthKind> {
 
 /// A rule such as `role/shop/*` is usually written to hand out secret IDs. It must not let a token change the role, or
 /// bypass a `deny` or a parameter constraint on the role's own path.
-fn check_field_rule(caller: &Principal, path: &str) -> Result<(), AppError> {
-    let may_write_row =
-        path.rsplit_once('/').is_some_and(|(row, _)| caller.acl.permits(row, Capability::Update));
-    if may_write_row || caller.acl.names_last_segment(path) {
+pub(crate) fn check_field_rule(acl: &Acl, path: &str) -> Result<(), AppError> {
+    let may_write_row = path.rsplit_once('/').is_some_and(|(row, _)| acl.permits(row, Capability::Update));
+    if may_write_row || acl.names_last_segment(path) {
         return Ok(());
     }
     Err(AppError::denied(
-        "permission denied: the token needs a rule that names this field, or unconstrained update on the role",
+        "permission denied: the token's most specific rule for this path must name the field; add a rule for the exact \
+         path, or unconstrained update on the role",
     ))
 }
 

@@ -7,6 +7,7 @@ use hyperion_vault_core::policy::{Acl, Attempt, Capability, Decision, Placeholde
 use super::subject::{Rights, Subject, SubjectKind};
 use super::{AccessReview, Question};
 use crate::access::authentication::{Unknowns, Variant};
+use crate::access::logins::check_field_rule;
 use crate::error::AppError;
 
 /// Rights with which some request succeeds.
@@ -20,6 +21,9 @@ pub(super) struct Allowing<'a> {
 
 impl Question {
     pub(super) fn decide(&self, acl: &Arc<Acl>) -> Decision {
+        if self.changes_field && check_field_rule(acl, self.path.trimmed()).is_err() {
+            return Decision::Denied;
+        }
         let decisions = self.attempts.iter().map(|attempt| acl.decide(attempt));
         let best =
             decisions.min_by_key(|decision| (*decision == Decision::Denied, *decision != Decision::Allowed));

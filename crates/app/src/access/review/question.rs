@@ -43,6 +43,8 @@ pub struct Question {
     pub(super) attempts: Vec<Attempt>,
     /// Why no token is needed, if none is.
     pub(super) tokenless: Option<&'static str>,
+    /// Whether it changes one field of a login role, for which a wildcard is not enough.
+    pub(super) changes_field: bool,
 }
 
 impl Question {
@@ -50,7 +52,7 @@ impl Question {
         let path = FullPath::of(mount.path(), name);
         let name = mount.name(name).map_err(|error| AppError::Invalid(format!("name {error}")))?;
         let attempts = vec![Attempt::Secret { mount: mount.clone(), operation, name }];
-        Ok(Question { path, warnings: Vec::new(), attempts, tokenless: None })
+        Ok(Question { path, warnings: Vec::new(), attempts, tokenless: None, changes_field: false })
     }
 
     fn of_folder(mount: &Mount, folder: &str) -> Question {
@@ -58,7 +60,13 @@ impl Question {
         let path = [mount.path(), part, folder].concat();
         let requirement = Requirement::Only(Capability::List);
         let attempts = vec![Attempt::Route { path, requirement }];
-        Question { path: FullPath::of(mount.path(), folder), warnings: Vec::new(), attempts, tokenless: None }
+        Question {
+            path: FullPath::of(mount.path(), folder),
+            warnings: Vec::new(),
+            attempts,
+            tokenless: None,
+            changes_field: false,
+        }
     }
 
     /// Reads `name` as a secret of `mount`, or as a folder to list.
@@ -197,7 +205,14 @@ impl Questions {
             warnings: Vec::from_iter((!self.serves_vault_api).then(|| NO_VAULT_API.to_owned())),
             attempts: requirements.iter().map(attempt).collect(),
             tokenless: requirements.is_empty().then_some(PUBLIC_ROUTE),
+            changes_field: self.changes_field(verb, path)?,
         }))
+    }
+
+    fn changes_field(&self, verb: Verb, path: &FullPath) -> Result<bool, AppError> {
+        let Some(rest) = path.within("auth") else { return Ok(false) };
+        let resolved = self.logins.resolve(verb, rest.trim_end_matches('/'))?;
+        Ok(matches!(resolved, Some((_, Some((route, _)))) if route.changes_field()))
     }
 
     /// Also returns the mount of a [`RouteRule::Secret`].

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Api;
+use crate::terminal::run;
 use crate::vault::ADMIN;
 
 const ROLE: &str = "auth/approle/role/shop";
@@ -10,6 +11,13 @@ const POLICIES: &str = "auth/approle/role/shop/policies";
 
 async fn read(api: &Api, path: &str) -> Value {
     api.send(ADMIN, "GET", path, Value::Null, 200).await["data"].take()
+}
+
+/// Whether a review says that the policy `limited` can change the role's policies.
+fn is_listed(api: &Api) -> bool {
+    let output = run(&api.0, &["access", "who-can", "update", &format!("/{POLICIES}")]);
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stdout).contains("limited")
 }
 
 #[tokio::test]
@@ -41,6 +49,8 @@ async fn each_route_changes_only_its_field() {
     let bind = format!("{ROLE}/bind-secret-id");
     api.post(ADMIN, &bind, json!({"bind_secret_id": false}), 400).await;
     api.set(&format!("{ROLE}/bound-cidr-list"), json!({"bound_cidr_list": "10.0.0.0/8"})).await;
+    api.post(ADMIN, &format!("{ROLE}/secret-id-bound-cidrs"), json!({"secret_id_bound_cidrs": []}), 400)
+        .await;
     api.set(&bind, json!({"bind_secret_id": false})).await;
     api.send(ADMIN, "DELETE", &format!("{ROLE}/secret-id-bound-cidrs"), Value::Null, 400).await;
     api.send(ADMIN, "DELETE", &bind, Value::Null, 204).await;
@@ -60,10 +70,12 @@ async fn field_routes_allow_no_escalation() {
         let limited = api.limited(&rules).await;
         api.post(&limited, POLICIES, json!({"policies": "a"}), 403).await;
         api.send(&limited, "DELETE", POLICIES, Value::Null, 403).await;
+        assert!(!is_listed(&api));
     }
     for pattern in ["auth/approle/role/+/policies", "auth/approle/*"] {
         let limited = api.limited(&[(pattern, "update delete")]).await;
         api.post(&limited, POLICIES, json!({"policies": "a"}), 204).await;
+        assert!(is_listed(&api));
         api.post(&limited, POLICIES, json!({"policies": "root"}), 400).await;
         api.post(&limited, POLICIES, json!({"policies": "everything"}), 403).await;
         api.post(&limited, POLICIES, json!({"policies": "a", "token_roles": "admin"}), 400).await;
