@@ -10,11 +10,14 @@ FROM openbao/openbao:2.7.2 AS openbao
 
 # `--target dev` builds a development server that replaces Vault's image, with the programs that health checks and setup scripts run.
 FROM debian:bookworm-slim AS dev
+# Health checks expect BusyBox's wget, whose --spider sends GET instead of HEAD.
 # hadolint ignore=DL3008
 RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates curl wget \
+ && apt-get install -y --no-install-recommends busybox ca-certificates curl \
  && rm -rf /var/lib/apt/lists/* \
- && useradd -l --uid 65532 --user-group --create-home vault
+ && for name in ash nc netstat ps wget; do ln -s /bin/busybox "/usr/local/bin/$name"; done \
+ && useradd -l --uid 65532 --user-group --create-home vault \
+ && install -d -o vault -g vault /vault /vault/config /vault/file /vault/logs
 COPY --from=openbao /usr/bin/bao /usr/local/bin/bao
 COPY --from=build /out/hyperion-vault /usr/local/bin/hyperion-vault
 COPY deploy/docker/dev/ /usr/local/bin/

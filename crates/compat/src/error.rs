@@ -5,7 +5,6 @@ use hyperion_vault_core::policy::Denied;
 use hyperion_vault_pipeline::RequestError;
 
 use crate::reply::Reply;
-use crate::route::Verb;
 
 /// GitLab matches this exact message.
 pub(crate) const CAS_MISMATCH: &str = "check-and-set parameter did not match the current version";
@@ -41,18 +40,11 @@ pub(crate) fn reply(error: &RequestError) -> Reply {
 
 /// Restates a missing permission in terms of the request. The exact one would show whether the path exists, and what is
 /// mounted there.
-pub(crate) fn as_requested(error: RequestError, verb: Verb, path: &str) -> RequestError {
+pub(crate) fn as_requested(error: RequestError, permission: &'static str, path: &str) -> RequestError {
     let is_fixed_route = ["sys/", "identity/", "auth/token/"].iter().any(|root| path.starts_with(root));
     if is_fixed_route || !matches!(error, RequestError::App(AppError::Denied(Denied::Missing { .. }))) {
         return error;
     }
-    let permission = match verb {
-        Verb::Read => "read",
-        Verb::List => "list",
-        Verb::Write => "create (if new) or update",
-        Verb::Patch => "patch",
-        Verb::Delete => "delete",
-    };
     Denied::missing(permission, path.trim_end_matches('/')).into()
 }
 

@@ -5,6 +5,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::percent_decode_str;
 
 use crate::VaultApi;
+use crate::kv::scan::is_scan;
 use crate::query::{has_flag, is_list_query};
 use crate::reply::{HandlerResult, Reply};
 use crate::route::{Access, Endpoint, NO_SUCH_PATH, Verb};
@@ -14,7 +15,7 @@ use crate::route_match::RouteMatch;
 const MOUNTS: [&str; 4] = ["secret/", "sys/", "auth/token/", "identity/"];
 
 /// The verb that the client asks for, whether or not a route has it.
-pub(crate) fn requested_verb(call: &Call) -> Verb {
+fn requested_verb(call: &Call) -> Verb {
     let query = Some(call.raw_query());
     match call.method.as_str() {
         "GET" if is_list_query(query) || has_flag(query, "scan") => Verb::List,
@@ -26,6 +27,18 @@ pub(crate) fn requested_verb(call: &Call) -> Verb {
     }
 }
 
+/// Names the capability that the request needs, whatever is mounted at its path.
+pub(crate) fn requested_permission(call: &Call) -> &'static str {
+    match requested_verb(call) {
+        Verb::Read => "read",
+        Verb::List if is_scan(call.method.as_str(), Some(call.raw_query())) => "scan",
+        Verb::List => "list",
+        Verb::Write => "create (if new) or update",
+        Verb::Patch => "patch",
+        Verb::Delete => "delete",
+    }
+}
+
 /// Checks the policies for a request that can't be served, before an error shows what is mounted at its path.
 pub(crate) fn authorize(call: &mut Call) -> Result<(), RequestError> {
     let caller = call.principal()?;
@@ -34,6 +47,11 @@ pub(crate) fn authorize(call: &mut Call) -> Result<(), RequestError> {
     let endpoint = Endpoint { verb, access, ..NO_SUCH_PATH.route.endpoint };
     let target = percent_decode_str(call.target().split('?').next().unwrap_or_default()).decode_utf8_lossy();
     let path = target.strip_prefix("/v1/").unwrap_or_default().trim_end_matches('/');
+    if is_scan(call.method.as_str(), Some(call.raw_query()))
+        && caller.acl.capabilities(&format!("{path}/")).contains(&"scan")
+    {
+        return Ok(());
+    }
     Ok(endpoint.requirement().check(&caller.acl, path)?)
 }
 

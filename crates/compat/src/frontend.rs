@@ -73,6 +73,10 @@ pub struct VaultApi {
     pub replica: Arc<Replica>,
     /// The port on which this node serves the [`CaApi`](crate::CaApi), if it does.
     pub ca_port: Option<u16>,
+    /// Whether this process terminates TLS.
+    pub has_tls: bool,
+    /// Whether this is `server --dev`.
+    pub is_development: bool,
 }
 
 impl VaultApi {
@@ -245,8 +249,8 @@ impl Frontend for VaultApi {
         Box::pin(async move {
             let path = endpoint.path(call.mount(), &call.parameter);
             let reply = self.reply(endpoint, call).await;
-            let reply =
-                reply.map_err(|error| error::as_requested(error, fallback::requested_verb(call), &path))?;
+            let reply = reply
+                .map_err(|error| error::as_requested(error, fallback::requested_permission(call), &path))?;
             Ok(reply.into_response(call.audit.request_id()))
         })
     }

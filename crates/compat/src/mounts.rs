@@ -268,6 +268,9 @@ struct Tuning {
 
 pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
     let mount = match MountPath::new(&matched.path) {
+        MountPath::Secrets(CUBBYHOLE_MOUNT) => {
+            Some(secrets_mount(CUBBYHOLE_MOUNT, api.cluster_id()?, &SecretsMount::default()))
+        }
         MountPath::Secrets(name) => api.kv_mount_at(name)?,
         MountPath::Auth(name) => api.mounts.login(name)?.as_ref().map(auth_mount),
     };

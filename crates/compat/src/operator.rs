@@ -71,14 +71,20 @@ pub(crate) async fn list_audit_devices(api: &VaultApi, _: &RouteMatch, _: &mut C
     })))
 }
 
-/// As in Vault, disabling a device that doesn't exist succeeds.
+/// As in Vault, disabling a device that doesn't exist succeeds. A development server lets a setup script continue.
 pub(crate) async fn refuse_audit_device(
-    _: &VaultApi,
+    api: &VaultApi,
     matched: &RouteMatch,
     call: &mut Call,
 ) -> HandlerResult {
     if matched.verb == Verb::Delete && call.parameter.trim_matches('/') != "file" {
         return Ok(Reply::no_content());
+    }
+    if api.is_development {
+        call.bytes().await?;
+        let file = api.audit_log.path().display().to_string();
+        let warning = format!("a development server ignores audit devices, and always writes to {file}");
+        return Ok(Reply::no_content().with_warnings([warning]));
     }
     Err(invalid(
         "audit devices can't be enabled or disabled, because the built-in audit log is always on; set \

@@ -38,12 +38,18 @@ pub(crate) async fn restore(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     let file = api.backups.receive(call.take_any_body().into_data_stream()).await?;
     // The token may have been revoked during the transfer.
     let caller = matched.authorize(call)?;
-    api.backups.restore(&caller, file, &request, &mut call.audit).await.map_err(with_cli_options)?;
+    api.backups.restore(&caller, file, &request, &mut call.audit).await.map_err(for_vault_clients)?;
     Ok(Reply::no_content())
 }
 
-/// Rewrites advice that names parameters of the native API.
-fn with_cli_options(error: AppError) -> AppError {
+/// Rewrites advice that names parameters of the native API, and explains a 404, which has no message in this API.
+fn for_vault_clients(error: AppError) -> AppError {
+    if matches!(error, AppError::NotFound("no such token")) {
+        return AppError::denied(
+            "permission denied: nothing was restored, because the token expired, was revoked or has no uses left; \
+             use one that outlasts the restore",
+        );
+    }
     let AppError::Invalid(message) = error else { return error };
     let message = message.replace("other_cluster=true", "-force (sys/storage/raft/snapshot-force)");
     AppError::Invalid(message.replace("unreadable=true", "`hyperion-vault restore --unreadable`"))

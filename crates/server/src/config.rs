@@ -82,6 +82,8 @@ pub struct Settings {
     /// If `None`, this node cannot communicate with peers.
     pub peer_security: Option<PeerSecurity>,
     pub log: Log,
+    /// Set only by `server --dev`, and by no variable.
+    pub dev: Option<crate::dev::DevSetup>,
 }
 
 impl Settings {
@@ -136,6 +138,7 @@ impl Settings {
             node,
             peer_security,
             log,
+            dev: None,
         };
         Ok((settings, warnings))
     }

@@ -11,6 +11,7 @@ use hyperion_vault_app::operations::cluster::HostPort;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_http::listen::Listen;
 use sha2::{Digest, Sha256};
+use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 
 use crate::config::{SecretText, is_loopback, read_secret_file};
@@ -23,6 +24,25 @@ const DATA_PATTERNS: &str = "/audit/\n/vault.lock\n/vault.raft.*\n/vault.redb*\n
 const TOKEN_DOMAIN: &[u8] = b"hyperion-vault development token\0";
 const LOOPBACK: &str = "127.0.0.0/8,::1";
 const EVERY_ADDRESS: &str = "0.0.0.0/0,::/0";
+/// What the client that sets up the server may request.
+const SETUP_PATHS: [&str; 2] = ["/healthz", "/v1/sys/mounts/secret/tune"];
+
+/// Delays requests to a development server until its options are applied, so that no client sees the wrong KV version.
+#[derive(Debug, Clone, Default)]
+pub struct DevSetup(CancellationToken);
+
+impl DevSetup {
+    /// Admits all waiting and future requests.
+    pub fn finish(&self) {
+        self.0.cancel();
+    }
+
+    pub(crate) async fn admit(&self, path: &str) {
+        if !SETUP_PATHS.contains(&path) {
+            self.0.cancelled().await;
+        }
+    }
+}
 
 /// What the user of a development vault chooses.
 pub struct DevOptions<'a> {
@@ -114,4 +134,19 @@ fn write_key(path: &Path, entropy: &dyn Entropy) -> io::Result<()> {
 fn derive_token(key: &[u8]) -> SecretText {
     let digest = Sha256::new().chain_update(TOKEN_DOMAIN).chain_update(key.trim_ascii()).finalize();
     SecretText::new(Zeroizing::new(format!("hvt_{}", URL_SAFE_NO_PAD.encode(digest))))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::DevSetup;
+
+    #[test]
+    fn health_checks_wait_for_the_setup() {
+        let setup = DevSetup::default();
+        assert!(setup.admit("/v1/sys/health").now_or_never().is_none());
+        setup.finish();
+        assert!(setup.admit("/v1/sys/health").now_or_never().is_some());
+    }
 }

@@ -6,6 +6,8 @@ use crate::endpoints::{Endpoint, ROUTES};
 use crate::mount;
 
 pub(crate) fn resolve(method: &str, path: &str) -> Result<MatchedRoute<Endpoint>, RequestError> {
+    // Bookmarks and health checks name the pages of Vault's UI.
+    let path = if path.starts_with("/ui/vault/") { "/ui" } else { path };
     let in_mount = mount::split(path);
     let matched =
         router::resolve(&ROUTES, method, in_mount.as_ref().map_or(path, |(_, page)| page), |_| true)?;
@@ -45,6 +47,11 @@ mod tests {
         }
         let names: HashSet<_> = ROUTES.iter().map(|route| route.name).collect();
         assert_eq!(names.len(), ROUTES.len());
+    }
+
+    #[test]
+    fn pages_of_vault_lead_home() {
+        assert_eq!(endpoint("GET", "/ui/vault/auth").0, Endpoint::PageFolder);
     }
 
     #[test]

@@ -55,7 +55,8 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
     let _log_guard = StderrThread::start()?;
     std::panic::set_hook(Box::new(report_panic));
     let dev = args.dev.prepare()?;
-    let (settings, warnings) = read_settings(dev.as_ref().map(|dev| &dev.vault))?;
+    let (mut settings, warnings) = read_settings(dev.as_ref().map(|dev| &dev.vault))?;
+    settings.dev = dev.as_ref().map(|dev| dev.setup.clone());
     let traces = start_log(&settings.log)?;
     for warning in warnings {
         tracing::warn!("{warning}");

@@ -69,10 +69,15 @@ impl Running {
 #[tokio::test]
 async fn exposed_server_needs_its_token_and_leaves_no_data() {
     let home = tempfile::tempdir().unwrap();
-    let mut in_container = command(home.path(), "vault server -dev -log-level=debug");
+    let mut in_container = command(home.path(), "vault server -dev -log-level=debug -log-format=json");
     in_container.env("TMPDIR", home.path().join("missing")).env("VAULT_DATA_DIR", home.path());
     let server = Running::start(&mut in_container).await;
     expect(server.request(Method::GET, "sys/health", ""), 200).await;
+    let leader = expect(server.request(Method::GET, "sys/leader", ""), 200).await;
+    assert_eq!(leader["leader_address"], "http://vault:8200");
+    let proxied = server.request(Method::GET, "sys/leader", "").header("x-forwarded-proto", "https");
+    assert_eq!(expect(proxied, 200).await["leader_address"], "https://vault:8200");
+    expect(server.request(Method::PUT, "sys/audit/file", "root").json(&json!({"type": "file"})), 200).await;
     let data = json!({"data": {"a": "b"}});
     expect(server.request(Method::POST, "secret/data/db", "root").json(&data), 200).await;
     for attempt in 0..30 {
@@ -123,4 +128,5 @@ async fn production_server_ignores_the_variables() {
     let vault = Vault::start(&VARIABLES);
     expect(vault.request(Method::GET, "/v1/sys/mounts").header("x-vault-token", "root"), 403).await;
     expect(vault.admin(Method::GET, "/v1/sys/mounts"), 200).await;
+    expect(vault.admin(Method::PUT, "/v1/sys/audit/file").json(&json!({"type": "file"})), 400).await;
 }

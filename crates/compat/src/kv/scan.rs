@@ -20,6 +20,10 @@ static SCAN_ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     listings.map(|row| route::handler(Verb::List, row.route.path, Operation::ScanSecrets)).collect()
 });
 
+pub(crate) fn is_scan(method: &str, query: Option<&str>) -> bool {
+    method == "SCAN" || (method == "GET" && has_flag(query, "scan") && !is_list_query(query))
+}
+
 /// Returns the route and the folder of a scan, or `None` for any other request.
 pub(crate) fn resolve(
     method: &str,
@@ -27,8 +31,7 @@ pub(crate) fn resolve(
     path: &str,
     mounted: &Mounted,
 ) -> Option<(&'static Row, String)> {
-    let is_scan = method == "SCAN" || (method == "GET" && has_flag(query, "scan") && !is_list_query(query));
-    let (listing, folder) = is_scan.then(|| route::resolve("LIST", false, path, mounted))?;
+    let (listing, folder) = is_scan(method, query).then(|| route::resolve("LIST", false, path, mounted))?;
     SCAN_ROWS.iter().find(|row| row.route.path == listing.route.path).map(|row| (row, folder))
 }
 

@@ -49,6 +49,7 @@ use crate::adapters::membership::RaftMembership;
 use crate::adapters::migration_source::HttpsMigrationSource;
 use crate::adapters::peers::RaftPeers;
 use crate::config::Settings;
+use crate::dev::DevSetup;
 
 /// The health checks of load balancers.
 const BALANCER_CHECKS: [&str; 2] = ["/servingz", "/v1/sys/health"];
@@ -66,6 +67,7 @@ pub(super) struct Frontends {
     /// Independent of that, because certificates keep their URLs.
     ca: Arc<CaApi>,
     pub(super) drain: Arc<Drain>,
+    dev: Option<DevSetup>,
 }
 
 impl Frontends {
@@ -127,6 +129,10 @@ async fn may_have_newer_mount(vault: &VaultApi, target: &Uri) -> bool {
 
 impl Handler for Frontends {
     async fn handle(self, mut request: http::Request<Body>) -> http::Response<Body> {
+        if let Some(dev) = &self.dev {
+            let path = request.uri().path();
+            dev.admit(path).await;
+        }
         if BALANCER_CHECKS.contains(&request.uri().path()) {
             self.drain.note_check();
         }
@@ -177,14 +183,15 @@ impl Components {
         let use_cases =
             || self.native_api(&settings, Arc::clone(&lockouts), Arc::clone(&logins), watches, stop);
         let native = use_cases();
-        let vault = Arc::new(self.vault_api(Arc::clone(&logins), ca_port));
+        let vault = Arc::new(self.vault_api(&settings, Arc::clone(&logins), ca_port));
         let ca = Arc::new(CaApi(Arc::clone(&vault)));
         let vault = settings.access.serves_vault_api.then_some(vault);
         let web_ui = Arc::new(self.web_ui(&settings, use_cases(), tls.is_some()));
         let drain =
             Arc::new(Drain::new(settings.shutdown_delay, self.readiness(), Arc::clone(&self.replica)));
+        let dev = settings.dev.clone();
         let pipeline = self.pipeline(settings, tls, lockouts, logins);
-        Frontends { pipeline: Arc::new(pipeline), native: Arc::new(native), web_ui, vault, ca, drain }
+        Frontends { pipeline: Arc::new(pipeline), native: Arc::new(native), web_ui, vault, ca, drain, dev }
     }
 
     /// Watches may take only half of the connections, and must send data often enough not to appear idle.
@@ -251,7 +258,7 @@ impl Components {
         )
     }
 
-    fn vault_api(&self, logins: Arc<Logins>, ca_port: Option<u16>) -> VaultApi {
+    fn vault_api(&self, settings: &Settings, logins: Arc<Logins>, ca_port: Option<u16>) -> VaultApi {
         let replica = &self.replica;
         let grants = &self.grants;
         VaultApi {
@@ -280,6 +287,8 @@ impl Components {
             readiness: self.readiness(),
             replica: Arc::clone(replica),
             ca_port,
+            has_tls: settings.tls.is_some(),
+            is_development: settings.dev.is_some(),
         }
     }
 

@@ -390,6 +390,8 @@ impl Parts {
             readiness: self.readiness(),
             replica: replica.clone(),
             ca_port: None,
+            has_tls: false,
+            is_development: false,
         }
     }
 

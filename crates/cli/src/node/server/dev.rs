@@ -15,7 +15,7 @@ use hyperion_vault_app::operations::cluster::HostPort;
 use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_platform::environment::variable;
 use hyperion_vault_server::config::SecretText;
-use hyperion_vault_server::dev::{DevOptions, DevVault};
+use hyperion_vault_server::dev::{DevOptions, DevSetup, DevVault};
 use tempfile::TempDir;
 use zeroize::Zeroizing;
 
@@ -52,12 +52,15 @@ pub(super) struct DevArgs {
     /// Serve secret/ as KV version 1 with --dev
     #[arg(long = "dev-kv-v1", requires = "dev")]
     kv_v1: bool,
-    /// Ignored, because the token is never saved for the CLI
+    /// Read only by the development image's `vault` script
     #[arg(long = "dev-no-store-token", requires = "dev", hide = true)]
     _no_store_token: bool,
     /// Ignored; set VAULT_LOG instead
     #[arg(long = "log-level", value_name = "LEVEL", requires = "dev", hide = true)]
     _log_level: Option<String>,
+    /// Ignored
+    #[arg(long = "log-format", value_name = "FORMAT", requires = "dev", hide = true)]
+    _log_format: Option<String>,
 }
 
 #[derive(Args)]
@@ -76,6 +79,7 @@ struct PortArg {
 
 pub(super) struct DevServer {
     pub vault: DevVault,
+    pub setup: DevSetup,
     /// Deletes the data of an ephemeral server when dropped.
     temporary: Option<TempDir>,
     /// Whether it was started as Vault would be, by a caller that may wait for Vault's output.
@@ -105,7 +109,13 @@ impl DevArgs {
         let options = DevOptions { listen, token, log: log.as_deref().unwrap_or(LOG) };
         let vault = DevVault::prepare(&dir, options, &OsEntropy)
             .with_context(|| format!("data directory {}", dir.display()))?;
-        Ok(Some(DevServer { vault, temporary, replaces_vault, kv_v1: self.kv_v1 }))
+        Ok(Some(DevServer {
+            vault,
+            setup: DevSetup::default(),
+            temporary,
+            replaces_vault,
+            kv_v1: self.kv_v1,
+        }))
     }
 
     fn token(&self) -> anyhow::Result<Option<SecretText>> {
@@ -156,6 +166,7 @@ impl DevServer {
             let tuned = client.write_path::<serde_json::Value>("sys/mounts/secret/tune", &body).await;
             tuned.context("failed to apply --dev-kv-v1")?;
         }
+        self.setup.finish();
         let link = sign_in_link(&url, &self.vault.token).await.with_context(|| {
             let dir = self.vault.dir.display();
             format!("failed to use the admin token; {dir} keeps the token of its first start")

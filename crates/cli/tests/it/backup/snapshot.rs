@@ -108,6 +108,12 @@ async fn refused_requests_change_nothing() {
     }
     assert_eq!(content(&vault).await, before);
 
+    let created = vault.expect(Method::POST, "/v1/auth/token/create", json!({"num_uses": 1}), 200).await;
+    let single_use = created["auth"]["client_token"].as_str().unwrap();
+    let denied =
+        expect(vault.request(Method::POST, SNAPSHOT).bearer_auth(single_use).body(file.clone()), 403).await;
+    assert!(denied.to_string().contains("no uses left"), "{denied}");
+
     // `curl --data-binary` labels any file as a form.
     let as_curl =
         vault.admin(Method::POST, SNAPSHOT).header("content-type", "application/x-www-form-urlencoded");

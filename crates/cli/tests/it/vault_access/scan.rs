@@ -22,7 +22,8 @@ async fn a_scan_needs_its_capability_and_omits_hidden_folders() {
         let below = format!("{root}/a/*");
         let hidden = format!("{root}/a/hr/");
         let lister = api.limited(&[(&below, "list read sudo")]).await;
-        api.send(&lister, "SCAN", &folder, Value::Null, 403).await;
+        let refusal = api.send(&lister, "SCAN", &folder, Value::Null, 403).await;
+        assert!(refusal.to_string().contains("needs scan"), "{refusal}");
         for (rules, keys) in [
             (vec![(&*below, "scan"), (&*hidden, "deny")], json!(["b", "c/d", "hr0"])),
             (vec![(&*folder, "scan")], json!(["b", "hr0"])),
@@ -33,6 +34,7 @@ async fn a_scan_needs_its_capability_and_omits_hidden_folders() {
             api.send(&scanner, "SCAN", root, Value::Null, 403).await;
         }
     }
+    api.send(&api.limited(&[("missing/*", "scan")]).await, "SCAN", "missing/a", Value::Null, 404).await;
     for path in ["cubbyhole", "secret/data/z", "sys/policies/acl"] {
         api.send(ADMIN, "SCAN", path, Value::Null, 405).await;
     }

@@ -89,6 +89,7 @@ async fn token_without_access_cannot_tell_what_is_mounted() {
 async fn tuning_reports_the_ttl_that_applies() {
     let api = Api::start().await;
     api.set("auth/approle/role/shop", json!({"role_id": "shop"})).await;
+    api.send(ADMIN, "GET", "sys/mounts/cubbyhole/tune", Value::Null, 200).await;
     let login = ("auth/approle/login", api.secret_id(json!({})).await);
     let creation = ("auth/token/create", json!({"policies": "default"}));
     for (mount, (path, body), max, expected) in [
