@@ -12,6 +12,8 @@ use crate::reply::{HandlerResult, Reply};
 use crate::route::{self, Mounted, ROWS, Row, UNVERSIONED_ROWS, Verb};
 use crate::route_match::RouteMatch;
 
+const OMITTED: &str = "The result omits subfolders that the token may neither scan nor list.";
+
 /// The pipeline treats a scan as a listing. As in OpenBao, a cubbyhole cannot be scanned.
 static SCAN_ROWS: LazyLock<Vec<Row>> = LazyLock::new(|| {
     let listings = ROWS.iter().chain(UNVERSIONED_ROWS).filter(|row| {
@@ -44,6 +46,6 @@ pub(crate) async fn scan(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     }
     let principal = call.principal()?;
     let folder = if call.parameter.is_empty() { String::new() } else { format!("{}/", call.parameter) };
-    let keys = api.secrets.scan_folder(&principal, &folder).await?;
-    Ok(Reply::json(&Keys { keys }))
+    let (keys, has_omitted) = api.secrets.scan_folder(&principal, &folder).await?;
+    Ok(Reply::json(&Keys { keys }).with_warnings(has_omitted.then(|| OMITTED.to_owned())))
 }

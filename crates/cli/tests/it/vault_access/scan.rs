@@ -30,7 +30,9 @@ async fn a_scan_needs_its_capability_and_omits_hidden_folders() {
             (vec![(&*folder, "scan"), (&*below, "list")], json!(["b", "c/d", "hr/pay/ada", "hr0"])),
         ] {
             let scanner = api.limited(&rules).await;
-            assert_eq!(api.send(&scanner, "SCAN", &folder, Value::Null, 200).await["data"]["keys"], keys);
+            let found = api.send(&scanner, "SCAN", &folder, Value::Null, 200).await;
+            assert_eq!(found["data"]["keys"], keys);
+            assert_eq!(found["warnings"].is_null(), keys[2] == "hr/pay/ada", "{found}");
             api.send(&scanner, "SCAN", root, Value::Null, 403).await;
         }
     }
