@@ -55,7 +55,7 @@ PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m provi
 const SYSTEMD: &str = "cargo build --locked --bin hyperion-vault
 bash xtask/tests/systemd.sh target/debug/hyperion-vault";
 /// The profile `bench` keeps the symbols by which allocations are recognized.
-const COUNTS: &str = "cargo build --locked --profile bench --package hyperion-vault
+const COUNTS: &str = "cargo build --locked --profile bench --package hyperion-vault --target-dir target
 cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 3 --check \
     --vault target/release/hyperion-vault --folder target/bench --json target/counts.json";
 

@@ -34,7 +34,7 @@ fn acl(rules: &[(&str, &str)], entity: &ResolvedEntity) -> Acl {
     let values: Vec<_> = values.collect();
     Acl::compile_for_entity(
         &[],
-        super::AclMounts::default(),
+        AclMounts::default(),
         &[&policy],
         &[],
         &values.iter().map(|(each, value)| (*each, &**value)).collect(),
@@ -115,7 +115,7 @@ fn identity_never_makes_an_admin() {
     let (all, templated) = (parse("*"), parse("sys/{{identity.entity.name}}"));
     let values = templated.placeholders().map(|each| (each, "hyperion-vault")).collect();
     let is_admin = |own: &[&Policy], inherited: &[&Policy]| {
-        Acl::compile_for_entity(&[], super::AclMounts::default(), own, inherited, &values).is_admin()
+        Acl::compile_for_entity(&[], AclMounts::default(), own, inherited, &values).is_admin()
     };
     assert!(is_admin(&[&all], &[&templated]));
     assert!(!is_admin(&[], &[&all]) && !is_admin(&[&templated], &[]));

@@ -5,7 +5,7 @@ use crate::state::table::service_tokens;
 use crate::time::Seconds;
 
 fn chosen(byte: u8) -> TokenGrant {
-    let roles = vec![crate::name::RoleName::parse(crate::policy::ADMIN_ROLE).unwrap()];
+    let roles = vec![RoleName::parse(crate::policy::ADMIN_ROLE).unwrap()];
     TokenGrant { chosen_id: Some(TokenFingerprint::of(b"ci")), roles, ..grant(accessor(byte)) }
 }
 
