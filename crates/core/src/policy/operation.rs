@@ -203,7 +203,7 @@ impl Acl {
     }
 
     /// A role's `rotate` action needs no other action.
-    fn role_allows_rotation(&self, mount: &Mount, name: &SecretName) -> bool {
+    pub(super) fn role_allows_rotation(&self, mount: &Mount, name: &SecretName) -> bool {
         with_joined(&[mount.path(), Folder::Rotate.path(), name.as_str()], |path| {
             self.roles_only().is_some_and(|roles| roles.permits(path, Capability::Update))
         })

@@ -18,18 +18,24 @@ impl Acl {
         name: &SecretName,
     ) -> bool {
         let by_rules = |acl: &Acl| acl.allows_unversioned(mount, operation, name);
-        let by_role = || {
+        let is_open = || {
             let rule = with_joined(&[mount.path(), "/", name.as_str()], |path| self.rule(path));
-            rule.is_none_or(CapabilitySet::allows_any) && self.role_allows(mount, operation, name)
+            rule.is_none_or(CapabilitySet::allows_any)
         };
+        let by_role = |needed| is_open() && self.role_allows(mount, needed, name);
         match operation {
             // A role's `read` and `update` must not add up to `rotate`.
-            Operation::Rotate => by_role() || (by_rules(self) && self.policies_only().is_none_or(by_rules)),
+            Operation::Rotate => {
+                (is_open() && self.role_allows_rotation(mount, name))
+                    || (by_rules(self) && self.policies_only().is_none_or(by_rules))
+            }
             Operation::ReadMetadata
             | Operation::Describe
             | Operation::UndeleteVersions
-            | Operation::Restore => by_rules(self) || by_role(),
-            Operation::List => by_rules(self) || (by_role() && self.can_list_name(mount, name)),
+            | Operation::Restore => by_rules(self) || by_role(operation),
+            Operation::List => {
+                by_rules(self) || (by_role(Operation::Describe) && self.can_list_name(mount, name))
+            }
             _ => by_rules(self),
         }
     }

@@ -20,7 +20,7 @@ pub const RECORD_OWNERS_SINCE: u32 = 15;
 pub const TIMELINE_SINCE: u32 = 15;
 
 /// The first level at which the built-in mount can be served as KV version 1.
-pub(crate) const SERVED_VERSION_SINCE: u32 = 15;
+pub const SERVED_VERSION_SINCE: u32 = 15;
 
 /// The first level at which rotation can be turned off and on, and keeps the values that users supplied.
 pub const OPTIONAL_ROTATION_SINCE: u32 = 15;

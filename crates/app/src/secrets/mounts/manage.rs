@@ -7,9 +7,9 @@ use hyperion_vault_core::engine_row::EngineKind;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount, MountId, MountPath};
 use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::service_token::TokenMetadata;
-use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::command::PutAuthSetting;
 use hyperion_vault_core::state::table::{auth_settings, kv_mounts, meta, rotation_due, secrets};
+use hyperion_vault_core::state::{Refusal, SERVED_VERSION_SINCE};
 use hyperion_vault_core::time::Timestamp;
 
 use super::version::Switch;
@@ -19,8 +19,6 @@ use crate::error::AppError;
 
 /// The option that selects the KV version.
 const VERSION: &str = "version";
-/// The first feature level at which the built-in mount's record can hold a version.
-const SERVED_VERSION_SINCE: u32 = 15;
 /// Page size for scanning the rotation schedule.
 const PAGE_ROTATIONS: usize = 1_000;
 
