@@ -80,7 +80,7 @@ async fn errors_are_json_and_do_not_echo_input() {
         ("POST", "/v1/secrets", &[JSON], &duplicate, 400),
         ("POST", "/v1/secrets", &[text], CREATE, 415),
         ("POST", "/v1/secrets", &[], CREATE, 415),
-        ("POST", "/v1/secrets", &[JSON, JSON], CREATE, 415),
+        ("POST", "/v1/secrets", &[JSON, text], CREATE, 415),
         ("POST", "/v1/secrets", &[JSON], CREATE, 409),
         ("PUT", "/v1/secrets/a", &[JSON, stale], r#"{"value": "canary-4711"}"#, 412),
         ("PUT", "/v1/secrets/a", &[JSON, ("if-match", "canary-4711")], r#"{"value": "x"}"#, 400),

@@ -112,7 +112,8 @@ async fn parses_authorization_header() {
         expect(request, status).await;
     }
     let twice = vault.admin(Method::GET, "/v1/secrets").header("authorization", format!("Bearer {ADMIN}"));
-    expect(twice, 401).await;
+    expect(twice, 200).await;
+    expect(vault.admin(Method::GET, "/v1/secrets").header("authorization", "Bearer other"), 401).await;
 }
 
 #[tokio::test]
