@@ -24,9 +24,15 @@ const KEPT_VERSIONS: u32 = 10;
 const CHECKPOINT_WAIT: Duration = Duration::from_secs(6);
 const WRITES: [&str; 3] = ["update", "login", "sign"];
 
-/// Thousands of instructions per request on x86-64. Each is about a tenth above the published count.
-const BUDGETS: [(&str, f64); 6] =
-    [("read", 0.0), ("update", 0.0), ("list", 0.0), ("encrypt", 0.0), ("login", 0.0), ("sign", 0.0)];
+/// Thousands of instructions per request on x86-64. Each is about a tenth above the count of release 143b66b.
+const BUDGETS: [(&str, f64); 6] = [
+    ("read", 220.0),
+    ("update", 775.0),
+    ("list", 390.0),
+    ("encrypt", 255.0),
+    ("login", 550.0),
+    ("sign", 1_660.0),
+];
 
 /// The counts of one workload in each round.
 struct Counted {
