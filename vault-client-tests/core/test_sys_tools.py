@@ -4,7 +4,7 @@ import base64
 import hashlib
 from datetime import UTC, datetime
 
-import hvac  # type: ignore[import-untyped]
+import hvac
 
 from clients import Bao
 
