@@ -285,7 +285,7 @@ fn check_characters(
 }
 
 /// Names are checked whenever a row is decoded. This lets most of them pass without decoding their characters.
-fn is_printable_ascii(byte: u8) -> bool {
+pub(crate) fn is_printable_ascii(byte: u8) -> bool {
     matches!(byte, b' '..=b'~')
 }
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::name::is_printable_ascii;
+
 /// An invalid short string. Messages never include the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ShortTextError {
@@ -23,8 +25,7 @@ impl<const BYTES_MAX: usize> ShortText<BYTES_MAX> {
         if text.len() > BYTES_MAX {
             return Err(ShortTextError::TooLong { max: BYTES_MAX });
         }
-        let is_printable_ascii = text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
-        if !is_printable_ascii && text.chars().any(char::is_control) {
+        if !text.bytes().all(is_printable_ascii) && text.chars().any(char::is_control) {
             return Err(ShortTextError::ControlCharacter);
         }
         Ok(ShortText(Arc::from(text)))
