@@ -27,6 +27,8 @@ const LAUNCH: &str = "exec timeout 600 chromium-headless-shell --enable-bfcache 
 pub(super) const INSECURE_HOST: &str = "vault.test";
 /// Long enough for a page to load on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// Whether the page's scripts have run, and htmx has attached its handlers to the content that it last swapped in.
+const IS_READY: &str = "document.readyState === 'complete' && !document.querySelector('.htmx-added')";
 
 pub(super) struct Browser {
     child: Child,
@@ -162,13 +164,16 @@ impl Browser {
              it?.click(); return !!it }})()",
             json!(name)
         );
-        self.wait_for(&format!("document.readyState === 'complete' && {found}"));
+        self.wait_for(&format!("{IS_READY} && {found}"));
     }
 
-    /// Replaces the content of a field with `text`.
+    /// Replaces the content of a field with `text`. Waits for the page to load, because its scripts miss earlier input.
     pub(super) fn fill(&mut self, selector: &str, text: &str) {
         let selector = json!(selector);
-        self.wait_for(&format!("(() => {{ const it = document.querySelector({selector}); it?.focus(); it?.select?.(); return !!it }})()"));
+        let found = format!(
+            "(() => {{ const it = document.querySelector({selector}); it?.focus(); it?.select?.(); return !!it }})()"
+        );
+        self.wait_for(&format!("{IS_READY} && {found}"));
         self.call("Input.insertText", json!({"text": text}));
     }
 
