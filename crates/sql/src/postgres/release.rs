@@ -57,10 +57,8 @@ pub(super) async fn drop_role(
     if session.role_is(call.username, HAS_DEPENDENTS).await? {
         release_everywhere(session, call, custom).await?;
     }
-    let Err(error) = run(session, call, format!("DROP ROLE IF EXISTS {}", quoted(call.username))).await
-    else {
-        return Ok(());
-    };
+    let statement = format!("{WAIT_BRIEFLY}; DROP ROLE IF EXISTS {}", quoted(call.username));
+    let Err(error) = transact(session, call, Step::Urgent(&statement)).await else { return Ok(()) };
     let query =
         format!("SELECT pg_describe_object(s.classid, s.objid, s.objsubid) FROM {DEPENDENCIES} LIMIT 3");
     Err(match session.texts(&query, call.username).await?.as_slice() {

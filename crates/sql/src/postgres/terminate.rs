@@ -24,10 +24,11 @@ pub(super) async fn end_everywhere(
     sessions: &mut Sessions,
     role: &DatabaseIdentifier,
 ) -> Result<(), DatabaseError> {
-    let is_locked = !sessions.primary.role_is(role, "rolcanlogin").await?;
+    let awaits_replay =
+        !sessions.standbys.is_empty() && !sessions.primary.role_is(role, "rolcanlogin").await?;
     let on_primary = end(&mut sessions.primary, role, false).await;
     let on_standbys =
-        join_all(sessions.standbys.iter_mut().map(|standby| end(standby, role, is_locked))).await;
+        join_all(sessions.standbys.iter_mut().map(|standby| end(standby, role, awaits_replay))).await;
     on_standbys.into_iter().fold(on_primary, Result::and)
 }
 
@@ -79,12 +80,12 @@ pub(super) async fn end(
 
 /// Returns the number of sessions. The caller must roll back, which undoes everything but the signals.
 async fn signal(session: &mut Session, role: &DatabaseIdentifier) -> Result<usize, PostgresError> {
-    if !session.role_is(role, "true").await? {
-        return Ok(0);
-    }
     match session.texts(TERMINATE, role).await {
         Err(PostgresError::NotPermitted { .. }) => session.roll_back().await?,
         signalled => return Ok(signalled?.len()),
+    }
+    if !session.role_is(role, "true").await? {
+        return Ok(0);
     }
     // A role may end its own sessions. Joining it fails on a standby, where the primary's membership must do.
     let join = join_statements(session, role).await?.join("; ");

@@ -90,13 +90,13 @@ async fn transact_once(
     step: Step<'_>,
 ) -> Result<Committed, StepError> {
     session.ensure_transaction().await?;
+    let until = ChangeDeadline::query(session, call.endpoint.deadline).await?;
     if !matches!(step, Step::Urgent(_)) {
         match session.attempt(TAKE_TURN).await {
             Ok(()) | Err(PostgresError::StatementTimedOut { .. } | PostgresError::NotPermitted { .. }) => {}
             Err(error) => return Err(error.into()),
         }
     }
-    let until = ChangeDeadline::query(session, call.endpoint.deadline).await?;
     let committed = match step {
         Step::Own(statements) | Step::Urgent(statements) => {
             session.run(statements).await.map(|()| Committed::default())?

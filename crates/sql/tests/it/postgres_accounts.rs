@@ -138,6 +138,22 @@ async fn concurrent_grants_succeed_with_few_connections() {
     assert!(server.log().contains("tuple concurrently updated"));
 }
 
+/// Every node creates roles, but only the leader revokes them, so it would get too few turns.
+#[tokio::test]
+async fn revocation_takes_a_turn_only_to_remove_grants() {
+    let (server, admin) = start();
+    server.sql("CREATE ROLE readers ADMIN vault");
+    let member = r#"CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}' IN ROLE readers"#;
+    let turns = || server.log().matches("pg_advisory_xact_lock").count();
+    for (statements, expected_turns) in [(member, 0), (CREATE, 1)] {
+        admin.create(statements, "v-1").await.unwrap();
+        let before = turns();
+        admin.revoke("", "v-1").await.unwrap();
+        assert_eq!(turns() - before, expected_turns, "{statements}");
+        assert_eq!(leased_roles(&server), "0");
+    }
+}
+
 #[tokio::test]
 async fn rotates_static_and_own_passwords() {
     let (server, admin) = start();
