@@ -122,6 +122,7 @@ const SOAKS: &[Soak] = &[
         needs: NEEDS,
         step: TESTS,
         args: &[
+            "--release",
             "--package",
             "hyperion-vault",
             "--run-ignored",

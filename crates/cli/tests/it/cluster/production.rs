@@ -58,7 +58,7 @@ const SAMPLE: Scale = Scale {
     observation: Duration::from_millis(500),
 };
 
-/// About 80 requests a second, which two cores can serve with an unoptimized build.
+/// About 80 requests a second, which saturate two slow cores unless the build is optimized.
 const FULL: Scale = Scale {
     clients: 1_000,
     client_pause: Duration::from_secs(15),
