@@ -125,9 +125,7 @@ struct Leader {
 /// Every node reports itself as the leader, because any node accepts writes. Scripts send their next request to
 /// `leader_address`, so it is the address that the client used. A spoofed header only affects the sender's own response.
 pub(crate) async fn leader(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
-    let is_secure =
-        api.has_tls || call.headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https");
-    let scheme = if is_secure { "https" } else { "http" };
+    let scheme = if api.has_tls || call.is_forwarded_https() { "https" } else { "http" };
     let host = call.host();
     let leader_address = if host.is_empty() { String::new() } else { format!("{scheme}://{host}") };
     let leader = Leader { ha_enabled: true, is_self: true, leader_address, leader_cluster_address: "" };

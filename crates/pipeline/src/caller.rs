@@ -156,6 +156,12 @@ impl Call {
         self.authority.as_ref().map(Authority::as_str).or_else(from_headers).unwrap_or_default()
     }
 
+    /// Whether a proxy says that the client uses HTTPS. Anyone can send the header, so it may affect only the response.
+    #[must_use]
+    pub fn is_forwarded_https(&self) -> bool {
+        self.headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https")
+    }
+
     /// Whether the client's address is allowed to read secrets.
     #[must_use]
     pub fn is_read_address_allowed(&self) -> bool {

@@ -104,19 +104,15 @@ impl WebUi {
         matches!(path, "/" | "/ui") || path.starts_with("/ui/")
     }
 
-    /// Whether the browser uses HTTPS, directly or through a proxy. A spoofed header only affects the sender's own cookies
-    /// and links.
-    pub(crate) fn is_secure(&self, headers: &HeaderMap) -> bool {
-        self.has_tls || headers.get("x-forwarded-proto").is_some_and(|proto| proto == "https")
+    /// Whether the browser uses HTTPS, directly or through a proxy.
+    pub(crate) fn is_secure(&self, call: &Call) -> bool {
+        self.has_tls || call.is_forwarded_https()
     }
 
     /// Redirects to `address` with a flash message.
     pub(crate) fn redirect_with_notice(&self, call: &Call, notice: &Notice, address: &str) -> HandlerResult {
         let mut response = response::redirect(address)?;
-        response::set_cookie(
-            &mut response,
-            &notice.cookie(call.mount().path(), self.is_secure(&call.headers)),
-        )?;
+        response::set_cookie(&mut response, &notice.cookie(call.mount().path(), self.is_secure(call)))?;
         Ok(response)
     }
 
@@ -139,7 +135,7 @@ impl WebUi {
     fn without_notice(&self, call: &Call, mut response: Response) -> HandlerResult {
         let has_notice = session::cookie(&call.headers, notice::COOKIE).is_some();
         if has_notice && response.status().is_success() && !response.headers().contains_key("set-cookie") {
-            response::set_cookie(&mut response, &Notice::removal_cookie(self.is_secure(&call.headers)))?;
+            response::set_cookie(&mut response, &Notice::removal_cookie(self.is_secure(call)))?;
         }
         Ok(response)
     }

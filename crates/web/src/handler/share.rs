@@ -76,7 +76,7 @@ async fn share(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<
     call.audit.set_action(AuditAction::ShareCreate, 200);
     let new = NewShare::parse(value, Some(form.seconds("life")))?;
     let share = ui.shares.create(&user.principal, call.used_token().cloned(), new, &mut call.audit).await?;
-    let scheme = if ui.is_secure(&call.headers) { "https" } else { "http" };
+    let scheme = if ui.is_secure(call) { "https" } else { "http" };
     let address = Zeroizing::new(format!("{scheme}://{}/ui/once#{}", call.host(), share.code.as_str()));
     let address = Plaintext::new(Zeroizing::new(address.as_bytes().to_vec()));
     Ok(ShareLink { address, expires_at: share.expires_at })

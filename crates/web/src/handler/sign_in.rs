@@ -49,7 +49,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Ok(session) => {
             call.record_guess(true)?;
             let mut response = response::redirect(landing_page(&next))?;
-            response::set_cookie(&mut response, &session_cookie(&session, ui.is_secure(&call.headers)))?;
+            response::set_cookie(&mut response, &session_cookie(&session, ui.is_secure(call)))?;
             Ok(response)
         }
         Err(HandlerError::Request(RequestError::App(error @ AppError::Unauthenticated { .. }))) => {
@@ -70,7 +70,7 @@ pub(crate) async fn sign_out(ui: &WebUi, call: &mut Call) -> HandlerResult {
         return sign_out_locally(ui, failure.status(), call);
     }
     let mut response = response::redirect("/ui/sign-in")?;
-    response::set_cookie(&mut response, &removal_cookie(ui.is_secure(&call.headers)))?;
+    response::set_cookie(&mut response, &removal_cookie(ui.is_secure(call)))?;
     Ok(response)
 }
 
@@ -78,7 +78,7 @@ pub(crate) async fn sign_out(ui: &WebUi, call: &mut Call) -> HandlerResult {
 pub(super) fn sign_out_locally(ui: &WebUi, status: StatusCode, call: &Call) -> HandlerResult {
     let page = ui.sign_in(call.host(), "", Some(SignInProblem::NotRevoked));
     let mut response = render_view(status, &page, RenderMode::Page)?;
-    response::set_cookie(&mut response, &removal_cookie(ui.is_secure(&call.headers)))?;
+    response::set_cookie(&mut response, &removal_cookie(ui.is_secure(call)))?;
     Ok(response)
 }
 
@@ -159,7 +159,7 @@ impl WebUi {
         issued: &IssuedServiceToken,
         call: &Call,
     ) -> Result<(), HandlerError> {
-        response::set_cookie(response, &session_cookie(&issued.token, self.is_secure(&call.headers)))
+        response::set_cookie(response, &session_cookie(&issued.token, self.is_secure(call)))
     }
 
     /// Builds the sign-in page with the currently enabled auth methods.

@@ -72,7 +72,7 @@ pub(crate) async fn start(ui: &WebUi, call: &mut Call) -> HandlerResult {
     match ui.logins.begin_sign_on(&method.mounted, request).await {
         Ok(address) => {
             let mut response = response::redirect(&address)?;
-            let cookie = state.cookie(COOKIE_MAX_AGE_SECONDS, ui.is_secure(&call.headers));
+            let cookie = state.cookie(COOKIE_MAX_AGE_SECONDS, ui.is_secure(call));
             response::set_cookie(&mut response, &cookie)?;
             Ok(response)
         }
@@ -95,7 +95,7 @@ pub(crate) async fn callback(ui: &WebUi, call: &mut Call) -> HandlerResult {
         }
         Err(error) => render_login_error(ui, error, &state.next, call)?,
     };
-    response::set_cookie(&mut response, &SignOnCookie::default().cookie(0, ui.is_secure(&call.headers)))?;
+    response::set_cookie(&mut response, &SignOnCookie::default().cookie(0, ui.is_secure(call)))?;
     Ok(response)
 }
 

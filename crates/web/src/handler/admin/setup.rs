@@ -24,7 +24,7 @@ fn page(ui: &WebUi, user: &User, call: &Call) -> Result<(Provider, AdminPage), H
     user.admin()?;
     let [provider] = call.query(["provider"])?;
     let provider = Provider::parse(&provider.unwrap_or_default()).map_err(AppError::NotFound)?;
-    let own_url = format!("{}://{}", if ui.is_secure(&call.headers) { "https" } else { "http" }, call.host());
+    let own_url = format!("{}://{}", if ui.is_secure(call) { "https" } else { "http" }, call.host());
     let input = |question: &Question| {
         let kind = match question.style {
             Style::Word | Style::Line => InputKind::Text,
