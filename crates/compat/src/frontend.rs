@@ -1,5 +1,6 @@
 //! Connects the Vault API to the request pipeline.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::http::header::AUTHORIZATION;
@@ -190,7 +191,7 @@ impl Frontend for VaultApi {
     type Endpoint = Endpoint;
 
     fn route(&self, method: &str, target: &Uri) -> Result<MatchedRoute<Endpoint>, RequestError> {
-        let path = percent_decode_str(target.path()).decode_utf8().map_err(|_| RequestError::NoSuchPath)?;
+        let path = decoded(target.path())?;
         // `reroute` reports a failed lookup, once the node is known to be ready.
         Ok(matched(method, &path, target.query(), self.locate(&path).unwrap_or(Mounted::Nowhere)))
     }
@@ -198,7 +199,7 @@ impl Frontend for VaultApi {
     fn reroute(&self, method: &str, target: &str) -> Result<Option<MatchedRoute<Endpoint>>, RequestError> {
         let (path, query) =
             target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
-        let path = percent_decode_str(path).decode_utf8_lossy();
+        let path = decoded(path)?;
         if is_built_in(&path) {
             return Ok(None);
         }
@@ -258,6 +259,13 @@ impl Frontend for VaultApi {
     fn error(&self, error: &RequestError) -> Response {
         error::reply(error).into_response("")
     }
+}
+
+fn decoded(path: &str) -> Result<Cow<'_, str>, RequestError> {
+    if !path.contains('%') {
+        return Ok(path.into());
+    }
+    percent_decode_str(path).decode_utf8().map_err(|_| RequestError::NoSuchPath)
 }
 
 fn matched(method: &str, path: &str, query: Option<&str>, mounted: Mounted) -> MatchedRoute<Endpoint> {

@@ -448,7 +448,7 @@ fn rows_for<'a>(mount: &Mount, path: &str) -> (&'static [Row], Cow<'a, str>) {
         (_, KvVersion::V1) => (UNVERSIONED_ROWS, UNVERSIONED_ROOT),
         (_, KvVersion::V2) => (ROWS, BUILT_IN_MOUNT),
     };
-    (rows, format!("{API_PREFIX}{root}{rest}").into())
+    (rows, [API_PREFIX, root, rest].concat().into())
 }
 
 /// Returns the path parameter if `path` matches `pattern`.

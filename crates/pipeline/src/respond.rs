@@ -8,6 +8,8 @@ use bytes::Bytes;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
+/// Includes the headers that the pipeline and the server add later.
+const USUAL_HEADERS: usize = 8;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 /// Distinguishes OpenMetrics from the older text format (OpenMetrics 1.0, "Protocol Negotiation").
@@ -61,6 +63,7 @@ fn internal() -> Response {
 fn build_response(status: StatusCode, content_type: HeaderValue, body: Body) -> Response {
     let mut response = Response::new(body);
     *response.status_mut() = status;
+    response.headers_mut().reserve(USUAL_HEADERS);
     response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
 }

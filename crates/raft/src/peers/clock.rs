@@ -89,24 +89,22 @@ impl ClusterClock {
     /// How far a member's clock is ahead of the cluster clock. Returns `None` without a valid sample.
     pub(crate) fn skew_ms(&self, member: u64) -> Option<i64> {
         let now = Instant::now();
-        let offsets = self.offsets(now);
-        let median = lower_median(offsets.values().copied())?;
-        offsets.get(&member).map(|offset| offset.saturating_sub(median))
+        let mut offsets = self.offsets(now);
+        let median = lower_median(&mut offsets)?;
+        offsets.iter().find(|(id, _)| *id == member).map(|(_, offset)| offset.saturating_sub(median))
     }
 
-    /// Returns each sampled member's offset from the local monotonic clock.
-    fn offsets(&self, now: Instant) -> BTreeMap<u64, i64> {
+    /// Returns each sampled member's ID, and its offset from the local monotonic clock.
+    fn offsets(&self, now: Instant) -> Vec<(u64, i64)> {
         let known = self.known();
-        let member = |id: &u64| known.membership.get_node(id).is_some();
-        let others = known.samples.iter().filter(|(id, sample)| member(id) && sample.is_valid_at(now));
-        let mut offsets: BTreeMap<u64, i64> = others.map(|(id, sample)| (*id, sample.offset_ms)).collect();
+        let is_peer = |id: &u64| *id != self.node_id && known.membership.get_node(id).is_some();
+        let others = known.samples.iter().filter(|(id, sample)| is_peer(id) && sample.is_valid_at(now));
         let own = signed(self.wall.now().as_unix_ms()).saturating_sub(self.monotonic_ms(now));
-        offsets.insert(self.node_id, own);
-        offsets
+        others.map(|(id, sample)| (*id, sample.offset_ms)).chain([(self.node_id, own)]).collect()
     }
 
     fn update_majority(&self) -> bool {
-        let known: BTreeSet<u64> = self.offsets(Instant::now()).into_keys().collect();
+        let known: BTreeSet<u64> = self.offsets(Instant::now()).into_iter().map(|(id, _)| id).collect();
         let majority = has_quorum(&self.known().membership, &known);
         self.has_majority.send_if_modified(|known| std::mem::replace(known, majority) != majority);
         majority
@@ -124,7 +122,7 @@ impl ClusterClock {
 impl Clock for ClusterClock {
     fn now(&self) -> Timestamp {
         let now = Instant::now();
-        let median = lower_median(self.offsets(now).into_values()).unwrap_or(0);
+        let median = lower_median(&mut self.offsets(now)).unwrap_or(0);
         let unix_ms = self.monotonic_ms(now).saturating_add(median);
         Timestamp::from_unix_ms(u64::try_from(unix_ms).unwrap_or(0))
     }
@@ -137,10 +135,9 @@ impl Sample {
 }
 
 /// For an even count, returns the lower middle value, so that one fast clock out of two can't cause early expiry.
-fn lower_median(values: impl Iterator<Item = i64>) -> Option<i64> {
-    let mut values: Vec<i64> = values.collect();
-    values.sort_unstable();
-    values.get(values.len().checked_sub(1)? / 2).copied()
+fn lower_median(offsets: &mut [(u64, i64)]) -> Option<i64> {
+    offsets.sort_unstable_by_key(|(_, offset)| *offset);
+    offsets.get(offsets.len().checked_sub(1)? / 2).map(|(_, offset)| *offset)
 }
 
 fn signed(ms: u64) -> i64 {

@@ -124,6 +124,7 @@ proptest! {
         wrong in prop::collection::vec(any::<i32>(), 0..3),
     ) {
         let all = right.iter().copied().chain(wrong.iter().map(|&ms| i64::from(ms)));
-        prop_assert!((-50..50).contains(&lower_median(all).unwrap()));
+        let mut offsets: Vec<_> = (1..).zip(all).collect();
+        prop_assert!((-50..50).contains(&lower_median(&mut offsets).unwrap()));
     }
 }
