@@ -8,6 +8,13 @@ use tokio::process::Command;
 
 /// The functions of mimalloc that Rust's global allocator calls.
 const ALLOCATORS: [&str; 3] = ["mi_malloc_aligned", "mi_zalloc_aligned", "mi_realloc_aligned"];
+/// Checks that run on a timer, so that a slower machine would count more of them.
+const UNCOUNTED: [&str; 4] = [
+    "*::GrantVerifier::find_altered",
+    "*::engines::store::scan::scan",
+    "*::StateVerifier::scan",
+    "*::SnapshotReader*::verify_part",
+];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Counts {
@@ -31,7 +38,11 @@ impl Callgrind {
     pub(crate) fn launcher(&self) -> Vec<String> {
         let output = format!("--callgrind-out-file={}", self.output.display());
         let options = ["--tool=callgrind", "--instr-atstart=no", "--compress-strings=no", "--fair-sched=yes"];
-        ["valgrind"].into_iter().chain(options).map(str::to_owned).chain([output]).collect()
+        let mut words: Vec<_> = ["valgrind"].into_iter().chain(options).map(str::to_owned).collect();
+        words.extend(UNCOUNTED.map(|function| format!("--toggle-collect={function}")));
+        // Must follow the toggles, each of which turns it off.
+        words.extend(["--collect-atstart=yes".to_owned(), output]);
+        words
     }
 
     /// Counts what all threads of the process do during `work`, and saves the profile as `profile`.

@@ -118,7 +118,10 @@ impl VaultApi {
                 request = request.header(name, value);
             }
             let request = request.header("Content-Type", "application/json").body(fill(&load.body));
-            request.send().await?.error_for_status()?.bytes().await?;
+            let response = request.send().await?;
+            let status = response.status();
+            let body = response.text().await?;
+            ensure!(status.is_success(), "{} returned {status}: {body}", load.path);
             Ok(())
         };
         stream::iter(0..requests).map(&send).buffer_unordered(load.connections as usize).try_collect().await

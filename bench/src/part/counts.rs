@@ -18,20 +18,22 @@ use crate::{authority, workloads};
 
 /// Each round uses every secret once.
 const REQUESTS: u32 = SECRETS;
+/// Callgrind slows the server so much that more concurrent requests can miss its deadlines.
+const CONNECTIONS: u32 = 16;
 /// With this many versions, every update also prunes one.
 const KEPT_VERSIONS: u32 = 10;
 /// A round of writes includes the checkpoint that follows it.
 const CHECKPOINT_WAIT: Duration = Duration::from_secs(6);
 const WRITES: [&str; 3] = ["update", "login", "sign"];
 
-/// Thousands of instructions per request on x86-64. Each is about a tenth above the count of release 143b66b.
+/// Thousands of instructions per request on x86-64. Each is about 5% above the published count.
 const BUDGETS: [(&str, f64); 6] = [
-    ("read", 220.0),
-    ("update", 775.0),
-    ("list", 390.0),
-    ("encrypt", 255.0),
-    ("login", 550.0),
-    ("sign", 1_660.0),
+    ("read", 202.0),
+    ("update", 710.0),
+    ("list", 360.0),
+    ("encrypt", 205.0),
+    ("login", 540.0),
+    ("sign", 1_680.0),
 ];
 
 /// The counts of one workload in each round.
@@ -74,7 +76,8 @@ async fn count(environment: &Environment, build: &str, rounds: u32) -> anyhow::R
     let pid = servers.vault.node(0)?.pid()?;
     let client = &servers.own()?.app;
     let mut all = Vec::new();
-    for (work, load) in loads {
+    for (work, mut load) in loads {
+        load.connections = CONNECTIONS;
         let round = async || {
             client.send_load(&load, REQUESTS).await?;
             if WRITES.contains(&work) {
@@ -99,7 +102,7 @@ impl Counted {
         self.rounds.iter().map(|counts| count(counts) / f64::from(REQUESTS)).collect()
     }
 
-    /// Periodic work, such as a snapshot or the check of all tokens, falls into some rounds and can double them.
+    /// A snapshot falls into some rounds.
     fn lowest(&self, count: fn(&Counts) -> f64) -> f64 {
         self.per_request(count).into_iter().fold(f64::INFINITY, f64::min)
     }
