@@ -388,5 +388,6 @@ def batch_limit_after_zero_maximum(case: Case) -> bool:
 
 @_rule("Admin access", end_sequence)
 def delegated_change_that_leads_to_admin_access(case: Case) -> bool:
-    is_refused = case.vault_says("only an admin can") and case.exchange.openbao.ok
+    # The refusal precedes validation, so OpenBao may have found the change invalid instead.
+    is_refused = case.vault_says("only an admin can") and (case.exchange.openbao.ok or case.openbao in (400, 500))
     return is_refused and case.step.caller != ROOT and case.world.sudo_granted

@@ -115,6 +115,8 @@ class Session:
         self._statistics.record(exchange)
         if difference := self._check(step, exchange):
             return difference
+        # Both refuse a lease for a token's last use. OpenBao creates it first, and revokes it without showing its ID.
+        self._has_diverged |= "had one use left" in exchange.openbao.error
         for probe in list(probes(exchange, self.world)):
             if self._has_diverged:
                 break
