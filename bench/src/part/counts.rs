@@ -33,7 +33,7 @@ const BUDGETS: [(&str, f64); 6] = [
     ("list", 360.0),
     ("encrypt", 205.0),
     ("login", 540.0),
-    ("sign", 1_680.0),
+    ("sign", 1_660.0),
 ];
 
 /// The counts of one workload in each round.
