@@ -117,12 +117,7 @@ impl VaultApi {
             if let Some((name, value)) = header.and_then(|header| header.split_once(": ")) {
                 request = request.header(name, value);
             }
-            let request = request.header("Content-Type", "application/json").body(fill(&load.body));
-            let response = request.send().await?;
-            let status = response.status();
-            let body = response.text().await?;
-            ensure!(status.is_success(), "{} returned {status}: {body}", load.path);
-            Ok(())
+            send_json(request, fill(&load.body)).await.map(drop)
         };
         stream::iter(0..requests).map(&send).buffer_unordered(load.connections as usize).try_collect().await
     }
@@ -136,12 +131,17 @@ impl VaultApi {
         if !self.token.is_empty() {
             request = request.header("X-Vault-Token", &self.token);
         }
-        let response = request.header("Content-Type", "application/json").body(body).send().await?;
-        let status = response.status();
-        let body = response.text().await?;
-        ensure!(status.is_success(), "{}/v1/{path} returned {status}: {body}", self.address);
-        Ok(body)
+        send_json(request, body).await
     }
+}
+
+/// Returns the body of a successful response.
+async fn send_json(request: reqwest::RequestBuilder, body: String) -> anyhow::Result<String> {
+    let response = request.header("Content-Type", "application/json").body(body).send().await?;
+    let (status, url) = (response.status(), response.url().clone());
+    let body = response.text().await?;
+    ensure!(status.is_success(), "{url} returned {status}: {body}");
+    Ok(body)
 }
 
 /// Uses HTTP/1.1, as `wrk` does.
