@@ -1,7 +1,7 @@
 //! The fields of the routes, from which the host derives help and forms. `settings.rs` declares the others.
 
 use hyperion_vault_engine::FieldKind::{Choice, Duration, Flag, Json, Lines, Text, Time, Verdict};
-use hyperion_vault_engine::{Field, FieldKind, Inputs, join};
+use hyperion_vault_engine::{Field, FieldKind, Inputs, arrange, join};
 
 use crate::settings::{ConnectionChange, Details, Role, StaticRoleChange};
 
@@ -28,8 +28,13 @@ const fn output(name: &'static str, kind: FieldKind) -> Field {
 
 const PLUGIN: Field = of_connection("plugin_name");
 
-pub(crate) const CONNECTION: &[Field] =
-    &Field::sorted(*join!(Details::FIELDS, ConnectionChange::FIELDS, UNSUPPORTED_IN_CONNECTION));
+pub(crate) const CONNECTION: &[Field] = arrange!(
+    IN_CONNECTION;
+    plugin_name, connection_url, username, password, allowed_roles, tls_ca, tls_server_name,
+    tls_skip_verify, username_template, password_policy, root_rotation_statements, verify_connection,
+    same_server,
+);
+const IN_CONNECTION: &[Field] = join!(Details::FIELDS, ConnectionChange::FIELDS, UNSUPPORTED_IN_CONNECTION);
 const UNSUPPORTED_IN_CONNECTION: &[Field] = &[
     unsupported("plugin_version", Text),
     unsupported("tls_certificate", Lines),
@@ -63,7 +68,9 @@ const CREDENTIAL_TYPE: Field =
     Field::new("credential_type", Choice(&["password"]), "Only passwords can be issued.").api_only();
 const CREDENTIAL_CONFIG: Field = unsupported("credential_config", Json);
 
-pub(crate) const ROLE: &[Field] = join!(Role::FIELDS, [CREDENTIAL_TYPE, CREDENTIAL_CONFIG].as_slice());
+pub(crate) const ROLE: &[Field] =
+    arrange!(IN_ROLE; db_name, creation_statements, default_ttl, max_ttl, revocation_statements);
+const IN_ROLE: &[Field] = join!(Role::FIELDS, [CREDENTIAL_TYPE, CREDENTIAL_CONFIG].as_slice());
 pub(crate) const ROLE_OUTPUTS: &[Field] = &[
     DB_NAME,
     of_role("default_ttl").with_default("mount default"),

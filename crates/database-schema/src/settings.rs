@@ -21,18 +21,18 @@ inputs! {
     #[serde(default)]
     pub struct Role {
         /// The name of a connection that allows this role.
-        db_name: String => required labeled("Connection") position(1),
+        db_name: String => required labeled("Connection"),
         /// The lifetime of a lease unless it is renewed.
-        default_ttl: Span => common position(3),
+        default_ttl: Span => common,
         /// The lifetime of a lease including renewals.
-        max_ttl: Span => common position(4),
+        max_ttl: Span => common,
         /// SQL that creates an account and grants its privileges. In PostgreSQL, start with CREATE ROLE "{{name}}"
         /// LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}'.
-        creation_statements: Sql => common position(2),
+        creation_statements: Sql => common,
         /// SQL that extends an account to {{expiration}}.
         renew_statements: Sql,
         /// SQL for the end of a lease. The account stays if it disables the login, and is otherwise dropped.
-        revocation_statements: Sql => position(5),
+        revocation_statements: Sql,
         /// SQL that runs after a failed creation.
         rollback_statements: Sql,
     }
@@ -60,22 +60,22 @@ inputs! {
     /// A write to a connection, apart from its [`Details`]. An omitted field keeps its stored value.
     pub struct ConnectionChange {
         /// The MySQL plugins also serve MariaDB.
-        plugin_name: Option<String> => required shown_as(Choice(PLUGINS)) labeled("Plugin") position(1),
+        plugin_name: Option<String> => required shown_as(Choice(PLUGINS)) labeled("Plugin"),
         /// Such as postgresql://{{username}}:{{password}}@db/shop?sslmode=verify-full, or for MySQL
         /// {{username}}:{{password}}@tcp(db:3306)/?tls=true.
-        connection_url: Option<ConnectionUrl> => required position(2),
+        connection_url: Option<ConnectionUrl> => required,
         /// Its current password. Rotate it afterwards.
-        password: WriteOnly => common position(4),
+        password: WriteOnly => common,
         /// The roles that may use the connection. * matches any characters.
-        allowed_roles: Option<Vec<String>> => common position(5),
+        allowed_roles: Option<Vec<String>> => common,
         /// The password policy for every password that the vault generates.
-        password_policy: Option<String> => position(10),
+        password_policy: Option<String>,
         /// SQL that changes the connection's own password.
-        root_rotation_statements: Option<Sql> => position(11),
+        root_rotation_statements: Option<Sql>,
         /// Logs in before saving.
-        verify_connection: bool = "true" => position(12),
+        verify_connection: bool = "true",
         /// Confirms that changed hosts are new addresses of the same server.
-        same_server: bool => position(13),
+        same_server: bool,
     }
 }
 
@@ -87,15 +87,15 @@ inputs! {
     #[derive(Serialize, Deserialize)]
     pub struct Details {
         /// The vault's own account, which manages the others.
-        username: Option<String> => common position(3),
+        username: Option<String> => common,
         /// Such as {{.RoleName}}-{{random 8}}.
-        username_template: Option<String> => position(9),
+        username_template: Option<String>,
         /// In PEM format. They turn on verification.
-        tls_ca: Option<String> => shown_as(Lines) labeled("CA certificates") position(6),
+        tls_ca: Option<String> => shown_as(Lines) labeled("CA certificates"),
         /// For MySQL: the name in the server's certificate.
-        tls_server_name: Option<String> => position(7),
+        tls_server_name: Option<String>,
         /// For MySQL: accepts any certificate.
-        tls_skip_verify: Option<bool> => position(8),
+        tls_skip_verify: Option<bool>,
         /// Stored for Vault clients, but has no effect.
         max_open_connections: Option<i64> => api_only,
         /// Stored for Vault clients, but has no effect.

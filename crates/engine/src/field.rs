@@ -75,7 +75,6 @@ pub struct Field {
     pub prominence: Prominence,
     /// Whether [`Inputs`](crate::Inputs) rejects text that does not fit the kind. Otherwise the handler does.
     pub(crate) is_checked: bool,
-    position: u8,
     pub form: FormDetails,
 }
 
@@ -112,7 +111,6 @@ impl Field {
             is_secret: false,
             prominence: Prominence::Optional,
             is_checked: false,
-            position: u8::MAX,
             form: FormDetails { key: name, initial: "", choice_labels: &[], zero_label: "" },
         }
     }
@@ -126,22 +124,6 @@ impl Field {
             index += 1;
         }
         fields[index]
-    }
-
-    /// Sorts by [`Field::position`], and otherwise keeps the order.
-    #[must_use]
-    #[expect(clippy::indexing_slicing, reason = "the index is between 1 and N - 1")]
-    pub const fn sorted<const N: usize>(mut fields: [Field; N]) -> [Field; N] {
-        let mut index = 1;
-        while index < N {
-            if index > 0 && fields[index - 1].position > fields[index].position {
-                fields.swap(index - 1, index);
-                index -= 1;
-            } else {
-                index += 1;
-            }
-        }
-        fields
     }
 
     #[must_use]
@@ -184,12 +166,6 @@ impl Field {
     #[must_use]
     pub const fn common(self) -> Field {
         Field { prominence: Prominence::Optional, ..self }
-    }
-
-    /// Places the field in help and forms. Fields without a position come last.
-    #[must_use]
-    pub const fn position(self, position: u8) -> Field {
-        Field { position, ..self }
     }
 
     /// Changes how help and forms present the field, but not how it is parsed.

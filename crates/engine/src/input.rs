@@ -47,11 +47,11 @@ macro_rules! inputs {
         }
 
         impl $crate::Inputs for $name {
-            const FIELDS: &'static [$crate::Field] = &$crate::Field::sorted([$(
+            const FIELDS: &'static [$crate::Field] = &[$(
                 $crate::input::declare::<$type>(stringify!($field), concat!($($help),*))
                     $(.with_default($default))?
                     $($(.$method($($argument)?))+)?,
-            )+]);
+            )+];
 
             fn apply(
                 &mut self,
@@ -76,9 +76,18 @@ macro_rules! join {
     };
 }
 
+/// Orders fields for help and forms, where a stored struct cannot be reordered. The named fields come first, and the
+/// others keep their order. An unknown or repeated name fails the build.
+#[macro_export]
+macro_rules! arrange {
+    ($fields:expr; $($name:ident),+ $(,)?) => {
+        &const { $crate::input::move_to_front(*$crate::join!($fields), &[$(stringify!($name)),+]) }
+    };
+}
+
 /// A struct that [`inputs!`](crate::inputs) declares.
 pub trait Inputs: Default {
-    /// In the order of help and forms.
+    /// In the order of their declaration.
     const FIELDS: &'static [Field];
 
     fn apply(&mut self, fields: &Fields<'_>, blank: Blank) -> Result<(), EngineError>;
@@ -166,6 +175,22 @@ pub const fn concat<T: Copy, const N: usize>(mut parts: &[&[T]]) -> [T; N] {
     all
 }
 
+#[doc(hidden)]
+#[must_use]
+#[expect(clippy::indexing_slicing, reason = "`arrange!` calls this at compile time")]
+pub const fn move_to_front<const N: usize>(mut fields: [Field; N], names: &[&str]) -> [Field; N] {
+    let mut placed = 0;
+    while placed < names.len() {
+        let mut next = placed;
+        while !fields[placed].name.eq_ignore_ascii_case(names[placed]) {
+            next += 1;
+            fields.swap(placed, next);
+        }
+        placed += 1;
+    }
+    fields
+}
+
 #[cfg(test)]
 mod tests {
     use serde::Serialize;
@@ -179,8 +204,8 @@ mod tests {
             /// Help that takes
             /// two lines.
             mode: String = "a" => one_of(&["a", "b"]),
-            is_on: bool = "true" => position(2),
-            ttl: Span = "30s" => common position(1),
+            is_on: bool = "true",
+            ttl: Span = "30s" => common,
             names: Vec<String> = "x,y",
             #[serde(skip)]
             password: WriteOnly,
@@ -200,9 +225,10 @@ mod tests {
     }
 
     #[test]
-    fn positions_order_the_help_but_not_the_stored_form() {
-        let names = Vec::from_iter(Sample::FIELDS.iter().map(|field| field.name));
-        assert_eq!(names, ["ttl", "is_on", "mode", "names", "password"]);
+    fn arranging_orders_the_help_but_not_the_stored_form() {
+        let arranged = arrange!(Sample::FIELDS; names, is_on);
+        let names = Vec::from_iter(arranged.iter().map(|field| field.name));
+        assert_eq!(names, ["names", "is_on", "mode", "ttl", "password"]);
         assert_eq!(Field::find(Sample::FIELDS, "mode").help, "Help that takes two lines.");
         let stored = serde_json::to_string(&Sample::default()).unwrap();
         assert_eq!(stored, r#"{"mode":"a","is_on":true,"ttl":30,"names":["x","y"]}"#);

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use hyperion_vault_engine::FieldKind::{Choice, Json};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{
-    EngineError, Field, FieldKind, Host, Input, Inputs, Response, Span, Template, Transaction, inputs,
+    EngineError, Field, FieldKind, Host, Input, Inputs, Response, Span, Template, Transaction, arrange,
+    inputs,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -23,57 +24,66 @@ inputs! {
     #[serde(default)]
     pub(crate) struct Role {
         /// One-time passwords are not supported.
-        key_type: String => required shown_as(Choice(&["ca"])) position(5),
+        key_type: String => required shown_as(Choice(&["ca"])),
         /// Signs the keys of users.
-        allow_user_certificates: bool => common position(6),
+        allow_user_certificates: bool => common,
         /// Signs the keys of hosts.
-        allow_host_certificates: bool => common position(9),
+        allow_host_certificates: bool => common,
         /// Fills in identity templates in the allowed users.
-        allowed_users_template: bool => position(12),
+        allowed_users_template: bool,
         /// Fills in identity templates in the default user.
-        default_user_template: bool => position(13),
+        default_user_template: bool,
         /// Fills in identity templates in the allowed domains.
-        allowed_domains_template: bool => position(14),
+        allowed_domains_template: bool,
         /// Allows the domains themselves as host names.
-        allow_bare_domains: bool => common position(10),
+        allow_bare_domains: bool => common,
         /// Allows names below the domains, including wildcards.
-        allow_subdomains: bool => common position(11),
+        allow_subdomains: bool => common,
         /// Fills in identity templates in the values of default extensions.
-        default_extensions_template: bool => position(15),
+        default_extensions_template: bool,
         /// Lets a request choose its name in the servers' logs.
-        allow_user_key_ids: bool => labeled("Allow user key IDs") position(19),
+        allow_user_key_ids: bool => labeled("Allow user key IDs"),
         /// Has no effect: every certificate needs a principal.
         allow_empty_principals: bool => api_only,
         /// The user names that can be requested, with commas, or * for all.
-        allowed_users: String => common position(1),
+        allowed_users: String => common,
         /// The principals of a request that names none. They must be allowed.
-        default_user: String => common position(7),
+        default_user: String => common,
         /// The domains of host names, with commas, or * for all.
-        allowed_domains: String => common position(2),
+        allowed_domains: String => common,
         /// The extensions that can be requested, or * for all. Empty allows none.
-        allowed_extensions: String => position(16),
+        allowed_extensions: String,
         /// The options that a request can set or override. Empty allows all.
-        allowed_critical_options: String => position(18),
+        allowed_critical_options: String,
         /// An object, or NAME or NAME=VALUE on each line. A terminal needs permit-pty.
-        default_extensions: DefaultOptions => common position(8),
+        default_extensions: DefaultOptions => common,
         /// Restrictions such as force-command. An object, or NAME=VALUE on each line.
-        default_critical_options: DefaultOptions => position(17),
+        default_critical_options: DefaultOptions,
         /// The accepted sizes by key type. Without it, all are accepted.
-        allowed_user_key_lengths: KeyLengths => position(21),
+        allowed_user_key_lengths: KeyLengths,
         /// Can contain token_display_name, role_name and public_key_hash, each in double braces.
-        key_id_format: String => position(20),
+        key_id_format: String,
         /// The signature of an RSA issuer.
-        algorithm_signer: String = "default" => shown_as(Choice(SIGNERS)) position(22),
+        algorithm_signer: String = "default" => shown_as(Choice(SIGNERS)),
         /// The name or ID of the issuer.
-        issuer_ref: String = "default" => labeled("Issuer") position(24),
+        issuer_ref: String = "default" => labeled("Issuer"),
         /// The default lifetime. Unless the mount is tuned, 1h for users and 32d for hosts.
-        ttl: Span => common position(3),
+        ttl: Span => common,
         /// The longest lifetime. Without it, that of the mount.
-        max_ttl: Span => common position(4),
+        max_ttl: Span => common,
         /// How early a certificate starts, for slow clocks.
-        not_before_duration: Span = "30s" => position(23),
+        not_before_duration: Span = "30s",
     }
 }
+
+pub(crate) const FIELDS: &[Field] = arrange!(
+    Role::FIELDS;
+    allowed_users, allowed_domains, ttl, max_ttl, key_type, allow_user_certificates, default_user,
+    default_extensions, allow_host_certificates, allow_bare_domains, allow_subdomains,
+    allowed_users_template, default_user_template, allowed_domains_template, default_extensions_template,
+    allowed_extensions, default_critical_options, allowed_critical_options, allow_user_key_ids,
+    key_id_format, allowed_user_key_lengths, algorithm_signer, not_before_duration, issuer_ref,
+);
 
 impl Role {
     pub(crate) fn load(host: &dyn Host, name: &str) -> Result<Option<Role>, EngineError> {

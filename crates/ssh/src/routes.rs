@@ -4,12 +4,11 @@ mod fields;
 
 use hyperion_vault_engine::Effect::{Change, Inspect};
 use hyperion_vault_engine::{
-    EngineError, Field, Host, Inputs, Placement, Publication, Remedy, Request, Resource, Response, Route,
-    Verb, list_described, list_names,
+    EngineError, Field, Host, Placement, Publication, Remedy, Request, Resource, Response, Route, Verb,
+    list_described, list_names,
 };
 
 use crate::issuer::{DEFAULT, Issuer};
-use crate::role::Role;
 use crate::store::{CERTIFICATES, ISSUERS, ROLES};
 use crate::{delete_row, issued, issuers, revocation, role, sign};
 
@@ -55,14 +54,14 @@ pub const ROUTES: &[Route] = &[
     Route::new(Verb::Read, "roles/{}", "ssh.role_read", Inspect)
         .titled("Show a role", "Returns its settings.")
         .on(&ROLE)
-        .with_outputs(Role::FIELDS),
+        .with_outputs(role::FIELDS),
     Route::new(Verb::Write, "roles/{}", "ssh.role_write", Change)
         .titled(
             "Set the role",
             "Sets which certificates the role signs. Omitted fields return to their defaults.",
         )
         .on(&ROLE)
-        .with_fields(Role::FIELDS)
+        .with_fields(role::FIELDS)
         .without_data(),
     Route::new(Verb::Delete, "roles/{}", "ssh.role_delete", Change)
         .titled("Delete", "Deletes the role. Its certificates stay valid.")

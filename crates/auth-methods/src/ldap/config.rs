@@ -4,7 +4,7 @@ use hyperion_vault_auth::token_fields::{self, TokenFields};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged};
 use hyperion_vault_core::auth::{AuthName, GuardedBytes, MethodRole, TokenSettings};
 use hyperion_vault_engine::FieldKind::Lines;
-use hyperion_vault_engine::{Inputs, Span, WriteOnly, inputs, secret_json};
+use hyperion_vault_engine::{Field, Inputs, Span, WriteOnly, arrange, inputs, secret_json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -22,11 +22,11 @@ inputs! {
     #[serde(default)]
     pub(super) struct Settings {
         /// Such as ldaps://dc1.example.com. Separate several with commas, for failover.
-        url: String => labeled("Servers") position(1),
+        url: String => labeled("Servers"),
         /// Encrypts ldap:// connections.
-        starttls: bool => labeled("StartTLS") initially("true") position(2),
+        starttls: bool => labeled("StartTLS") initially("true"),
         /// In PEM, for a private CA.
-        certificate: String => labeled("CA certificate") shown_as(Lines) position(3),
+        certificate: String => labeled("CA certificate") shown_as(Lines),
         insecure_tls: bool => api_only,
         tls_min_version: String = "tls12" => api_only,
         /// The time limit for connecting to a server.
@@ -36,9 +36,9 @@ inputs! {
         max_page_size: i64 => api_only,
         dereference_aliases: String = "never" => api_only,
         /// The DN that searches for users and groups.
-        binddn: String => labeled("Service account") position(4),
+        binddn: String => labeled("Service account"),
         #[serde(skip)]
-        bindpass: WriteOnly => labeled("Service account password") position(5),
+        bindpass: WriteOnly => labeled("Service account password"),
         /// A client certificate for the directory, in PEM.
         #[serde(skip)]
         client_tls_cert: WriteOnly => api_only,
@@ -47,28 +47,28 @@ inputs! {
         client_tls_key: WriteOnly => api_only,
         discoverdn: bool => api_only,
         /// Such as ou=people,dc=example,dc=com.
-        userdn: String => labeled("User base DN") position(6),
+        userdn: String => labeled("User base DN"),
         /// Use sAMAccountName with Active Directory.
-        userattr: String = "cn" => labeled("Username attribute") initially("uid") position(7),
+        userattr: String = "cn" => labeled("Username attribute") initially("uid"),
         /// Can use {{.UserAttr}} and {{.Username}}. Leave empty for the default.
-        userfilter: String = "({{.UserAttr}}={{.Username}})" => labeled("User filter") position(8),
+        userfilter: String = "({{.UserAttr}}={{.Username}})" => labeled("User filter"),
         /// Finds users by the userPrincipalName USERNAME@DOMAIN.
-        upndomain: String => labeled("UPN domain") position(9),
+        upndomain: String => labeled("UPN domain"),
         enable_samaccountname_login: bool => api_only,
         username_as_alias: bool => api_only,
         /// Leave empty to search for no groups.
-        groupdn: String => labeled("Group base DN") position(10),
-        groupattr: String = "cn" => labeled("Group name attribute") initially("cn") position(12),
+        groupdn: String => labeled("Group base DN"),
+        groupattr: String = "cn" => labeled("Group name attribute") initially("cn"),
         /// Can use {{.UserDN}} and {{.Username}}. Leave empty for the default.
         groupfilter: String = "(|(memberUid={{.Username}})(member={{.UserDN}})(uniqueMember={{.UserDN}}))"
-            => labeled("Group filter") position(11),
+            => labeled("Group filter"),
         anonymous_group_search: bool => api_only,
         /// Takes all security groups from Active Directory, in place of the group filter.
-        use_token_groups: bool => labeled("Use tokenGroups") position(14),
+        use_token_groups: bool => labeled("Use tokenGroups"),
         use_pre111_group_cn_behavior: bool => api_only,
         // An extension to Vault's API.
         /// Also finds the groups that contain a user's groups.
-        nested_groups: bool => position(13),
+        nested_groups: bool,
         case_sensitive_names: bool => api_only,
         // The rest have no effect.
         deny_null_bind: bool = "true" => api_only,
@@ -76,6 +76,12 @@ inputs! {
         tls_max_version: String = "tls12" => api_only,
     }
 }
+
+pub(super) const FIELDS: &[Field] = arrange!(
+    Settings::FIELDS;
+    url, starttls, certificate, binddn, bindpass, userdn, userattr, userfilter, upndomain, groupdn,
+    groupfilter, groupattr, nested_groups, use_token_groups,
+);
 
 impl Settings {
     pub(super) fn urls(&self) -> Vec<&str> {

@@ -7,14 +7,14 @@ use hyperion_vault_auth::{Declaration, Route};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
 use hyperion_vault_engine::Inputs;
 
-use super::config::Settings;
+use super::config;
 
 pub(crate) static DECLARATION: Declaration = Declaration {
     method: AuthMethod::named("ldap"),
     types: &[("ldap", "LDAP or Active Directory")],
     routes: ROUTES,
     role_form: Some(Form { pattern: "users/{}", fields: UserFields::FIELDS }),
-    config_form: Some(Form { pattern: "config", fields: Settings::FIELDS }),
+    config_form: Some(Form { pattern: "config", fields: config::FIELDS }),
     ..Declaration::EMPTY
 };
 
