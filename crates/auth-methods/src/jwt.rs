@@ -18,6 +18,7 @@ mod redirect;
 mod role;
 pub(crate) mod routes;
 mod sign_on;
+mod stored;
 
 use std::sync::Arc;
 

@@ -51,7 +51,9 @@ pub(super) async fn manage(
 /// Fetches the issuer's keys first, so that a wrong URL fails now rather than at login.
 async fn write_config(issuer_keys: &IssuerKeys, request: &mut Request<'_>) -> Result<Response, AuthError> {
     let fields = request.fields;
-    let new = ConfigFields::default().updated(fields)?;
+    // A form keeps what it doesn't show.
+    let old: Option<JwtConfig> = if request.is_form { request.stored()? } else { None };
+    let new = old.as_ref().map(ConfigFields::load).unwrap_or_default().updated(fields)?;
     let keys = if request.is_form { config_form::key_source(fields)? } else { new.key_source()? };
     let mut inert = inert::read(INERT_CONFIG, fields)?;
     let provider = provider_config(fields)?;
@@ -62,11 +64,10 @@ async fn write_config(issuer_keys: &IssuerKeys, request: &mut Request<'_>) -> Re
     inert.0.push((PROVIDER_CONFIG, provider));
     let client_secret = Some(&new.oidc_client_secret).filter(|secret| !secret.is_empty());
     let client_secret = client_secret.map(|secret| request.host.seal_text(secret)).transpose()?;
-    let mut config = JwtConfig { client_secret, inert: inert.apply(None), ..new.into_config(keys)? };
-    if request.is_form
-        && let Some(old) = request.stored()?
-    {
-        config = config_form::edited(old, config)?;
+    let inert = old.as_ref().map_or_else(|| inert.apply(None), |old| old.inert.clone());
+    let mut config = JwtConfig { client_secret, ..new.into_config(keys, inert)? };
+    if let Some(old) = old {
+        config = config_form::keep_secret(old, config)?;
     }
     match Source::of(&config) {
         None => drop(public_keys(&config)?),

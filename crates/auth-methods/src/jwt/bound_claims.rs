@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_auth::AuthError;
 use hyperion_vault_core::auth::{InertChange, JwtRole};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Field, FieldKind, Input};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
+
+use super::stored::Slot;
 
 /// The key of the written text among the inert fields.
 const WRITTEN: &str = "bound_claims";
@@ -21,15 +24,16 @@ pub(super) struct BoundClaims {
     written: Option<String>,
 }
 
-impl BoundClaims {
-    pub(super) fn of(role: &JwtRole) -> BoundClaims {
-        let written = role.token.inert.as_ref().and_then(|stored| stored.get(WRITTEN));
-        BoundClaims { claims: role.bound_claims.clone(), written: written.map(str::to_owned) }
+impl Slot<BoundClaims> for JwtRole {
+    fn load(&self, _: &Field) -> BoundClaims {
+        let written = self.token.inert.as_ref().and_then(|stored| stored.get(WRITTEN));
+        BoundClaims { claims: self.bound_claims.clone(), written: written.map(str::to_owned) }
     }
 
-    pub(super) fn store(self, role: &mut JwtRole) {
-        role.bound_claims = self.claims;
-        role.token.inert = InertChange(vec![(WRITTEN, self.written)]).apply(role.token.inert.take());
+    fn store(&mut self, _: &Field, value: BoundClaims) -> Result<(), AuthError> {
+        self.bound_claims = value.claims;
+        self.token.inert = InertChange(vec![(WRITTEN, value.written)]).apply(self.token.inert.take());
+        Ok(())
     }
 }
 

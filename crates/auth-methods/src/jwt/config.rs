@@ -1,12 +1,13 @@
 //! Reads and validates the configuration of a JWT auth method.
 
-use hyperion_vault_auth::{AuthError, invalid, name, non_empty};
-use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtKeys};
-use hyperion_vault_engine::{WriteOnly, inputs};
+use hyperion_vault_auth::{AuthError, invalid, non_empty};
+use hyperion_vault_core::auth::{InertFields, JwtConfig, JwtKeys};
+use hyperion_vault_engine::WriteOnly;
 use serde::Serialize;
 
 use super::algorithm::{ALGORITHMS, Algorithm};
 use super::keys::KeySet;
+use super::stored::stored_inputs;
 use crate::identity_provider::checked_url;
 
 /// Maximum static public keys per auth method.
@@ -28,15 +29,15 @@ pub(crate) enum KeySource {
     },
 }
 
-inputs! {
+stored_inputs! {
     /// A write replaces the whole configuration.
     #[derive(Serialize)]
-    pub(super) struct ConfigFields {
-        bound_issuer: String => labeled("Required issuer") keyed("issuer"),
+    pub(super) struct ConfigFields for JwtConfig {
+        bound_issuer: String as row.bound_issuer => labeled("Required issuer") keyed("issuer"),
         /// Single sign-on to the web UI uses this role.
-        default_role: String => labeled("Default login role"),
+        default_role: String as row.default_role => labeled("Default login role"),
         /// Only for single sign-on.
-        oidc_client_id: String => labeled("Client ID") keyed("client_id"),
+        oidc_client_id: String as row.client_id => labeled("Client ID") keyed("client_id"),
         #[serde(skip)]
         oidc_client_secret: WriteOnly => labeled("Client secret") keyed("client_secret"),
         /// The issuer's URL. Set exactly one of this and the next two fields.
@@ -50,19 +51,13 @@ inputs! {
         /// A private CA for `jwks_url`.
         jwks_ca_pem: String => api_only,
         /// The accepted signature algorithms.
-        jwt_supported_algs: Vec<String> => api_only,
+        jwt_supported_algs: Vec<String> as row.algorithms => api_only,
     }
 }
 
 impl ConfigFields {
     pub(super) fn of(config: &JwtConfig) -> ConfigFields {
-        let fields = ConfigFields {
-            bound_issuer: config.bound_issuer.clone().unwrap_or_default(),
-            default_role: config.default_role.as_ref().map(AuthName::to_string).unwrap_or_default(),
-            oidc_client_id: config.client_id.clone().unwrap_or_default(),
-            jwt_supported_algs: config.algorithms.clone(),
-            ..ConfigFields::default()
-        };
+        let fields = ConfigFields::load(config);
         let ca_pem = config.ca_pem.clone().unwrap_or_default();
         match config.keys.clone() {
             JwtKeys::Public(pems) => ConfigFields { jwt_validation_pubkeys: pems, ..fields },
@@ -88,8 +83,12 @@ impl ConfigFields {
         }
     }
 
-    /// Validates the fields. The caller adds the inert ones, and the client secret once it is encrypted.
-    pub(super) fn into_config(self, keys: KeySource) -> Result<JwtConfig, AuthError> {
+    /// Validates the fields. The caller adds the client secret once it is encrypted.
+    pub(super) fn into_config(
+        self,
+        keys: KeySource,
+        inert: Option<InertFields>,
+    ) -> Result<JwtConfig, AuthError> {
         let (keys, ca_pem) = match keys {
             KeySource::Public(pems) => (JwtKeys::Public(pems), None),
             KeySource::Jwks { url, ca_pem } => (JwtKeys::Jwks(checked_url("jwks_url", &url)?), ca_pem),
@@ -97,17 +96,19 @@ impl ConfigFields {
                 (JwtKeys::Discovery(checked_url("oidc_discovery_url", &url)?), ca_pem)
             }
         };
-        let config = JwtConfig {
+        let mut config = JwtConfig {
             keys,
-            algorithms: self.jwt_supported_algs,
             ca_pem: ca_pem.filter(|pem| !pem.trim().is_empty()),
-            bound_issuer: non_empty(self.bound_issuer),
-            default_role: non_empty(self.default_role).map(|role| name("default_role", &role)).transpose()?,
-            client_id: non_empty(self.oidc_client_id),
+            inert,
+            algorithms: Vec::new(),
+            bound_issuer: None,
+            default_role: None,
+            client_id: None,
             client_secret: None,
-            inert: None,
         };
-        if config.client_id.is_none() && !self.oidc_client_secret.is_empty() {
+        let has_secret = !self.oidc_client_secret.is_empty();
+        self.store(&mut config)?;
+        if config.client_id.is_none() && has_secret {
             return Err(invalid("oidc_client_secret", "needs oidc_client_id"));
         }
         if config.client_id.is_some() && !matches!(config.keys, JwtKeys::Discovery(_)) {

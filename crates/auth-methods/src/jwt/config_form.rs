@@ -46,8 +46,8 @@ pub(super) fn key_source(fields: &Fields<'_>) -> Result<KeySource, AuthError> {
     })
 }
 
-/// Keeps what the form doesn't show. The stored secret is never sent to another issuer or for another client.
-pub(super) fn edited(old: JwtConfig, mut config: JwtConfig) -> Result<JwtConfig, AuthError> {
+/// The stored secret is never sent to another issuer or for another client.
+pub(super) fn keep_secret(old: JwtConfig, mut config: JwtConfig) -> Result<JwtConfig, AuthError> {
     if config.client_secret.is_none() && config.client_id.is_some() && old.client_secret.is_some() {
         if (&config.keys, &config.client_id) != (&old.keys, &old.client_id) {
             return Err(invalid(
@@ -57,5 +57,5 @@ pub(super) fn edited(old: JwtConfig, mut config: JwtConfig) -> Result<JwtConfig,
         }
         config.client_secret = old.client_secret;
     }
-    Ok(JwtConfig { algorithms: old.algorithms, inert: old.inert, ..config })
+    Ok(config)
 }

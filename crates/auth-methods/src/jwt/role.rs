@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::token_fields::{self, TokenFields};
-use hyperion_vault_auth::{AuthError, LoginOption, invalid, merged, non_empty};
+use hyperion_vault_auth::{AuthError, LoginOption, invalid, merged};
 use hyperion_vault_core::auth::JwtRole;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::FieldKind::Choice;
 use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_engine::{EngineError, Field, FieldKind, Input, Inputs, inputs};
+use hyperion_vault_engine::{EngineError, Field, FieldKind, Input, Inputs};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::bound_claims::BoundClaims;
+use super::stored::{Slot, stored_inputs};
 use crate::identity_provider::checked_url;
 
 /// Maximum entries in each of a role's lists and maps.
@@ -28,39 +29,40 @@ pub(super) const INERT: &inert::Table = &[
     ("user_claim_json_pointer", Kind::Flag(false)),
     ("verbose_oidc_logging", Kind::Flag(false)),
 ];
-/// Whether a JWT must have the role's groups claim, if an admin has decided that.
-const GROUPS_REQUIRED: LoginOption<Option<bool>> = LoginOption::new("groups_claim_required");
-/// Applies otherwise. It is false for a role from a release that accepted a JWT without the claim.
+/// Applies unless `groups_claim_required` is set. It is false for a role from a release that accepted a JWT without the claim.
 const GROUPS_REQUIRED_DEFAULT: LoginOption<bool> = LoginOption::new("groups_claim_required_default");
 
 pub(super) fn requires_groups(role: &JwtRole) -> bool {
-    GROUPS_REQUIRED.get(&role.token.inert).unwrap_or_else(|| GROUPS_REQUIRED_DEFAULT.get(&role.token.inert))
+    let decided = RoleFields::load(role).groups_claim_required;
+    decided.unwrap_or_else(|| GROUPS_REQUIRED_DEFAULT.get(&role.token.inert))
 }
 
-inputs! {
+stored_inputs! {
     #[derive(Serialize)]
-    pub(super) struct RoleFields {
-        role_type: String => labeled("Logs in with") keyed("type") shown_as(Choice(&["jwt", "oidc"]))
-            choice_labels(&["A JWT, as from a CI job", "Single sign-on"]),
-        user_claim: String => initially("sub"),
-        bound_audiences: Vec<String> => labeled("Allowed audiences") keyed("audiences"),
-        bound_subject: String => labeled("Required subject") keyed("subject"),
-        bound_claims: BoundClaims => labeled("Required claims") keyed("claims"),
-        bound_claims_type: String = "string" => labeled("Claims match") keyed("matching")
+    pub(super) struct RoleFields for JwtRole {
+        role_type: String as row.is_interactive => labeled("Logs in with") keyed("type")
+            shown_as(Choice(&["jwt", "oidc"])) choice_labels(&["A JWT, as from a CI job", "Single sign-on"]),
+        user_claim: String as row.user_claim => initially("sub"),
+        bound_audiences: Vec<String> as row.bound_audiences => labeled("Allowed audiences") keyed("audiences"),
+        bound_subject: String as row.bound_subject => labeled("Required subject") keyed("subject"),
+        bound_claims: BoundClaims as row => labeled("Required claims") keyed("claims"),
+        bound_claims_type: String = "string" as row.bound_claims_are_globs
+            => labeled("Claims match") keyed("matching")
             shown_as(Choice(&["string", "glob"])) choice_labels(&["Exactly", "With * as a wildcard"]),
-        groups_claim: String,
+        groups_claim: String as row.groups_claim,
         /// One per line. Only for single sign-on, as are the scopes.
         #[serde(skip_serializing_if = "Vec::is_empty")]
-        allowed_redirect_uris: Vec<String> => labeled("Redirect URIs") keyed("redirects"),
+        allowed_redirect_uris: Vec<String> as row.allowed_redirect_uris
+            => labeled("Redirect URIs") keyed("redirects"),
         #[serde(skip_serializing_if = "Vec::is_empty")]
-        oidc_scopes: Vec<String> => labeled("Scopes") keyed("scopes"),
+        oidc_scopes: Vec<String> as row.scopes => labeled("Scopes") keyed("scopes"),
         /// The claims to copy, each with its key in the token's metadata.
-        claim_mappings: Option<BTreeMap<String, String>> => api_only,
+        claim_mappings: Option<BTreeMap<String, String>> as row.claim_mappings => api_only,
         /// Refuses a token that lacks the groups claim.
         #[serde(skip_serializing_if = "Option::is_none")]
-        groups_claim_required: Option<bool> => api_only,
+        groups_claim_required: Option<bool> as row.token.inert => api_only,
         /// The tolerance for the token's times.
-        clock_skew_leeway: Leeway => api_only,
+        clock_skew_leeway: Leeway as row.clock_skew => api_only,
     }
 }
 
@@ -76,50 +78,31 @@ impl Input for Leeway {
     }
 }
 
-impl Leeway {
-    fn of(skew: Option<Seconds>) -> Leeway {
-        Leeway(match skew.map(Seconds::get) {
+impl Slot<Leeway> for Option<Seconds> {
+    fn load(&self, _: &Field) -> Leeway {
+        Leeway(match self.map(Seconds::get) {
             None => 0,
             Some(0) => -1,
             Some(seconds) => i64::try_from(seconds).unwrap_or(i64::MAX),
         })
     }
 
-    fn skew(&self) -> Result<Option<Seconds>, AuthError> {
-        match u64::try_from(self.0) {
-            Ok(0) => Ok(None),
-            Ok(seconds @ ..=CLOCK_SKEW_SECS_MAX) => Ok(Some(Seconds::new(seconds))),
-            Ok(_) => Err(invalid(
-                "clock_skew_leeway",
-                format_args!("must be at most {CLOCK_SKEW_SECS_MAX} seconds"),
-            )),
-            Err(_) => Ok(Some(Seconds::ZERO)),
-        }
-    }
-}
-
-impl RoleFields {
-    fn of(role: &JwtRole) -> RoleFields {
-        RoleFields {
-            role_type: if role.is_interactive { "oidc" } else { "jwt" }.to_owned(),
-            user_claim: role.user_claim.clone(),
-            bound_audiences: role.bound_audiences.clone(),
-            bound_subject: role.bound_subject.clone().unwrap_or_default(),
-            bound_claims: BoundClaims::of(role),
-            bound_claims_type: if role.bound_claims_are_globs { "glob" } else { "string" }.to_owned(),
-            groups_claim: role.groups_claim.clone().unwrap_or_default(),
-            allowed_redirect_uris: role.allowed_redirect_uris.clone().unwrap_or_default(),
-            oidc_scopes: role.scopes.clone().unwrap_or_default(),
-            claim_mappings: Some(role.claim_mappings.clone()).filter(|claims| !claims.is_empty()),
-            groups_claim_required: GROUPS_REQUIRED.get(&role.token.inert),
-            clock_skew_leeway: Leeway::of(role.clock_skew),
-        }
+    fn store(&mut self, field: &Field, value: Leeway) -> Result<(), AuthError> {
+        *self = match u64::try_from(value.0) {
+            Ok(0) => None,
+            Ok(seconds @ ..=CLOCK_SKEW_SECS_MAX) => Some(Seconds::new(seconds)),
+            Ok(_) => {
+                return Err(invalid(field.name, format!("must be at most {CLOCK_SKEW_SECS_MAX} seconds")));
+            }
+            Err(_) => Some(Seconds::ZERO),
+        };
+        Ok(())
     }
 }
 
 pub(super) fn response(role: JwtRole) -> Value {
     merged([
-        json!(RoleFields::of(&role)),
+        json!(RoleFields::load(&role)),
         json!(TokenFields::new(&role.token)),
         inert::values(INERT, role.inert.as_ref()).into(),
         // A maximum authentication age is rejected.
@@ -128,36 +111,16 @@ pub(super) fn response(role: JwtRole) -> Value {
 }
 
 pub(super) fn apply(old: Option<JwtRole>, fields: &Fields<'_>) -> Result<JwtRole, AuthError> {
-    let new = old.as_ref().map(RoleFields::of).unwrap_or_default().updated(fields)?;
-    let is_interactive = match new.role_type.as_str() {
-        "" => old.as_ref().map_or(!new.allowed_redirect_uris.is_empty(), |old| old.is_interactive),
-        "jwt" => false,
-        "oidc" => true,
-        _ => return Err(invalid("role_type", "must be jwt or oidc")),
-    };
-    let old = old.unwrap_or_default();
-    let mut role = JwtRole {
-        is_interactive,
-        user_claim: new.user_claim,
-        bound_audiences: new.bound_audiences,
-        bound_claims: BTreeMap::new(),
-        bound_claims_are_globs: match new.bound_claims_type.as_str() {
-            "string" => false,
-            "glob" => true,
-            _ => return Err(invalid("bound_claims_type", "must be string or glob")),
-        },
-        claim_mappings: new.claim_mappings.unwrap_or_default(),
-        token: token_fields::read(fields)?.apply(old.token)?,
-        bound_subject: non_empty(new.bound_subject),
-        groups_claim: non_empty(new.groups_claim),
-        allowed_redirect_uris: Some(new.allowed_redirect_uris).filter(|uris| !uris.is_empty()),
-        scopes: Some(new.oidc_scopes).filter(|scopes| !scopes.is_empty()),
-        clock_skew: new.clock_skew_leeway.skew()?,
-        inert: inert::read(INERT, fields)?.apply(old.inert),
-    };
-    new.bound_claims.store(&mut role);
-    GROUPS_REQUIRED.set(&mut role.token.inert, &new.groups_claim_required);
-    if role.groups_claim.is_some() && old.groups_claim.is_none() {
+    let new = old.as_ref().map(RoleFields::load).unwrap_or_default().updated(fields)?;
+    let mut role = old.unwrap_or_else(|| JwtRole {
+        is_interactive: !new.allowed_redirect_uris.is_empty(),
+        ..JwtRole::default()
+    });
+    let had_groups = role.groups_claim.is_some();
+    new.store(&mut role)?;
+    role.token = token_fields::read(fields)?.apply(role.token)?;
+    role.inert = inert::read(INERT, fields)?.apply(role.inert);
+    if role.groups_claim.is_some() && !had_groups {
         GROUPS_REQUIRED_DEFAULT.set(&mut role.token.inert, &true);
     }
     check(&role)?;
