@@ -26,7 +26,7 @@ pub use hyperion_vault_core::oauth::OAuthError;
 pub use hyperion_vault_engine::Verb;
 pub use login::{Alias, Credential, Occasion, PresentedCertificates, Recheck, UNREADABLE_ACCOUNT, Verified};
 pub use login_option::LoginOption;
-pub use method::{Declaration, Method};
+pub use method::{Declaration, Federation, Method};
 pub use request::{Request, Response, merged, name, non_empty, required};
 pub use route::{Purpose, Route};
 pub use secret_ids::{INVALID_SECRET_ID, IssuedSecretId, SecretIdInput, SecretIds};

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, GuardedBytes};
+use hyperion_vault_core::identity::Alias;
 use hyperion_vault_core::service_token::TokenGrant;
 use zeroize::Zeroizing;
 
@@ -23,6 +24,19 @@ pub struct Declaration {
     pub config_form: Option<Form>,
     /// Whether its clients expect [`AuthError::NotAdmitted`] as a denial, rather than as an invalid request.
     pub refuses_as_denied: bool,
+    /// Returns false only if what is known about a client rules out a login with `role`. `last_role` is that of their
+    /// last login.
+    pub may_admit: fn(role: &AuthSetting, alias: &Alias, last_role: Option<&AuthSetting>) -> bool,
+    pub federation: Option<Federation>,
+}
+
+/// Recognizes people who signed in to another system, and whose logins here share the entity of a role.
+#[derive(Debug, Clone, Copy)]
+pub struct Federation {
+    /// Tells users how these people log in.
+    pub description: &'static str,
+    /// Returns the person's name, if a [`Verified::subject`] is that of such a login.
+    pub username: fn(subject: &str) -> Option<&str>,
 }
 
 impl Declaration {
@@ -34,6 +48,8 @@ impl Declaration {
         role_form: None,
         config_form: None,
         refuses_as_denied: false,
+        may_admit: |_, _, _| true,
+        federation: None,
     };
 
     /// Returns the route of a path below the mount, and its parameter or an empty string.

@@ -292,7 +292,7 @@ impl Components {
         let consensus = Arc::new(RaftConsensus(Arc::clone(&node)));
         let replica = Replica::new(consensus, node.cluster_clock());
         let replica = Arc::new(replica.with_jump_hold(settings.workers.clock_jump_hold));
-        let grants = Arc::new(GrantVerifier::default());
+        let grants = Arc::new(GrantVerifier::new(&hyperion_vault_auth_methods::DECLARATIONS));
         let peers = Arc::new(RaftPeers(Arc::clone(&node)));
         replica.use_keys(&grants);
         let keys = KeyManagement::new(&mut settings.keys, &entropy, observer, (&replica, peers), &grants);

@@ -93,10 +93,9 @@ impl People {
     ) -> Result<Identity, AppError> {
         let permit = caller.authorize_admin()?;
         audit.set_name(&person.name);
-        let sso_user = person.sso_user();
+        let sso_user = person.sso_user.as_ref();
         let is_own = caller.entity.as_ref().is_some_and(|own| {
-            Some(own.id) == person.id
-                || sso_user.as_ref().is_some_and(|user| user.has_login(own.login.as_str()))
+            Some(own.id) == person.id || sso_user.is_some_and(|user| user.has_login(own.login.as_str()))
         });
         if is_disabled && is_own {
             return Err(AppError::Invalid("you cannot disable yourself; ask another admin".to_owned()));
@@ -124,7 +123,7 @@ impl People {
         person: &Subject,
         audit: &mut AuditContext,
     ) -> Result<IdentityId, AppError> {
-        if person.sso_user().is_some() {
+        if person.sso_user.is_some() {
             return Err(AppError::Invalid(format!(
                 "{} logs in with the entity of an AWS role; name that entity",
                 person.name

@@ -16,6 +16,7 @@ mod signed_row;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
 
+use hyperion_vault_auth::Declaration;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::state::Bearer;
@@ -37,8 +38,9 @@ use crate::state::replica::request;
 const NOT_READY: &str = "KMS unavailable: roles and tokens cannot be verified yet";
 
 /// Signs and verifies grants on this node. Unavailable until it receives the integrity key.
-#[derive(Default)]
 pub struct GrantVerifier {
+    /// The auth methods, which say whom their login roles and tokens stand for.
+    pub(crate) methods: &'static [&'static Declaration],
     keys: RwLock<Option<Arc<KeySet>>>,
     /// Tells a row under a new key from an altered one.
     consensus: OnceLock<Weak<dyn Consensus>>,
@@ -101,6 +103,20 @@ impl AlteredRow {
 }
 
 impl GrantVerifier {
+    #[must_use]
+    pub fn new(methods: &'static [&'static Declaration]) -> GrantVerifier {
+        GrantVerifier {
+            methods,
+            keys: RwLock::default(),
+            consensus: OnceLock::new(),
+            ready: AtomicBool::default(),
+            fault: Mutex::default(),
+            altered: AtomicU64::default(),
+            throttle: LogThrottle::default(),
+            entities: DerivedCache::default(),
+        }
+    }
+
     /// Installs the integrity key. Later calls have no effect.
     pub fn open(&self, key: IntegrityKey) {
         self.install(Arc::new(KeySet::without_ring(Arc::new(key))));

@@ -5,6 +5,8 @@ use std::fmt;
 use hyperion_vault_aws::Region;
 
 const ARN_BYTES_MAX: usize = 2_048;
+/// AWS reserves these role names for IAM Identity Center.
+const SSO_ROLE_PREFIX: &str = "AWSReservedSSO_";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Principal {
@@ -92,6 +94,14 @@ pub(super) fn is_bindable(arn: &str) -> bool {
         !rest.contains('*')
             && ["role/", "user/"].iter().any(|kind| kind.starts_with(rest) || rest.starts_with(kind))
     })
+}
+
+/// Returns the user of IAM Identity Center behind a caller's ARN. They have a role for each permission set, and their
+/// name is that of the session in all of them.
+pub(super) fn sso_username(arn: &str) -> Option<&str> {
+    let role = Principal::of_caller(arn).filter(Principal::is_role)?;
+    let (_, session) = arn.rsplit_once('/')?;
+    (role.name().starts_with(SSO_ROLE_PREFIX) && !session.is_empty()).then_some(session)
 }
 
 pub(super) fn is_account(text: &str) -> bool {

@@ -2,10 +2,11 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::{Declaration, Federation, Route};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
 use hyperion_vault_engine::Inputs;
 
+use super::arn::sso_username;
 use super::config::ClientFields;
 use super::role::RoleFields;
 
@@ -15,6 +16,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     routes: ROUTES,
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     config_form: Some(Form { pattern: "config/client", fields: ClientFields::FIELDS }),
+    federation: Some(Federation { description: "AWS single sign-on", username: sso_username }),
     ..Declaration::EMPTY
 };
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use hyperion_vault_core::auth::JwtRole;
+use hyperion_vault_core::auth::{AuthSetting, JwtRole};
+use hyperion_vault_core::identity::Alias;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::glob;
 use serde_json::{Map, Value};
@@ -101,16 +102,11 @@ pub(super) fn validate(
         _ if role.bound_audiences.iter().any(|bound| audiences.contains(bound)) => {}
         _ => return Err(ClaimRefusal::Audience),
     }
-    let subject = claims.get("sub").and_then(Value::as_str);
-    if role.bound_subject.is_some() && role.bound_subject.as_deref() != subject {
+    if !admits_subject(role, claims.get("sub").and_then(Value::as_str), Case::Exact) {
         return Err(ClaimRefusal::Subject);
     }
-    for (name, values) in &role.bound_claims {
-        let found = find(claims, name).map(texts).unwrap_or_default();
-        let is_allowed = |value: &String| {
-            values.iter().any(|bound| claim_matches(bound, value, role.bound_claims_are_globs))
-        };
-        if !found.iter().any(is_allowed) {
+    for name in role.bound_claims.keys() {
+        if !admits_claim(role, name, &find(claims, name).map(texts).unwrap_or_default(), Case::Exact) {
             return Err(ClaimRefusal::Bound(name.clone()));
         }
     }
@@ -149,8 +145,44 @@ fn groups(claims: &Claims, name: &str) -> Result<Vec<String>, ClaimRefusal> {
     }
 }
 
-fn claim_matches(bound: &str, value: &str, is_glob: bool) -> bool {
-    if is_glob { glob::matches(bound, value) } else { bound == value }
+/// Applies a role's bindings to the two claims that an alias records: its name and the groups of its last login.
+pub(super) fn may_admit(role: &AuthSetting, alias: &Alias, last_role: Option<&AuthSetting>) -> bool {
+    let AuthSetting::JwtRole(role) = role else { return true };
+    let name = alias.name.as_str();
+    let groups_claim = match last_role {
+        Some(AuthSetting::JwtRole(last)) if alias.reported_groups.is_some() => last.groups_claim.as_deref(),
+        _ => None,
+    };
+    (role.user_claim != "sub" || admits_subject(role, Some(name), Case::Ignored))
+        && admits_claim(role, &role.user_claim, &[name], Case::Ignored)
+        && groups_claim.is_none_or(|claim| admits_claim(role, claim, &alias.last_groups(), Case::Ignored))
+}
+
+#[derive(Clone, Copy)]
+enum Case {
+    Exact,
+    /// An alias stands for every spelling of its name.
+    Ignored,
+}
+
+fn admits_subject(role: &JwtRole, subject: Option<&str>, case: Case) -> bool {
+    let Some(bound) = &role.bound_subject else { return true };
+    subject.is_some_and(|subject| claim_matches(bound, subject, false, case))
+}
+
+fn admits_claim(role: &JwtRole, name: &str, values: &[impl AsRef<str>], case: Case) -> bool {
+    let Some(allowed) = role.bound_claims.get(name) else { return true };
+    values.iter().any(|value| {
+        allowed.iter().any(|bound| claim_matches(bound, value.as_ref(), role.bound_claims_are_globs, case))
+    })
+}
+
+fn claim_matches(bound: &str, value: &str, is_glob: bool, case: Case) -> bool {
+    match case {
+        Case::Ignored => claim_matches(&bound.to_lowercase(), &value.to_lowercase(), is_glob, Case::Exact),
+        Case::Exact if is_glob => glob::matches(bound, value),
+        Case::Exact => bound == value,
+    }
 }
 
 fn check_times(claims: &Claims, now_secs: u64, skew_secs: u64) -> Result<(), ClaimRefusal> {
@@ -206,6 +238,8 @@ pub(super) fn texts(value: &Value) -> Vec<String> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use hyperion_vault_core::identity::{AliasName, IdentityId};
+    use hyperion_vault_core::service_token::TokenText;
     use std::collections::BTreeMap;
 
     use hyperion_vault_engine::fields::Fields;
@@ -373,5 +407,32 @@ mod tests {
         let literal = JwtRole { bound_claims: bound, ..role() };
         assert!(check_claims(&literal, &github()).is_err());
         assert!(check_claims(&JwtRole { bound_claims_are_globs: true, ..literal }, &github()).is_ok());
+    }
+
+    #[test]
+    fn an_alias_is_ruled_out_only_by_what_it_records() {
+        let name = |text| AliasName::parse(text).unwrap();
+        let id = IdentityId::from_bytes([1; 16]);
+        let mut alias = Alias::new(id, TokenText::default(), name("Ada"), Timestamp::EPOCH);
+        alias.reported_groups = Some(vec![name("staff")]);
+        for (claim, bound, is_glob, expected) in [
+            ("sub", "ada", false, true),
+            ("sub", "bob", false, false),
+            ("sub", "a*", true, true),
+            ("sub", "a*", false, false),
+            ("groups", "Staff", false, true),
+            ("groups", "admins", false, false),
+            ("department", "sales", false, true),
+        ] {
+            let role = AuthSetting::JwtRole(JwtRole {
+                user_claim: "sub".to_owned(),
+                groups_claim: Some("groups".to_owned()),
+                bound_claims: [(claim.to_owned(), vec![bound.to_owned()])].into(),
+                bound_claims_are_globs: is_glob,
+                ..JwtRole::default()
+            });
+            assert_eq!(may_admit(&role, &alias, Some(&role)), expected, "{claim} {bound}");
+            assert_eq!(may_admit(&role, &alias, None), expected || claim == "groups", "{claim} {bound}");
+        }
     }
 }

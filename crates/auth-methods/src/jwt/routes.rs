@@ -6,6 +6,7 @@ use hyperion_vault_auth::{Declaration, Route};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
 use hyperion_vault_engine::{Inputs, join};
 
+use super::claims::may_admit;
 use super::config::ConfigFields;
 use super::config_form::KeyFields;
 use super::role::RoleFields;
@@ -16,6 +17,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     routes: ROUTES,
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     config_form: Some(Form { pattern: "config", fields: join!(KeyFields::FIELDS, ConfigFields::FIELDS) }),
+    may_admit,
     ..Declaration::EMPTY
 };
 

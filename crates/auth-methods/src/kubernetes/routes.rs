@@ -16,6 +16,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     config_form: Some(Form { pattern: "config", fields: ConfigFields::FIELDS }),
     refuses_as_denied: true,
+    ..Declaration::EMPTY
 };
 
 const ROUTES: &[Route] = &[

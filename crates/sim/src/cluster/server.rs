@@ -137,7 +137,7 @@ struct Parts {
 impl Parts {
     fn new(node: &Arc<Node>, keys: KeySettings, seed: u64) -> Parts {
         let entropy = Arc::new(Random::new(seed));
-        let grants = Arc::new(GrantVerifier::default());
+        let grants = Arc::new(GrantVerifier::new(&hyperion_vault_auth_methods::DECLARATIONS));
         let replica = Replica::new(Arc::new(RaftConsensus(node.clone())), node.cluster_clock());
         let replica = Arc::new(replica.with_jump_hold(Seconds::new(86_400)));
         let peers = Arc::new(RaftPeers(node.clone()));

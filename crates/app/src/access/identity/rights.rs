@@ -4,12 +4,13 @@
 //! [`RightsReader::logins`] combines them. Guards, access reviews and offboarding all start from its result.
 
 mod admin;
-mod aws_sso;
+mod sso_user;
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use hyperion_vault_auth::Declaration;
 use hyperion_vault_core::auth::{
     AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, TokenSettings, UserMapping,
 };
@@ -22,7 +23,7 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::time::Timestamp;
 
 pub(crate) use admin::Admin;
-pub(crate) use aws_sso::SsoUser;
+pub(crate) use sso_user::SsoUser;
 
 use super::login::alias_name;
 use super::{IdentityReader, ResolveError};
@@ -39,6 +40,8 @@ pub(crate) struct Login {
     pub path: AuthName,
     pub mount: AuthMount,
     pub alias: Alias,
+    /// The person, if the alias only records whether they are disabled.
+    pub sso_user: Option<SsoUser>,
     /// `None` if no entity has the alias yet.
     pub stored_entity: Option<IdentityId>,
     /// The user or login role, unless it is unknown or was deleted.
@@ -90,6 +93,12 @@ impl<'a> RightsReader<'a> {
     /// The enabled auth methods, by path.
     pub(crate) fn mounts(&self) -> &BTreeMap<AuthName, AuthMount> {
         &self.mounts
+    }
+
+    /// A method that this build lacks rules out no login.
+    pub(crate) fn declaration(&self, mount: &AuthMount) -> &'static Declaration {
+        let mut all = self.identities.grants.methods.iter().copied();
+        all.find(|declared| declared.method == mount.method).unwrap_or(&Declaration::EMPTY)
     }
 
     /// Returns what an entity gets at each auth method at which it has an alias. It need not be stored.
@@ -165,6 +174,7 @@ impl<'a> RightsReader<'a> {
             path: path.clone(),
             mount: mount.clone(),
             alias: alias.clone(),
+            sso_user: SsoUser::of_alias(self.declaration(mount), path, alias),
             stored_entity: (entity.revision > 0).then_some(entity.id),
             role,
             token,

@@ -39,7 +39,7 @@ pub(super) struct Names {
 
 impl People {
     pub(super) fn names_of(&self, person: &Subject, entity: Option<&Identity>) -> Result<Names, AppError> {
-        let sso_user = person.sso_user();
+        let sso_user = person.sso_user.clone();
         let mut names = Names {
             since: entity
                 .filter(|entity| entity.merged.is_empty() && sso_user.is_none())

@@ -1,6 +1,7 @@
 //! Finds the people whom a name can mean, including those whom no alias names yet.
 
 use hyperion_vault_audit::{Action, Outcome, Query, Record};
+use hyperion_vault_auth::Declaration;
 use hyperion_vault_core::policy::Principal;
 
 use super::People;
@@ -24,9 +25,13 @@ impl People {
         let has_path = methods.iter().any(|method| within(&method.name).is_some());
         for method in &methods {
             let Some(name) = within(&method.name).or((!has_path).then_some(name)) else { continue };
-            let is_here = |person: &Subject| person.sso_user().is_some_and(|user| user.path == method.name);
-            if method.mount.method == SsoUser::METHOD && !named.subjects.iter().any(is_here) {
-                named.subjects.extend(self.find_sso_user(caller, &listed, (&method.name, name)).await?);
+            let is_here =
+                |person: &Subject| person.sso_user.as_ref().is_some_and(|user| user.path == method.name);
+            if !named.subjects.iter().any(is_here) {
+                let declared = self.logins.declaration(method.mount.method);
+                named
+                    .subjects
+                    .extend(self.find_sso_user(caller, &listed, declared, (&method.name, name)).await?);
             }
         }
         if !named.subjects.is_empty() {
@@ -74,21 +79,22 @@ impl People {
         Ok(warnings)
     }
 
-    /// Accepts the ARN of a session, or a username that the audit logs know.
+    /// Accepts the subject of a login, or a username that the audit logs know.
     async fn find_sso_user(
         &self,
         caller: &Principal,
         listed: &Directory,
+        declared: &Declaration,
         (path, name): (&str, &str),
     ) -> Result<Option<Subject>, AppError> {
-        if let Some(user) = SsoUser::of_login(&format!("{path}/{name}")) {
+        if let Some(user) = SsoUser::of_login(declared, &format!("{path}/{name}")) {
             let person = Subject::of_sso_user(&user);
             return Ok(listed
                 .named(&person.name, |subject| subject.kind == SubjectKind::Person)
                 .pop()
                 .or(Some(person)));
         }
-        let user = SsoUser { path: path.to_owned(), name: name.to_owned() };
+        let Some(user) = SsoUser::new(declared, path, name) else { return Ok(None) };
         let query = Query {
             actor_part: format!("/{name}"),
             actions: vec![Action::LogIn],
@@ -98,7 +104,7 @@ impl People {
         let mut found = None;
         let mut visit = |_: &mut Evidence, login: &Record| {
             if user.has_login(&login.actor) {
-                found = SsoUser::of_login(&login.actor);
+                found = SsoUser::of_login(declared, &login.actor);
             }
             Ok(())
         };

@@ -13,7 +13,7 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::AccessReview;
 use super::subject::{Grant, Rights, Subject, SubjectKind};
-use crate::access::identity::{IdentityReader, Login, ResolveError, RightsReader, SsoUser};
+use crate::access::identity::{IdentityReader, Login, ResolveError, RightsReader};
 use crate::access::service_tokens::role_offers;
 use crate::error::AppError;
 use crate::ports::View;
@@ -115,9 +115,11 @@ impl AccessReview {
                 })?;
             }
         }
-        // People on AWS single sign-on are known only by their tokens.
-        let has_aws = collector.rights.mounts().values().any(|mount| mount.method == SsoUser::METHOD);
-        if scope == Scope::Everything || (scope == Scope::Configured && has_aws) {
+        // The people of a federation are known only by their tokens.
+        let rights = &collector.rights;
+        let has_federation =
+            rights.mounts().values().any(|mount| rights.declaration(mount).federation.is_some());
+        if scope == Scope::Everything || (scope == Scope::Configured && has_federation) {
             is_complete &= collector.add_sessions(scope)?;
         }
         collector.describe_second_factors()?;
@@ -264,7 +266,7 @@ impl Collector<'_> {
             if !mount.method.has_shared_roles() {
                 continue;
             }
-            let name = SsoUser::of_alias(mount.method, alias).unwrap_or(alias.name.as_str());
+            let name = login.sso_user.as_ref().map_or(alias.name.as_str(), |user| user.name.as_str());
             let (kind, description) = describe_login(&login);
             let subject = Subject::new(kind, &format_args!("{path}/{name}"), Rights::of_next(&login));
             self.by_alias.insert((id, path.clone()), self.subjects.len());
@@ -272,6 +274,7 @@ impl Collector<'_> {
                 method: Some((path.clone(), mount.method)),
                 description,
                 id: Some(id),
+                sso_user: login.sso_user.clone(),
                 has_reported_groups: role.as_ref().map_or(mount.is_oidc(), |(_, role)| role.has_groups()),
                 ..subject
             });
@@ -298,12 +301,12 @@ fn usable<T>(resolved: Result<T, ResolveError>) -> Result<Option<T>, AppError> {
 
 /// Says whether a person or a machine logs in through an alias, and how.
 fn describe_login(login: &Login) -> (SubjectKind, String) {
+    if let Some(user) = &login.sso_user {
+        return (SubjectKind::Person, user.federation.description.to_owned());
+    }
     let Login { mount, alias, role, .. } = login;
     let is_person = role.as_ref().map_or(mount.is_oidc(), |(_, role)| role.is_for_people());
     match ["service_account_namespace", "service_account_name"].map(|key| alias.metadata.get(key)) {
-        _ if SsoUser::of_alias(mount.method, alias).is_some() => {
-            (SubjectKind::Person, SsoUser::DESCRIPTION.to_owned())
-        }
         _ if login.is_directory() => (SubjectKind::Person, "directory password".to_owned()),
         _ if is_person => (SubjectKind::Person, "single sign-on".to_owned()),
         [Some(namespace), Some(name)] => {

@@ -25,7 +25,7 @@ impl AccessReview {
 }
 
 impl Collector<'_> {
-    /// Returns whether all tokens were examined. Below [`Scope::Everything`], only logins with AWS single sign-on count.
+    /// Returns whether all tokens were examined. Below [`Scope::Everything`], only the logins of a federation count.
     pub(super) fn add_sessions(&mut self, scope: Scope) -> Result<bool, AppError> {
         let is_holder = |subject: &Subject| subject.method.is_some() || subject.kind == SubjectKind::Token;
         let holders = self.subjects.iter().enumerate().filter(|(_, subject)| is_holder(subject));
@@ -92,9 +92,8 @@ impl Collector<'_> {
     }
 
     fn sso_user(&self, grant: &TokenGrant) -> Option<SsoUser> {
-        let user = SsoUser::of_login(grant.identity.as_str()).filter(|_| grant.is_login)?;
         let mount = self.rights.mounts().get(&login_mount(grant)?)?;
-        (mount.method == SsoUser::METHOD).then_some(user)
+        SsoUser::of_login(self.rights.declaration(mount), grant.identity.as_str()).filter(|_| grant.is_login)
     }
 
     /// Returns the position of the subject that a token descends from, adding one if there is none.

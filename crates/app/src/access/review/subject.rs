@@ -158,6 +158,7 @@ pub struct Subject {
     pub(super) rights: Vec<Rights>,
     /// The person's account, if a directory has just found it by name.
     pub(crate) account: Option<Box<Account>>,
+    pub(crate) sso_user: Option<SsoUser>,
     /// If `name` is shared with another account, the name that selects this one, and what distinguishes it.
     pub(crate) exact: Option<(String, &'static str)>,
     /// Why the name by which the person was found may now mean someone else.
@@ -177,16 +178,18 @@ impl Subject {
             has_reported_groups: false,
             rights: vec![rights],
             account: None,
+            sso_user: None,
             exact: None,
             doubts: Vec::new(),
         }
     }
 
-    /// A person on AWS single sign-on who has no entity of their own.
+    /// A person of a federation who has no entity of their own.
     pub(crate) fn of_sso_user(user: &SsoUser) -> Subject {
         Subject {
-            method: AuthName::parse(&user.path).ok().map(|path| (path, SsoUser::METHOD)),
-            description: SsoUser::DESCRIPTION.to_owned(),
+            method: AuthName::parse(&user.path).ok().map(|path| (path, user.method)),
+            description: user.federation.description.to_owned(),
+            sso_user: Some(user.clone()),
             ..Subject::new(
                 SubjectKind::Person,
                 &format_args!("{}/{}", user.path, user.name),
@@ -218,12 +221,6 @@ impl Subject {
         self.exact
             .as_ref()
             .map_or_else(|| self.name.clone(), |(name, description)| format!("{name} ({description})"))
-    }
-
-    pub(crate) fn sso_user(&self) -> Option<SsoUser> {
-        let (path, method) = self.method.as_ref()?;
-        (self.kind == SubjectKind::Person && *method == SsoUser::METHOD)
-            .then(|| SsoUser { path: path.to_string(), name: self.short_name().to_owned() })
     }
 
     /// The name within the auth method.

@@ -56,7 +56,7 @@ impl Node {
         let keys = LocalProvider::new(MasterKey::from_bytes(&[3; 32]), entropy.clone());
         let envelopes = Arc::new(Envelopes::new(Arc::new(keys), entropy));
         let replica = Arc::new(Replica::new(member.clone(), MockClock::new()));
-        let grants = Arc::new(GrantVerifier::default());
+        let grants = Arc::new(GrantVerifier::new(&hyperion_vault_auth_methods::DECLARATIONS));
         grants.open(IntegrityKey::from_data_key(&DataKey::init_with(|key| key.fill(5))));
         Node {
             secrets: Secrets::new(Arc::clone(&replica), Arc::clone(&envelopes), true),

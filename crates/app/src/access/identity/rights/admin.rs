@@ -1,11 +1,10 @@
 //! Decides who is an admin through any login, and who may be one.
 
-use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, JwtRole};
+use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting};
 use hyperion_vault_core::identity::{AliasName, Identity, IdentityKind, ResolvedEntity};
 use hyperion_vault_core::policy_name::PolicyNames;
-use hyperion_vault_engine::glob;
 
-use super::{Login, RightsReader, SsoUser};
+use super::{Login, RightsReader};
 use crate::access::identity::identity_policies;
 use crate::error::AppError;
 
@@ -155,11 +154,11 @@ impl RightsReader<'_> {
         let Login { path, mount, alias, .. } = login;
         let Some((kind, _)) = mount.method.role_kind() else { return Ok(false) };
         for role in self.settings(path, kind)?.values() {
-            if may_admit(role, login) && self.grants_admin(role)? {
+            if self.may_admit(role, login) && self.grants_admin(role)? {
                 return Ok(true);
             }
         }
-        if SsoUser::of_alias(mount.method, alias).is_some() {
+        if login.sso_user.is_some() {
             return self.has_admin_alias(mount);
         }
         // A login that exceeds the limits today may be within them tomorrow.
@@ -185,34 +184,11 @@ impl RightsReader<'_> {
         let Ok(policies) = PolicyNames::new(identity_policies(resolved)) else { return Ok(true) };
         self.identities.roles().grant_admin(&Vec::from_iter(resolved.roles().into_iter().cloned()), &policies)
     }
-}
 
-/// Returns false only if what is known from the last login rules out a login with `role`.
-fn may_admit(role: &AuthSetting, login: &Login) -> bool {
-    let last = login.role.as_ref().map(|(_, last)| last);
-    if last.is_some_and(|last| last.is_for_people() != role.is_for_people()) {
-        return false;
+    /// Returns false only if what is known from the last login rules out a login with `role`.
+    fn may_admit(&self, role: &AuthSetting, login: &Login) -> bool {
+        let last = login.role.as_ref().map(|(_, last)| last);
+        last.is_none_or(|last| last.is_for_people() == role.is_for_people())
+            && (self.declaration(&login.mount).may_admit)(role, &login.alias, last)
     }
-    let AuthSetting::JwtRole(role) = role else { return true };
-    let name = login.alias.name.as_str();
-    let is_other_subject = role.user_claim == "sub"
-        && role.bound_subject.as_ref().is_some_and(|bound| !bound.eq_ignore_ascii_case(name));
-    let groups_claim = match last {
-        Some(AuthSetting::JwtRole(last)) if login.alias.reported_groups.is_some() => {
-            last.groups_claim.as_deref()
-        }
-        _ => None,
-    };
-    !is_other_subject
-        && admits_claim(role, &role.user_claim, &[name])
-        && groups_claim.is_none_or(|claim| admits_claim(role, claim, &login.alias.last_groups()))
-}
-
-/// Ignores case, because an alias does.
-fn admits_claim(role: &JwtRole, claim: &str, values: &[&str]) -> bool {
-    role.bound_claims.get(claim).is_none_or(|patterns| {
-        patterns.iter().any(|pattern| {
-            values.iter().any(|value| glob::matches(&pattern.to_lowercase(), &value.to_lowercase()))
-        })
-    })
 }

@@ -1,9 +1,9 @@
-//! Recognizes the people who log in with a role of AWS IAM Identity Center.
+//! The people whom an auth method's [`Federation`] recognizes.
 //!
-//! By default, everyone with one login role shares an entity, and one person has a different ARN for each permission set.
-//! Identity Center puts their username in the session name of all of those. An entity with the alias `sso:USERNAME`
-//! records whether they are disabled. No login gets that entity.
+//! Everyone with one login role may share an entity, and one person may have several subjects. An entity with the alias
+//! `sso:USERNAME` records whether they are disabled. No login gets that entity.
 
+use hyperion_vault_auth::{Declaration, Federation};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
 use hyperion_vault_core::identity::{Alias, IdentityKind};
 use hyperion_vault_core::service_token::TokenGrant;
@@ -14,30 +14,34 @@ use hyperion_vault_core::state::{Bearer, ancestors};
 use crate::access::identity::IdentityReader;
 use crate::error::AppError;
 
-const ROLE_PREFIX: &str = ":assumed-role/AWSReservedSSO_";
 const ALIAS_PREFIX: &str = "sso:";
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct SsoUser {
     /// The path of the auth method.
     pub path: String,
     pub name: String,
+    pub method: AuthMethod,
+    pub federation: Federation,
 }
 
 impl SsoUser {
-    pub(crate) const METHOD: AuthMethod = AuthMethod::named("aws");
-    pub(crate) const DESCRIPTION: &str = "AWS single sign-on";
-
-    /// Parses `METHOD/arn:aws:sts::ACCOUNT:assumed-role/AWSReservedSSO_…/USERNAME`.
-    pub(crate) fn of_login(login: &str) -> Option<SsoUser> {
-        let (path, arn) = login.split_once("/arn:")?;
-        let (_, name) = arn.split_once(ROLE_PREFIX)?.1.split_once('/')?;
-        (!name.is_empty()).then(|| SsoUser { path: path.to_owned(), name: name.to_owned() })
+    /// Returns `None` if the method has no federation.
+    pub(crate) fn new(declared: &Declaration, path: &str, name: &str) -> Option<SsoUser> {
+        let federation = declared.federation?;
+        Some(SsoUser { path: path.to_owned(), name: name.to_owned(), method: declared.method, federation })
     }
 
-    /// Returns the username.
-    pub(crate) fn of_alias(method: AuthMethod, alias: &Alias) -> Option<&str> {
-        alias.name.as_str().strip_prefix(ALIAS_PREFIX).filter(|_| method == SsoUser::METHOD)
+    /// Parses `METHOD/SUBJECT`. Both parts can contain slashes.
+    pub(crate) fn of_login(declared: &Declaration, login: &str) -> Option<SsoUser> {
+        let username = declared.federation?.username;
+        login
+            .match_indices('/')
+            .find_map(|(at, _)| SsoUser::new(declared, login.get(..at)?, username(login.get(at + 1..)?)?))
+    }
+
+    pub(super) fn of_alias(declared: &Declaration, path: &AuthName, alias: &Alias) -> Option<SsoUser> {
+        SsoUser::new(declared, path.as_str(), alias.name.as_str().strip_prefix(ALIAS_PREFIX)?)
     }
 
     pub(crate) fn alias_name(&self) -> String {
@@ -45,8 +49,8 @@ impl SsoUser {
     }
 
     pub(crate) fn has_login(&self, login: &str) -> bool {
-        SsoUser::of_login(login)
-            .is_some_and(|own| own.path == self.path && own.name.eq_ignore_ascii_case(&self.name))
+        let subject = login.strip_prefix(&self.path).and_then(|rest| rest.strip_prefix('/'));
+        subject.and_then(self.federation.username).is_some_and(|name| name.eq_ignore_ascii_case(&self.name))
     }
 }
 
@@ -55,7 +59,12 @@ impl IdentityReader<'_> {
     pub(crate) fn is_of_disabled_sso_user(&self, grant: &TokenGrant) -> Result<bool, AppError> {
         let oldest = ancestors(self.rows, grant.parent)?.and_then(|mut chain| chain.pop());
         let login = if let Some(Bearer::Service(oldest)) = &oldest { &oldest.grant } else { grant };
-        let Some(user) = SsoUser::of_login(login.identity.as_str()).filter(|_| login.is_login) else {
+        let user = self
+            .grants
+            .methods
+            .iter()
+            .find_map(|declared| SsoUser::of_login(declared, login.identity.as_str()));
+        let Some(user) = user.filter(|_| login.is_login) else {
             return Ok(false);
         };
         let path = AuthName::parse(&user.path).map_err(AppError::internal)?;
@@ -71,11 +80,15 @@ impl IdentityReader<'_> {
 
 #[cfg(test)]
 mod tests {
+    use hyperion_vault_auth_methods::DECLARATIONS;
+
     use super::*;
 
     #[test]
     fn one_person_has_every_permission_set_of_one_method() {
-        let ada = SsoUser { path: "team/aws".to_owned(), name: "ada@example.com".to_owned() };
+        let aws =
+            DECLARATIONS.into_iter().find(|declared| declared.method == AuthMethod::named("aws")).unwrap();
+        let ada = SsoUser::new(aws, "team/aws", "ada@example.com").unwrap();
         for (login, expected) in [
             (
                 "team/aws/arn:aws:sts::123456789012:assumed-role/AWSReservedSSO_Admin_0a1b/ada@example.com",
@@ -93,6 +106,7 @@ mod tests {
             ("aws/arn:aws:sts::123456789012:assumed-role/AWSReservedSSO_Admin_0a1b/ada@example.com", false),
         ] {
             assert_eq!(ada.has_login(login), expected, "{login}");
+            assert!(!expected || SsoUser::of_login(aws, login).unwrap().path == ada.path, "{login}");
         }
     }
 }
