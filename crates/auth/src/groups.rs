@@ -3,12 +3,20 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_core::auth::{AuthName, Group, UserMapping};
+use hyperion_vault_engine::FieldKind::List;
 use hyperion_vault_engine::fields::Fields;
-use hyperion_vault_engine::{Inputs, inputs};
+use hyperion_vault_engine::{Field, Inputs, inputs, join};
 use serde_json::{Map, Value, json};
 
 use crate::token_input::{policies, roles};
 use crate::{AuthError, Request, Response, Verb, name, token_fields};
+
+pub(crate) const GROUP_FIELDS: &[Field] = &[
+    Field::new("policies", List, "The policies that the mapping adds to a login.").api_only(),
+    Field::new("token_policies", List, "").api_only(),
+    Field::new("token_roles", List, "The roles that the mapping adds to a login.").api_only(),
+];
+pub(crate) const USER_FIELDS: &[Field] = join!(UserFields::FIELDS, GROUP_FIELDS);
 
 inputs! {
     /// The fields that a user mapping has in addition to those of a group mapping.

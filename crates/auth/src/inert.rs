@@ -13,7 +13,7 @@ pub type Table = [(&'static str, Kind)];
 pub type Values = Map<String, Value>;
 
 /// The type of a field, with Vault's default.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Flag(bool),
     Text,

@@ -18,6 +18,7 @@ mod secret_ids;
 mod sign_on;
 pub mod token_fields;
 pub mod token_input;
+pub mod transition;
 pub mod unknown_fields;
 
 pub use error::{AuthError, invalid};

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, GuardedBytes};
 use hyperion_vault_core::identity::Alias;
 use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_engine::Field;
 use zeroize::Zeroizing;
 
 use crate::form::Form;
@@ -64,6 +65,13 @@ impl Declaration {
     #[must_use]
     pub fn route(&self, verb: Verb, pattern: &str) -> Option<&'static Route> {
         self.routes.iter().find(|route| (route.verb, route.pattern) == (verb, pattern))
+    }
+
+    /// Returns the fields that a route can read. One that changes a single field has those of the whole row.
+    #[must_use]
+    pub fn fields_of(&self, route: &Route) -> &'static [Field] {
+        let row = route.pattern.rsplit_once('/').filter(|_| route.changes_field());
+        row.and_then(|(row, _)| self.route(Verb::Write, row)).unwrap_or(route).fields
     }
 
     /// Returns the route that writes a row of this kind.

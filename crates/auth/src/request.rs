@@ -34,10 +34,9 @@ impl Request<'_> {
         self.stored()?.map_or(Ok(Response::NotFound), |found| Response::json(&view(found)))
     }
 
-    /// Creates or updates a login role that has the fields of `I`, those in `inert` and the token fields.
+    /// Creates or updates a login role that has the fields of `I`, the route's inert ones and the token fields.
     pub async fn write_role<I: Inputs, S: MethodSetting>(
         &mut self,
-        inert: &inert::Table,
         apply: fn(Option<S>, &Fields<'_>) -> Result<S, AuthError>,
     ) -> Result<Response, AuthError> {
         let fields = self.fields;
@@ -48,7 +47,7 @@ impl Request<'_> {
         // The host looks for unknown fields before it calls `apply`, so the known ones must have been read.
         I::default().updated(fields)?;
         token_fields::read(fields)?;
-        inert::read(inert, fields)?;
+        inert::read(self.route.inert, fields)?;
         self.change(|old| apply(old, fields)).await
     }
 

@@ -1,8 +1,9 @@
 //! Route declarations, from which the host authorizes requests and finds the row that they address.
 
 use hyperion_vault_core::auth::{AuthKind, AuthName};
+use hyperion_vault_engine::Field;
 
-use crate::{AuthError, Verb, name};
+use crate::{AuthError, Verb, groups, inert, name, transition};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
@@ -29,6 +30,9 @@ pub struct Route {
     pub is_upsert: bool,
     /// Whether the last segment names one field of the row. A deletion then resets that field, and the method handles it.
     pub is_field: bool,
+    /// What a management route reads from a request, apart from the inert fields.
+    pub fields: &'static [Field],
+    pub inert: &'static inert::Table,
     /// Fields that only cause a warning, although they look like restrictions.
     pub ignored_fields: &'static [&'static str],
 }
@@ -41,7 +45,23 @@ impl Route {
     pub const FINISH_SIGN_ON: Route = Route::of(Verb::Read, "oidc/callback", Purpose::SignOn);
 
     const fn of(verb: Verb, pattern: &'static str, purpose: Purpose) -> Route {
-        Route { verb, pattern, purpose, is_upsert: false, is_field: false, ignored_fields: &[] }
+        // The host serves these routes itself.
+        let fields = match (verb, purpose) {
+            (Verb::Write, Purpose::Setting(AuthKind::Group)) => groups::GROUP_FIELDS,
+            (Verb::Write, Purpose::Setting(AuthKind::UserMapping)) => groups::USER_FIELDS,
+            (Verb::Write, Purpose::Transition) => transition::FIELDS,
+            _ => &[],
+        };
+        Route {
+            verb,
+            pattern,
+            purpose,
+            is_upsert: false,
+            is_field: false,
+            fields,
+            inert: &[],
+            ignored_fields: &[],
+        }
     }
 
     #[must_use]
@@ -67,6 +87,16 @@ impl Route {
     #[must_use]
     pub const fn upsert(self) -> Route {
         Route { is_upsert: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_fields(self, fields: &'static [Field]) -> Route {
+        Route { fields, ..self }
+    }
+
+    #[must_use]
+    pub const fn with_inert(self, inert: &'static inert::Table) -> Route {
+        Route { inert, ..self }
     }
 
     #[must_use]

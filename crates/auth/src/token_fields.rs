@@ -2,12 +2,52 @@
 
 use hyperion_vault_core::auth::{InertChange, TokenSettings};
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_engine::Field;
+use hyperion_vault_engine::FieldKind::{Duration, Flag, Json, List, Number, Text};
 use hyperion_vault_engine::fields::Fields;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::inert::{self, Kind};
 use crate::{AuthError, TokenSettingsInput};
+
+/// What [`read`] takes. The fields without help are deprecated or have no effect.
+pub const FIELDS: &[Field] = &[
+    Field::new("token_roles", List, "Roles. Only admins can assign an admin role.").api_only(),
+    Field::new("token_policies", List, "Policies.").api_only(),
+    Field::new("token_no_default_policy", Flag, "Omits the `default` policy.").api_only(),
+    Field::new("token_ttl", Duration, "The initial TTL. Defaults to the mount's tuning, or 1 hour.")
+        .api_only(),
+    Field::new(
+        "token_max_ttl",
+        Duration,
+        "The lifetime including renewals. Defaults to the mount's tuning, or 32 days.",
+    )
+    .api_only(),
+    Field::new(
+        "token_period",
+        Duration,
+        "The TTL after each renewal. The token can then be renewed indefinitely.",
+    )
+    .api_only(),
+    Field::new("token_explicit_max_ttl", Duration, "A lifetime that not even a periodic token exceeds.")
+        .api_only(),
+    Field::new("token_num_uses", Number, "The maximum number of requests.").api_only(),
+    Field::new(
+        "token_bound_cidrs",
+        List,
+        "The addresses from which the token can be used and, except with AppRole, issued.",
+    )
+    .api_only(),
+    Field::new("token_type", Text, "`default`, `service` or `batch`.").api_only(),
+    Field::new("alias_metadata", Json, "").api_only(),
+    Field::new("bound_cidrs", List, "").api_only(),
+    Field::new("max_ttl", Duration, "").api_only(),
+    Field::new("num_uses", Number, "").api_only(),
+    Field::new("period", Duration, "").api_only(),
+    Field::new("policies", List, "").api_only(),
+    Field::new("ttl", Duration, "").api_only(),
+];
 
 const POLICIES: &str = "token_policies";
 const INERT: &inert::Table = &[("alias_metadata", Kind::Map)];

@@ -2,6 +2,11 @@
 //!
 //! [`inputs!`](crate::inputs) declares fields together with the struct that holds their values.
 
+use hyperion_vault_core::state::FIRST_FEATURE_LEVEL;
+
+use crate::duration;
+use crate::fields::Fields;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldKind {
     Text,
@@ -72,6 +77,10 @@ pub struct Field {
     pub default: Option<&'static str>,
     /// A secret input is not accepted as a command-line argument. A secret output is offered for copying.
     pub is_secret: bool,
+    /// Whether the vault keeps the value as a password or key, which must be replaced when its sender leaves.
+    pub is_credential: bool,
+    /// The feature level at which every member knows the field. Below it, the host accepts only the default.
+    pub since: u32,
     pub prominence: Prominence,
     /// Whether [`Inputs`](crate::Inputs) rejects text that does not fit the kind. Otherwise the handler does.
     pub(crate) is_checked: bool,
@@ -109,6 +118,8 @@ impl Field {
             help,
             default: None,
             is_secret: false,
+            is_credential: false,
+            since: FIRST_FEATURE_LEVEL,
             prominence: Prominence::Optional,
             is_checked: false,
             form: FormDetails { key: name, initial: "", choice_labels: &[], zero_label: "" },
@@ -145,6 +156,47 @@ impl Field {
     #[must_use]
     pub const fn secret(self) -> Field {
         Field { is_secret: true, ..self }
+    }
+
+    #[must_use]
+    pub const fn credential(self) -> Field {
+        Field { is_credential: true, ..self }
+    }
+
+    /// For a [`WriteOnly`](crate::WriteOnly) value that grants nothing, such as a certificate.
+    #[must_use]
+    pub const fn not_credential(self) -> Field {
+        Field { is_credential: false, ..self }
+    }
+
+    /// Every new field needs this. Its default must mean what a node without the field does.
+    #[must_use]
+    pub const fn since(self, level: u32) -> Field {
+        Field { since: level, ..self }
+    }
+
+    /// Whether a request has a value other than the default, which forms and Terraform send for every unused field.
+    /// An invalid value counts as set.
+    #[must_use]
+    pub fn is_set_in(&self, sent: &Fields<'_>) -> bool {
+        let Some(json) = sent.raw(self.name) else { return false };
+        let Some(default) = self.default else {
+            return match (self.kind, json.get()) {
+                (_, r#""""# | "[]" | "{}") => false,
+                (FieldKind::Flag | FieldKind::Number | FieldKind::Duration, _) => {
+                    self.with_default("0").is_set_in(sent)
+                }
+                _ => true,
+            };
+        };
+        match self.kind {
+            FieldKind::Flag => sent.flag(self.name) != Ok(Some(default == "true")),
+            FieldKind::Duration => sent.seconds(self.name) != Ok(duration::parse(default).ok()),
+            FieldKind::List => {
+                !matches!(sent.strings(self.name), Ok(Some(list)) if list.join(",") == default)
+            }
+            _ => !matches!(sent.text(self.name), Ok(Some(text)) if text == default),
+        }
     }
 
     #[must_use]
@@ -219,4 +271,34 @@ pub fn heading(name: &str) -> String {
         first.make_ascii_uppercase();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FieldKind::{Duration, Flag, Json, List, Number, Text};
+    use super::*;
+
+    #[test]
+    fn only_a_value_other_than_the_default_is_set() {
+        for (kind, default, unset, set) in [
+            (Text, None, r#"null """#, r#""a" "0" false"#),
+            (Text, Some("a"), r#"null "a""#, r#""b" []"#),
+            (Flag, None, r#"false "false" """#, r#"true "1" "maybe""#),
+            (Flag, Some("true"), r#"true "1""#, r#"false """#),
+            (Number, None, r#"0 "0" """#, "1 -1"),
+            (Duration, None, r#"0 "0s""#, r#"1 "soon""#),
+            (Duration, Some("1m"), r#"60 "60s""#, "0"),
+            (List, None, r#"[] """#, r#"["a"] [""]"#),
+            (List, Some("a,b"), r#"["a","b"] "a,b""#, r#"[] "a""#),
+            (Json, None, "{}", r#"{"a":""}"#),
+        ] {
+            let field = Field { default, ..Field::new("new", kind, "") };
+            for (values, expected) in [(unset, false), (set, true)] {
+                for body in values.split(' ').map(|value| format!(r#"{{"new": {value}}}"#)) {
+                    let sent = Fields::parse(body.as_bytes()).unwrap();
+                    assert_eq!(field.is_set_in(&sent), expected, "{kind:?} {default:?} {body}");
+                }
+            }
+        }
+    }
 }

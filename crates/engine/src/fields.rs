@@ -209,6 +209,16 @@ impl<'a> Fields<'a> {
         known.iter().copied().filter(|name| !self.has(name)).collect()
     }
 
+    /// Returns the names that the handler has read or tried to read, and that are not among `declared`.
+    #[must_use]
+    pub fn undeclared(&self, declared: &[crate::Field]) -> Vec<&str> {
+        let read = self.fields.iter().filter(|field| field.is_known.load(Ordering::Relaxed));
+        let mut names: Vec<&str> = self.missing();
+        names.extend(read.map(|field| &*field.name));
+        names.retain(|name| declared.iter().all(|field| field.name != *name));
+        names
+    }
+
     fn read_field<T>(
         &self,
         field: &'static str,

@@ -16,7 +16,7 @@ use crate::{EngineError, Field, FieldKind};
 ///         /// The name or ID of the issuer.
 ///         issuer_ref: String = "default" => common labeled("Issuer"),
 ///         /// The default lifetime.
-///         ttl: Span,
+///         ttl: Span => since(16),
 ///     }
 /// }
 /// ```
@@ -25,6 +25,7 @@ use crate::{EngineError, Field, FieldKind};
 /// - The type implements [`Input`], which parses the field.
 /// - The optional default is written as a user would type it.
 /// - The optional words after `=>` are methods of [`Field`]. A field is advanced unless one of them says otherwise.
+///   A new field needs [`since`](Field::since()).
 #[macro_export]
 macro_rules! inputs {
     (
@@ -134,7 +135,7 @@ pub trait Input: Default {
 #[must_use]
 pub const fn declare<T: Input>(name: &'static str, help: &'static str) -> Field {
     let field = Field::new(name, T::KIND, help.trim_ascii()).advanced();
-    if T::IS_SECRET { field.secret() } else { field }
+    if T::IS_SECRET { field.secret().credential() } else { field }
 }
 
 #[doc(hidden)]

@@ -156,10 +156,7 @@ impl MemoryHost {
 
 /// Fails if a handler has read a field that its route does not declare.
 pub fn check_declared(route: &Route, fields: &Fields<'_>) -> Result<(), EngineError> {
-    let unread = fields.unknown();
-    let mut read: Vec<&str> = fields.missing();
-    read.extend(fields.iter().map(|(name, _)| name).filter(|name| !unread.contains(name)));
-    read.retain(|name| route.fields.iter().all(|field| field.name != *name));
+    let read = fields.undeclared(route.fields);
     if read.is_empty() {
         return Ok(());
     }

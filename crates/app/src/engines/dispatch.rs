@@ -101,6 +101,7 @@ impl Engines {
         let route = authorized.route;
         let (fields, raw_body) =
             route.parse_body(call.body).map_err(|error| AppError::Invalid(error.to_string()))?;
+        self.replica.require_field_levels(route.fields, &fields).await?;
         let host = MountHost::open(self, call.mount, Some(authorized), audit).await?;
         if request::basis().is_none() && route.effect != Effect::Compute {
             host.check_mount()?;

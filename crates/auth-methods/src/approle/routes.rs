@@ -2,9 +2,11 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::transition::AT_SOURCE;
+use hyperion_vault_auth::{Declaration, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::Inputs;
+use hyperion_vault_engine::FieldKind::{self, Duration, Number, Text};
+use hyperion_vault_engine::{Field, Inputs, join};
 
 use super::role::RoleFields;
 
@@ -16,6 +18,17 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     ..Declaration::EMPTY
 };
 
+const SECRET_ID: Field = Field::new("secret_id", Text, "The secret ID.").api_only().secret();
+const ACCESSOR: &[Field] =
+    &[Field::new("secret_id_accessor", Text, "The accessor of the secret ID.").api_only()];
+const NEW_SECRET_ID: &[Field] = &[
+    Field::new("ttl", Duration, "A lifetime within that of the role.").api_only(),
+    Field::new("num_uses", Number, "A number of logins within that of the role.").api_only(),
+    Field::new("cidr_list", FieldKind::List, "The addresses that may log in.").api_only(),
+    Field::new("token_bound_cidrs", FieldKind::List, "The addresses that may use the token.").api_only(),
+    Field::new("metadata", Text, "Strings for the metadata of its tokens.").api_only(),
+];
+
 const ROUTES: &[Route] = &[
     Route::LOGIN,
     Route::transition(Read, "transition"),
@@ -23,17 +36,23 @@ const ROUTES: &[Route] = &[
     Route::transition(Delete, "transition"),
     Route::new(List, "role", AuthKind::AppRole),
     Route::new(Read, "role/{}", AuthKind::AppRole),
-    Route::new(Write, "role/{}", AuthKind::AppRole).upsert(),
+    Route::new(Write, "role/{}", AuthKind::AppRole).upsert().with_fields(join!(
+        RoleFields::FIELDS,
+        token_fields::FIELDS,
+        [AT_SOURCE].as_slice()
+    )),
     Route::new(Delete, "role/{}", AuthKind::AppRole),
-    Route::new(Write, "role/{}/role-id", AuthKind::AppRole),
+    Route::new(Write, "role/{}/role-id", AuthKind::AppRole)
+        .with_fields(&[Field::find(RoleFields::FIELDS, "role_id")]),
     Route::secret_ids(Read, "role/{}/role-id"),
     Route::secret_ids(List, "role/{}/secret-id"),
-    Route::secret_ids(Write, "role/{}/secret-id"),
-    Route::secret_ids(Write, "role/{}/custom-secret-id"),
-    Route::secret_ids(Write, "role/{}/secret-id/lookup"),
-    Route::secret_ids(Write, "role/{}/secret-id/destroy"),
-    Route::secret_ids(Write, "role/{}/secret-id-accessor/lookup"),
-    Route::secret_ids(Write, "role/{}/secret-id-accessor/destroy"),
+    Route::secret_ids(Write, "role/{}/secret-id").with_fields(NEW_SECRET_ID),
+    Route::secret_ids(Write, "role/{}/custom-secret-id")
+        .with_fields(join!([SECRET_ID.credential()].as_slice(), NEW_SECRET_ID)),
+    Route::secret_ids(Write, "role/{}/secret-id/lookup").with_fields(&[SECRET_ID]),
+    Route::secret_ids(Write, "role/{}/secret-id/destroy").with_fields(&[SECRET_ID]),
+    Route::secret_ids(Write, "role/{}/secret-id-accessor/lookup").with_fields(ACCESSOR),
+    Route::secret_ids(Write, "role/{}/secret-id-accessor/destroy").with_fields(ACCESSOR),
     Route::secret_ids(Write, "tidy/secret-id"),
     Route::field(Read, "role/{}/local-secret-ids", AuthKind::AppRole),
     Route::field(Read, "role/{}/bind-secret-id", AuthKind::AppRole),

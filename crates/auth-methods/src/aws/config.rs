@@ -16,12 +16,13 @@ use super::{StsPolicy, row};
 use crate::identity_provider::checked_url;
 
 /// `endpoint` is that of EC2. Clients retry, and their region always applies unless `sts_endpoint` is set.
-const INERT_CLIENT: &inert::Table = &[
+pub(super) const INERT_CLIENT: &inert::Table = &[
     ("endpoint", Kind::Text),
     ("max_retries", Kind::Number(-1)),
     ("use_sts_region_from_client", Kind::Flag(false)),
 ];
-const INERT_IDENTITY: &inert::Table = &[("ec2_alias", Kind::Choice(&["role_id", "instance_id", "image_id"]))];
+pub(super) const INERT_IDENTITY: &inert::Table =
+    &[("ec2_alias", Kind::Choice(&["role_id", "instance_id", "image_id"]))];
 const ALIASES: [&str; 4] = ["role_id", "unique_id", "full_arn", "canonical_arn"];
 const METADATA_DEFAULT: [&str; 2] = ["account_id", "auth_type"];
 /// The inferred fields never have a value.

@@ -21,7 +21,7 @@ const IDS: &str = "bound_iam_principal_id";
 const RESOLVE: &str = "resolve_aws_unique_ids";
 const ARNS_MAX: usize = 256;
 /// The restrictions of Vault's `ec2` type and of its inference of instances. Only their defaults are accepted.
-const UNSUPPORTED: &inert::Table = &[
+pub(super) const UNSUPPORTED: &inert::Table = &[
     ("allow_instance_migration", Kind::Flag(false)),
     ("auth_type", Kind::Choice(&["iam", "ec2"])),
     ("bound_account_id", Kind::List),

@@ -2,13 +2,14 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Federation, Route};
+use hyperion_vault_auth::{Declaration, Federation, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::Inputs;
+use hyperion_vault_engine::FieldKind::{self, Text};
+use hyperion_vault_engine::{Field, Inputs, join};
 
 use super::arn::sso_username;
-use super::config::ClientFields;
-use super::role::RoleFields;
+use super::config::{ClientFields, INERT_CLIENT, INERT_IDENTITY};
+use super::role::{RoleFields, UNSUPPORTED};
 
 pub(crate) static DECLARATION: Declaration = Declaration {
     method: AuthMethod::named("aws"),
@@ -20,20 +21,48 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     ..Declaration::EMPTY
 };
 
+const IDENTITY: &[Field] = &[
+    Field::new(
+        "iam_alias",
+        Text,
+        "What identifies an entity: `role_id` (default), `unique_id`, `canonical_arn` or `full_arn`.",
+    )
+    .api_only(),
+    Field::new(
+        "iam_metadata",
+        FieldKind::List,
+        "Any of `account_id` and `auth_type` (default), `canonical_arn` and `client_arn`.",
+    )
+    .api_only(),
+    Field::new("ec2_metadata", FieldKind::List, "").api_only(),
+];
+const ACCOUNT: &[Field] = &[
+    Field::new("sts_role", Text, "The IAM role to assume for lookups in the account NAME.").api_only(),
+    Field::new("external_id", Text, "The external ID that this role requires.").api_only(),
+];
+
 const ROUTES: &[Route] = &[
     Route::LOGIN,
     Route::new(Read, "config/client", AuthKind::MethodData),
-    Route::new(Write, "config/client", AuthKind::MethodData).upsert(),
+    Route::new(Write, "config/client", AuthKind::MethodData)
+        .upsert()
+        .with_fields(ClientFields::FIELDS)
+        .with_inert(INERT_CLIENT),
     Route::new(Delete, "config/client", AuthKind::MethodData),
     Route::new(Read, "config/identity", AuthKind::MethodData),
-    Route::new(Write, "config/identity", AuthKind::MethodData),
+    Route::new(Write, "config/identity", AuthKind::MethodData)
+        .with_fields(IDENTITY)
+        .with_inert(INERT_IDENTITY),
     Route::new(List, "config/sts", AuthKind::MethodData),
     Route::new(Read, "config/sts/{}", AuthKind::MethodData),
-    Route::new(Write, "config/sts/{}", AuthKind::MethodData).upsert(),
+    Route::new(Write, "config/sts/{}", AuthKind::MethodData).upsert().with_fields(ACCOUNT),
     Route::new(Delete, "config/sts/{}", AuthKind::MethodData),
     Route::new(List, "role", AuthKind::MethodRole),
     Route::new(List, "roles", AuthKind::MethodRole),
     Route::new(Read, "role/{}", AuthKind::MethodRole),
-    Route::new(Write, "role/{}", AuthKind::MethodRole).upsert(),
+    Route::new(Write, "role/{}", AuthKind::MethodRole)
+        .upsert()
+        .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS))
+        .with_inert(UNSUPPORTED),
     Route::new(Delete, "role/{}", AuthKind::MethodRole),
 ];

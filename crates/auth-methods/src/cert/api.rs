@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::revocation::{self, decimal_serials};
 use super::role::{self, RoleFields};
 
-const INERT_CONFIG: &inert::Table = &[
+pub(super) const INERT_CONFIG: &inert::Table = &[
     ("enable_identity_alias_metadata", Kind::Flag(false)),
     ("enable_metadata_on_failures", Kind::Flag(false)),
     ("ocsp_cache_size", Kind::Number(0)),
@@ -19,7 +19,7 @@ const INERT_CONFIG: &inert::Table = &[
 pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthError> {
     match (request.route.verb, request.route.pattern) {
         (Read, "certs/{}") => request.read(|stored| role::response(request.name.as_str(), &stored)),
-        (Write, "certs/{}") => request.write_role::<RoleFields, _>(role::INERT, role::apply).await,
+        (Write, "certs/{}") => request.write_role::<RoleFields, _>(role::apply).await,
         (Read, "config") => read_config(request),
         (Write, "config") => write_config(request).await,
         (Read, "crls/{}") => request.read(crl_response),

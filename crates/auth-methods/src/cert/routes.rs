@@ -2,11 +2,13 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::{Declaration, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::Inputs;
+use hyperion_vault_engine::FieldKind::{Flag, Lines, Text};
+use hyperion_vault_engine::{Field, Inputs, join};
 
-use super::role::RoleFields;
+use super::api::INERT_CONFIG;
+use super::role::{INERT, RoleFields};
 
 pub(crate) static DECLARATION: Declaration = Declaration {
     method: AuthMethod::Certificate,
@@ -16,16 +18,33 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     ..Declaration::EMPTY
 };
 
+const CONFIG: &[Field] = &[
+    Field::new("disable_binding", Flag, "Allows a renewal without the certificate of the login.").api_only(),
+    Field::new("enable_identity_alias_metadata", Flag, "Copies the token's metadata to the entity's alias.")
+        .api_only(),
+];
+const CRL: &[Field] = &[
+    Field::new(
+        "crl",
+        Lines,
+        "Revocation lists of outside CAs, in PEM. Each replaces only the earlier list of its own CA.",
+    )
+    .api_only(),
+    Field::new("url", Text, "").api_only(),
+];
+
 const ROUTES: &[Route] = &[
     Route::LOGIN,
     Route::new(Read, "config", AuthKind::CertificateConfig),
-    Route::new(Write, "config", AuthKind::CertificateConfig),
+    Route::new(Write, "config", AuthKind::CertificateConfig).with_fields(CONFIG).with_inert(INERT_CONFIG),
     Route::new(List, "certs", AuthKind::CertificateRole),
     Route::new(Read, "certs/{}", AuthKind::CertificateRole),
-    Route::new(Write, "certs/{}", AuthKind::CertificateRole),
+    Route::new(Write, "certs/{}", AuthKind::CertificateRole)
+        .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS))
+        .with_inert(INERT),
     Route::new(Delete, "certs/{}", AuthKind::CertificateRole),
     Route::new(List, "crls", AuthKind::Crl),
     Route::new(Read, "crls/{}", AuthKind::Crl),
-    Route::new(Write, "crls/{}", AuthKind::Crl),
+    Route::new(Write, "crls/{}", AuthKind::Crl).with_fields(CRL),
     Route::new(Delete, "crls/{}", AuthKind::Crl),
 ];

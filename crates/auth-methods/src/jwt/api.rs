@@ -15,7 +15,7 @@ use super::config_form;
 use super::issuer_keys::{IssuerKeys, Source};
 use super::role::{self, RoleFields};
 
-const INERT_CONFIG: &inert::Table = &[
+pub(super) const INERT_CONFIG: &inert::Table = &[
     ("namespace_in_state", Kind::Flag(true)),
     ("oidc_response_mode", Kind::Choice(&["", "query", "form_post"])),
     ("oidc_response_types", Kind::List),
@@ -43,7 +43,7 @@ pub(super) async fn manage(
         (Read, "config") => request.read(config_response),
         (Write, "config") => write_config(issuer_keys, request).await,
         (Read, "role/{}") => request.read(role::response),
-        (Write, "role/{}") => request.write_role::<RoleFields, _>(role::INERT, role::apply).await,
+        (Write, "role/{}") => request.write_role::<RoleFields, _>(role::apply).await,
         _ => Err(AuthError::undeclared()),
     }
 }

@@ -60,7 +60,7 @@ stored_inputs! {
         claim_mappings: Option<BTreeMap<String, String>> as row.claim_mappings => api_only,
         /// Refuses a token that lacks the groups claim.
         #[serde(skip_serializing_if = "Option::is_none")]
-        groups_claim_required: Option<bool> as row.token.inert => api_only,
+        groups_claim_required: Option<bool> as row.token.inert => api_only since(14),
         /// The tolerance for the token's times.
         clock_skew_leeway: Leeway as row.clock_skew => api_only,
     }

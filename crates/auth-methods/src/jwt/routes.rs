@@ -2,34 +2,44 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::{Declaration, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::{Inputs, join};
+use hyperion_vault_engine::FieldKind::Json;
+use hyperion_vault_engine::{Field, Inputs, join};
 
+use super::api::INERT_CONFIG;
 use super::claims::may_admit;
 use super::config::ConfigFields;
 use super::config_form::KeyFields;
-use super::role::RoleFields;
+use super::role::{INERT, RoleFields};
 
 pub(crate) static DECLARATION: Declaration = Declaration {
     method: AuthMethod::Jwt,
     types: &[("oidc", "Single sign-on (OIDC)"), ("jwt", "JWT")],
     routes: ROUTES,
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
-    config_form: Some(Form { pattern: "config", fields: join!(KeyFields::FIELDS, ConfigFields::FIELDS) }),
+    config_form: Some(Form { pattern: "config", fields: CONFIG }),
     may_admit,
     ..Declaration::EMPTY
 };
+
+const CONFIG: &[Field] = join!(KeyFields::FIELDS, ConfigFields::FIELDS);
+const PROVIDER: &[Field] = &[Field::new("provider_config", Json, "").api_only()];
 
 const ROUTES: &[Route] = &[
     Route::LOGIN,
     Route::BEGIN_SIGN_ON,
     Route::FINISH_SIGN_ON,
     Route::new(Read, "config", AuthKind::JwtConfig),
-    Route::new(Write, "config", AuthKind::JwtConfig),
+    Route::new(Write, "config", AuthKind::JwtConfig)
+        .with_fields(join!(CONFIG, PROVIDER))
+        .with_inert(INERT_CONFIG),
     Route::new(List, "role", AuthKind::JwtRole),
     Route::new(Read, "role/{}", AuthKind::JwtRole),
-    Route::new(Write, "role/{}", AuthKind::JwtRole).upsert(),
+    Route::new(Write, "role/{}", AuthKind::JwtRole)
+        .upsert()
+        .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS))
+        .with_inert(INERT),
     Route::new(Delete, "role/{}", AuthKind::JwtRole),
     Route::new(List, "group", AuthKind::Group),
     Route::new(Read, "group/{*}", AuthKind::Group),

@@ -13,7 +13,7 @@ use super::role::{self, RoleFields};
 use crate::identity_provider::{JWT_BYTES_MAX, checked_url};
 
 /// The API server validates a token's issuer and signature.
-const INERT_CONFIG: &inert::Table = &[
+pub(super) const INERT_CONFIG: &inert::Table = &[
     ("disable_iss_validation", Kind::Flag(true)),
     ("issuer", Kind::Text),
     ("pem_keys", Kind::List),
@@ -53,7 +53,7 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
         (Read, "config") => request.read(config_response),
         (Write, "config") => write_config(request).await,
         (Read, "role/{}") => request.read(role::response),
-        (Write, "role/{}") => request.write_role::<RoleFields, _>(&[], role::apply).await,
+        (Write, "role/{}") => request.write_role::<RoleFields, _>(role::apply).await,
         _ => Err(AuthError::undeclared()),
     }
 }

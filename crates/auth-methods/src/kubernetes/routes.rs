@@ -2,11 +2,11 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::{Declaration, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::Inputs;
+use hyperion_vault_engine::{Inputs, join};
 
-use super::api::ConfigFields;
+use super::api::{ConfigFields, INERT_CONFIG};
 use super::role::RoleFields;
 
 pub(crate) static DECLARATION: Declaration = Declaration {
@@ -22,9 +22,13 @@ pub(crate) static DECLARATION: Declaration = Declaration {
 const ROUTES: &[Route] = &[
     Route::LOGIN,
     Route::new(Read, "config", AuthKind::KubernetesConfig),
-    Route::new(Write, "config", AuthKind::KubernetesConfig),
+    Route::new(Write, "config", AuthKind::KubernetesConfig)
+        .with_fields(ConfigFields::FIELDS)
+        .with_inert(INERT_CONFIG),
     Route::new(List, "role", AuthKind::KubernetesRole),
     Route::new(Read, "role/{}", AuthKind::KubernetesRole),
-    Route::new(Write, "role/{}", AuthKind::KubernetesRole).upsert(),
+    Route::new(Write, "role/{}", AuthKind::KubernetesRole)
+        .upsert()
+        .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS)),
     Route::new(Delete, "role/{}", AuthKind::KubernetesRole),
 ];

@@ -3,9 +3,9 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::groups::UserFields;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::{Declaration, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::Inputs;
+use hyperion_vault_engine::{Inputs, join};
 
 use super::config;
 
@@ -21,7 +21,8 @@ pub(crate) static DECLARATION: Declaration = Declaration {
 const ROUTES: &[Route] = &[
     Route::PASSWORD_LOGIN,
     Route::new(Read, "config", AuthKind::MethodRole),
-    Route::new(Write, "config", AuthKind::MethodRole),
+    Route::new(Write, "config", AuthKind::MethodRole)
+        .with_fields(join!(config::FIELDS, token_fields::FIELDS)),
     Route::new(Read, "check/{}", AuthKind::MethodData),
     Route::new(List, "groups", AuthKind::Group),
     Route::new(Read, "groups/{*}", AuthKind::Group),

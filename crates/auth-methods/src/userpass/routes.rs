@@ -2,9 +2,10 @@
 
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
-use hyperion_vault_auth::{Declaration, Route};
+use hyperion_vault_auth::transition::AT_SOURCE;
+use hyperion_vault_auth::{Declaration, Route, token_fields};
 use hyperion_vault_core::auth::{AuthKind, AuthMethod};
-use hyperion_vault_engine::Inputs;
+use hyperion_vault_engine::{Field, FieldKind, Inputs, join};
 
 use super::api::UserFields;
 
@@ -16,6 +17,11 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     ..Declaration::EMPTY
 };
 
+const POLICIES: &[Field] = &[
+    Field::new("token_policies", FieldKind::List, "The user's policies.").api_only(),
+    Field::new("policies", FieldKind::List, "").api_only(),
+];
+
 const ROUTES: &[Route] = &[
     Route::PASSWORD_LOGIN,
     Route::transition(Read, "transition"),
@@ -23,10 +29,16 @@ const ROUTES: &[Route] = &[
     Route::transition(Delete, "transition"),
     Route::new(List, "users", AuthKind::User),
     Route::new(Read, "users/{}", AuthKind::User),
-    Route::new(Write, "users/{}", AuthKind::User).upsert(),
+    Route::new(Write, "users/{}", AuthKind::User).upsert().with_fields(join!(
+        UserFields::FIELDS,
+        token_fields::FIELDS,
+        [AT_SOURCE].as_slice()
+    )),
     Route::new(Delete, "users/{}", AuthKind::User),
-    Route::new(Write, "users/{}/password", AuthKind::User).ignoring(&USER_FIELDS),
-    Route::new(Write, "users/{}/policies", AuthKind::User).ignoring(&USER_FIELDS),
+    Route::new(Write, "users/{}/password", AuthKind::User)
+        .ignoring(&USER_FIELDS)
+        .with_fields(UserFields::FIELDS),
+    Route::new(Write, "users/{}/policies", AuthKind::User).ignoring(&USER_FIELDS).with_fields(POLICIES),
 ];
 
 /// The fields of a user that would otherwise be refused as unsupported limits.

@@ -1,6 +1,6 @@
-//! The reference of the auth methods, from their routes and forms. `auth_fields.txt` describes the fields that are not declared.
+//! The reference of the auth methods, from their routes. `auth_fields.txt` describes the fields of logins.
 
-use hyperion_vault_auth::{Declaration, Purpose, Route, Verb};
+use hyperion_vault_auth::{Declaration, Purpose, Route, Verb, token_fields};
 use hyperion_vault_engine::{Field, FieldKind, Prominence};
 
 use super::engines::method_and_capability;
@@ -21,7 +21,8 @@ const FORM_ONLY: [&str; 3] = ["source", "keys", "ca"];
 const HEADER: [&str; 2] = ["Field", "Meaning"];
 
 pub(super) fn page() -> Vec<String> {
-    let mut blocks = vec![INTRODUCTION.to_owned(), table(HEADER, other_fields("token"))];
+    let mut blocks =
+        vec![INTRODUCTION.to_owned(), table(HEADER, token_fields::FIELDS.iter().filter_map(row))];
     for method in registered() {
         let declared = method.declaration();
         let labels = declared.types.iter().map(|(kind, label)| format!("{label}, with the type `{kind}`."));
@@ -32,12 +33,8 @@ pub(super) fn page() -> Vec<String> {
         });
         blocks.push(table(["Path", "Methods and the capabilities that they need"], paths));
         for route in declared.routes.iter().filter(|route| route.verb == Verb::Write) {
-            let forms = declared
-                .role_form
-                .iter()
-                .chain(&declared.config_form)
-                .filter(|form| form.pattern == route.pattern);
-            let rows = forms.flat_map(|form| form.fields).filter_map(row);
+            let rows =
+                route.fields.iter().filter(|field| !token_fields::FIELDS.contains(field)).filter_map(row);
             let fields = table(HEADER, rows.chain(other_fields(&section_of(declared, route))));
             if !fields.is_empty() {
                 blocks.extend([format!("### `POST {}/{}`", kind_of(declared), route.path("NAME")), fields]);
@@ -103,7 +100,7 @@ fn other_fields(section: &str) -> Vec<[String; 2]> {
 
 #[test]
 fn other_fields_belong_to_declared_routes() {
-    let mut known = vec!["token".to_owned()];
+    let mut known = Vec::new();
     for declared in registered().iter().map(|method| method.declaration()) {
         known.extend(declared.routes.iter().map(|route| section_of(declared, route)));
     }

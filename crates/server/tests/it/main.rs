@@ -9,6 +9,8 @@ extern crate hyperion_vault_harness as tokio;
 mod backup_s3;
 mod challenges;
 mod engine_interface;
+mod field_declarations;
+mod field_levels;
 mod hardening;
 mod outbound;
 mod request_body;

@@ -92,9 +92,12 @@ impl Logins {
             }
             _ => {}
         }
+        let declared = method.declaration().fields_of(route);
+        self.replica.require_field_levels(declared, fields).await?;
         let host = MountHost::new(self, mount);
         let key = (mount, kind, name);
-        let mut target = RouteTarget { logins: self, permit, route, key, fields, mode, audit, warnings };
+        let mut target =
+            RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
         let mut request =
             Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut target };
         let response = match route.purpose {

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{
     AuthError, IssuedSecretId, Purpose, Route, SecretIdInput, SecretIds, Target, Verb, unknown_fields,
 };
@@ -10,18 +11,20 @@ use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretI
 use hyperion_vault_core::policy::{ApiCall, Permit};
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_engine::Field;
 use hyperion_vault_engine::fields::Fields;
 
 use super::{Logins, Mode};
 use crate::error::AppError;
 
-/// The field with which `migrate` marks the users and roles that it creates.
-const AT_SOURCE: &str = "credentials_at_source";
+/// Clients repeat the path parameter under these names, and handlers discard them.
+const REPEATED: [&str; 4] = ["account_id", "name", "role", "role_name"];
 
 pub(super) struct RouteTarget<'a> {
     pub logins: &'a Logins,
     pub permit: Permit<call::CallAuthMethod>,
     pub route: &'static Route,
+    pub declared: &'static [Field],
     pub key: (&'a AuthName, AuthKind, &'a AuthName),
     pub fields: &'a Fields<'a>,
     pub mode: Mode<'a>,
@@ -45,7 +48,7 @@ impl Target for RouteTarget<'_> {
         let (mount, kind, name) = self.key;
         self.check_encrypted()?;
         let can_fall_back = route.is_upsert && matches!(kind, AuthKind::User | AuthKind::AppRole);
-        let at_source = if can_fall_back { self.fields.flag(AT_SOURCE)? } else { None };
+        let at_source = if can_fall_back { self.fields.flag(AT_SOURCE.name)? } else { None };
         self.check_fields()?;
         if let Some(old) = logins.settings.get(mount, kind, name)?.filter(|old| old.fallback().is_some())
             && (resets_password(&old, &change(Some(old.clone()))?) || at_source == Some(false))
@@ -76,8 +79,11 @@ impl Target for RouteTarget<'_> {
     }
 
     fn check_fields(&mut self) -> Result<(), AuthError> {
+        if cfg!(debug_assertions) {
+            self.check_declared()?;
+        }
         let mut warnings = unknown_fields::check(self.fields, self.route.ignored_fields)?;
-        if !self.route.ignored_fields.contains(&"token_roles") {
+        if self.declared.iter().any(|field| field.name == "token_roles") {
             let missing =
                 self.logins.missing_roles(&self.fields.strings("token_roles")?.unwrap_or_default())?;
             warnings.extend(missing.iter().map(|role| format!("Role {role:?} does not exist")));
@@ -108,6 +114,18 @@ fn is_equivalent(mut one: AuthSetting, mut other: AuthSetting) -> bool {
 }
 
 impl RouteTarget<'_> {
+    /// Fails every test in which a handler reads a field that has no declaration, and therefore no feature level.
+    fn check_declared(&self) -> Result<(), AppError> {
+        let mut read = self.fields.undeclared(self.declared);
+        read.retain(|name| {
+            !REPEATED.contains(name) && self.route.inert.iter().all(|(inert, _)| inert != name)
+        });
+        if read.is_empty() {
+            return Ok(());
+        }
+        Err(AppError::internal(format!("{} reads the undeclared fields {read:?}", self.route.pattern)))
+    }
+
     /// These rows hold credentials that have no other protection. Row encryption starts shortly after an upgrade.
     fn check_encrypted(&self) -> Result<(), AppError> {
         let needs_encryption = matches!(self.key.1, AuthKind::MethodRole | AuthKind::MethodData);

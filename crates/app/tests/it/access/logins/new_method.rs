@@ -10,26 +10,30 @@ use hyperion_vault_core::identity::{self, AliasName, Identity, IdentityId, Ident
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::ChangeIdentities;
 use hyperion_vault_core::state::table::identities;
+use hyperion_vault_engine::{Field, FieldKind, join};
 
 use super::*;
 
 const PASSWORD: &str = "password-of-ada";
+const FIELDS: &[Field] =
+    join!([Field::new("password", FieldKind::Text, "").credential()].as_slice(), token_fields::FIELDS);
 
 static DECLARATION: Declaration = Declaration {
     method: AuthMethod::named("directory"),
     types: &[("directory", "Directory")],
     routes: &[
         Route::PASSWORD_LOGIN,
-        Route::new(Write, "config", AuthKind::MethodRole),
+        Route::new(Write, "config", AuthKind::MethodRole).with_fields(FIELDS),
         Route::new(Delete, "config", AuthKind::MethodRole),
         Route::new(List, "users", AuthKind::MethodData),
-        Route::new(Write, "users/{}", AuthKind::MethodData).upsert(),
+        Route::new(Write, "users/{}", AuthKind::MethodData).upsert().with_fields(FIELDS),
         Route::new(Delete, "users/{}", AuthKind::MethodData),
-        Route::new(Write, "bind", AuthKind::MethodData),
+        Route::new(Write, "bind", AuthKind::MethodData).with_fields(FIELDS),
         Route::new(Write, "groups/{*}", AuthKind::Group),
         // The handler writes a `MethodData` row for these two as well.
-        Route::new(Read, "faulty", AuthKind::MethodData),
-        Route::new(Write, "faulty", AuthKind::MethodRole),
+        Route::new(Read, "faulty", AuthKind::MethodData).with_fields(FIELDS),
+        Route::new(Write, "faulty", AuthKind::MethodRole).with_fields(FIELDS),
+        Route::new(Write, "undeclared", AuthKind::MethodData),
     ],
     ..Declaration::EMPTY
 };
@@ -155,6 +159,18 @@ async fn routes_are_authorized_and_reach_only_their_rows() {
     fixture.write("corp/bind", body).await;
     let listed = fixture.call(&admin(), List, "corp/users", Value::Null).await;
     assert!(matches!(listed, Ok(Response::Keys(names)) if names == ["ada"]));
+}
+
+#[cfg(debug_assertions)]
+#[tokio::test]
+async fn a_handler_cannot_store_an_undeclared_field() {
+    let fixture = Fixture::new().await;
+    configure(&fixture).await;
+    let result = fixture.call(&admin(), Write, "corp/undeclared", json!({"password": "new"})).await;
+    assert_eq!(
+        result.err(),
+        Some(AppError::internal(r#"undeclared reads the undeclared fields ["password"]"#))
+    );
 }
 
 #[tokio::test]
