@@ -166,11 +166,12 @@ impl AuditContext {
         self.set_secrets(SecretName::parse(&accessor.to_string()).ok().as_slice());
     }
 
-    /// Lists a setting that holds a credential as the record's only secret. It has a version if the caller supplied one.
-    pub fn set_supplied(&mut self, path: String, version: Option<u64>) {
-        self.event.secrets = vec![BatchSecret { name: path, version }];
+    /// Lists the credentials of a setting as the record's secrets. Those that the caller supplied have a version.
+    pub fn set_supplied(&mut self, credentials: impl IntoIterator<Item = (String, Option<u64>)>) {
+        self.event.secrets =
+            credentials.into_iter().map(|(name, version)| BatchSecret { name, version }).collect();
         // The record of an earlier step does not cover this one.
-        if version.is_some() {
+        if self.event.secrets.iter().any(|secret| secret.version.is_some()) {
             self.recorded = None;
         }
     }

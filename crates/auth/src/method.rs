@@ -28,6 +28,8 @@ pub struct Declaration {
     /// Returns false only if what is known about a client rules out a login with `role`. `last_role` is that of their
     /// last login.
     pub may_admit: fn(role: &AuthSetting, alias: &Alias, last_role: Option<&AuthSetting>) -> bool,
+    /// Whether a row has a value for one of its [credentials](Field::is_credential). In doubt, it has.
+    pub has_credential: fn(row: &AuthSetting, field: &str) -> bool,
     pub federation: Option<Federation>,
 }
 
@@ -50,6 +52,7 @@ impl Declaration {
         config_form: None,
         refuses_as_denied: false,
         may_admit: |_, _, _| true,
+        has_credential: |_, _| true,
         federation: None,
     };
 

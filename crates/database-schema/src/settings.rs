@@ -63,7 +63,7 @@ inputs! {
         plugin_name: Option<String> => required shown_as(Choice(PLUGINS)) labeled("Plugin"),
         /// Such as postgresql://{{username}}:{{password}}@db/shop?sslmode=verify-full, or for MySQL
         /// {{username}}:{{password}}@tcp(db:3306)/?tls=true.
-        connection_url: Option<ConnectionUrl> => required,
+        connection_url: Option<ConnectionUrl> => required credential,
         /// Its current password. Rotate it afterwards.
         password: WriteOnly => common,
         /// The roles that may use the connection. * matches any characters.

@@ -18,7 +18,7 @@ inputs! {
         secret_id_num_uses: u64 => labeled("Logins per secret ID") keyed("secret_id_uses"),
         /// Replaces the random role ID.
         #[serde(skip)]
-        role_id: String => api_only,
+        role_id: String => api_only credential,
         /// Whether a login needs a secret ID. Defaults to true.
         bind_secret_id: bool = "true" => api_only,
         /// The addresses that may log in.

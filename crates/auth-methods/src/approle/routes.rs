@@ -4,7 +4,7 @@ use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting};
 use hyperion_vault_engine::FieldKind::{self, Duration, Number, Text};
 use hyperion_vault_engine::{Field, Inputs, join};
 
@@ -15,6 +15,8 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     types: &[("approle", "AppRole")],
     routes: ROUTES,
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
+    // With secret IDs, a role ID is not a credential.
+    has_credential: |row, _| !matches!(row, AuthSetting::AppRole(role) if role.needs_secret_id),
     ..Declaration::EMPTY
 };
 

@@ -4,7 +4,7 @@ use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged};
 use hyperion_vault_aws::{Region, authority};
-use hyperion_vault_core::auth::{GuardedBytes, InertFields};
+use hyperion_vault_core::auth::{AuthSetting, GuardedBytes, InertFields};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{Inputs, WriteOnly, inputs};
 use minicbor::{Decode, Encode};
@@ -160,6 +160,11 @@ impl AccountAccess {
     fn response(self) -> Value {
         json!({"sts_role": self.role, "external_id": self.external_id})
     }
+}
+
+pub(super) fn has_credential(stored: &AuthSetting, field: &str) -> bool {
+    let (AuthSetting::MethodData(stored), "secret_key") = (stored, field) else { return true };
+    !matches!(row::decode(&stored.data), Ok(ClientConfig { secret_key: None, .. }))
 }
 
 pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthError> {

@@ -8,7 +8,7 @@ use hyperion_vault_engine::FieldKind::{self, Text};
 use hyperion_vault_engine::{Field, Inputs, join};
 
 use super::arn::sso_username;
-use super::config::{ClientFields, INERT_CLIENT, INERT_IDENTITY};
+use super::config::{ClientFields, INERT_CLIENT, INERT_IDENTITY, has_credential};
 use super::role::{RoleFields, UNSUPPORTED};
 
 pub(crate) static DECLARATION: Declaration = Declaration {
@@ -18,6 +18,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     config_form: Some(Form { pattern: "config/client", fields: ClientFields::FIELDS }),
     federation: Some(Federation { description: "AWS single sign-on", username: sso_username }),
+    has_credential,
     ..Declaration::EMPTY
 };
 

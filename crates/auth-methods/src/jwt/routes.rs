@@ -3,7 +3,7 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, JwtConfig};
 use hyperion_vault_engine::FieldKind::Json;
 use hyperion_vault_engine::{Field, Inputs, join};
 
@@ -20,6 +20,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     config_form: Some(Form { pattern: "config", fields: CONFIG }),
     may_admit,
+    has_credential: |row, _| !matches!(row, AuthSetting::JwtConfig(JwtConfig { client_secret: None, .. })),
     ..Declaration::EMPTY
 };
 

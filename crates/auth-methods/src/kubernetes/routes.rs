@@ -3,7 +3,7 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, KubernetesConfig};
 use hyperion_vault_engine::{Inputs, join};
 
 use super::api::{ConfigFields, INERT_CONFIG};
@@ -16,6 +16,9 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     config_form: Some(Form { pattern: "config", fields: ConfigFields::FIELDS }),
     refuses_as_denied: true,
+    has_credential: |row, _| {
+        !matches!(row, AuthSetting::KubernetesConfig(KubernetesConfig { reviewer_jwt: None, .. }))
+    },
     ..Declaration::EMPTY
 };
 

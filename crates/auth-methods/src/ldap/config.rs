@@ -2,7 +2,7 @@
 
 use hyperion_vault_auth::token_fields::{self, TokenFields};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged};
-use hyperion_vault_core::auth::{AuthName, GuardedBytes, MethodRole, TokenSettings};
+use hyperion_vault_core::auth::{AuthName, AuthSetting, GuardedBytes, MethodRole, TokenSettings};
 use hyperion_vault_engine::FieldKind::Lines;
 use hyperion_vault_engine::{Field, Inputs, Span, WriteOnly, arrange, inputs, secret_json};
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ inputs! {
         bindpass: WriteOnly => labeled("Service account password"),
         /// A client certificate for the directory, in PEM.
         #[serde(skip)]
-        client_tls_cert: WriteOnly => api_only,
+        client_tls_cert: WriteOnly => api_only not_credential,
         /// The key of that certificate, in PEM.
         #[serde(skip)]
         client_tls_key: WriteOnly => api_only,
@@ -185,6 +185,15 @@ impl Config {
             client_certificate: &self.settings.client_tls_cert,
             client_key: &self.settings.client_tls_key,
         }
+    }
+}
+
+pub(super) fn has_credential(row: &AuthSetting, field: &str) -> bool {
+    let AuthSetting::MethodRole(row) = row else { return true };
+    match (Config::decode(row.clone()), field) {
+        (Ok(config), "bindpass") => !config.settings.bindpass.is_empty(),
+        (Ok(config), "client_tls_key") => !config.settings.client_tls_key.is_empty(),
+        _ => true,
     }
 }
 

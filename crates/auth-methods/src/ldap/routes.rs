@@ -15,6 +15,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     routes: ROUTES,
     role_form: Some(Form { pattern: "users/{}", fields: UserFields::FIELDS }),
     config_form: Some(Form { pattern: "config", fields: config::FIELDS }),
+    has_credential: config::has_credential,
     ..Declaration::EMPTY
 };
 

@@ -68,7 +68,7 @@ const SIGN: Route = Route::new(Verb::Write, "root/sign-intermediate", "pki.inter
 const IMPORT: Route = Route::new(Verb::Write, "issuers/import/bundle", "pki.bundle_import", Change)
     .titled("Import a CA", "Imports CA certificates and their private keys.")
     .on(&KEY)
-    .with_fields(&[bundle("Certificates and unencrypted keys in PEM.").secret()])
+    .with_fields(&[bundle("Certificates and unencrypted keys in PEM.").secret().credential()])
     .receiving(&REPLACE_CA);
 const SET_DEFAULT: Route = Route::new(Verb::Write, "config/issuers", "pki.default_issuer_write", Change)
     .titled(
@@ -169,7 +169,7 @@ pub(super) const ROUTES: &[Route] = &[
     Route::new(Verb::Write, "keys/import", "pki.key_import", Change)
         .titled("Import a key", "Imports the private key of an issuer.")
         .on(&KEY)
-        .with_fields(&[bundle("An unencrypted key in PEM.").secret(), KEY_NAME])
+        .with_fields(&[bundle("An unencrypted key in PEM.").secret().credential(), KEY_NAME])
         .placed(Hidden)
         .receiving(&REPLACE_CA),
     Route::new(Verb::Read, "key/{}", "pki.key_read", Inspect)

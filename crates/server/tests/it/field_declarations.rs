@@ -57,3 +57,58 @@ fn a_new_field_has_the_newest_level_and_a_released_one_keeps_its_own() {
     );
     assert!(removed.is_empty(), "released fields must stay: {removed:#?}");
 }
+
+/// Offboarding finds what someone gave to an engine through the disclosure of the route.
+#[test]
+fn engine_routes_that_take_credentials_have_remedies() {
+    for route in engine_routes() {
+        let takes_credential = route.fields.iter().any(|field| field.is_credential);
+        assert!(!takes_credential || route.remedy().is_some(), "{}", route.action);
+        assert!(takes_credential || route.remedy().is_none() || route.discloses(), "{}", route.action);
+    }
+}
+
+#[test]
+fn a_secret_input_is_a_credential_unless_it_is_public_or_not_kept() {
+    let others = declared().into_iter().filter(|(_, field)| field.is_secret && !field.is_credential);
+    let others = others
+        .map(|(operation, field)| format!("{} {}", operation.split(['.', '/']).next().unwrap(), field.name));
+    let expected = [
+        "approle secret_id",
+        "database password",
+        "database self_managed_password",
+        "ldap client_tls_cert",
+        "pki private_key",
+        "transit batch_input",
+        "transit input",
+        "transit plaintext",
+    ];
+    assert_eq!(Vec::from_iter(BTreeSet::from_iter(others)), expected);
+}
+
+/// Audit records name the first credential of a setting by its path alone, so a new one must come last.
+#[test]
+fn credentials_of_auth_methods_keep_their_order() {
+    let found =
+        declared().into_iter().filter(|(operation, field)| field.is_credential && operation.contains('/'));
+    let expected = [
+        "userpass/transition token",
+        "userpass/transition client_pem",
+        "userpass/users/{} password",
+        "userpass/users/{}/password password",
+        "ldap/config bindpass",
+        "ldap/config client_tls_key",
+        "jwt/config oidc_client_secret",
+        "kubernetes/config token_reviewer_jwt",
+        "aws/config/client secret_key",
+        "approle/transition token",
+        "approle/transition client_pem",
+        "approle/role/{} role_id",
+        "approle/role/{}/role-id role_id",
+        "approle/role/{}/custom-secret-id secret_id",
+    ];
+    assert_eq!(
+        Vec::from_iter(found.map(|(operation, field)| format!("{operation} {}", field.name))),
+        expected
+    );
+}

@@ -200,7 +200,8 @@ pub(super) const RANDOM: &[Field] = &[LENGTH, ENCODING.with_default("base64"), S
 pub(super) const VERSION: Field = Field::new("version", Number, "The number of a version.");
 pub(super) const PUBLIC_KEY: Field =
     Field::new("public_key", Lines, "A public key in PEM, instead of a ciphertext.");
-const WRAPPED: Field = Field::new("ciphertext", Encoded, "The key, wrapped for the mount's wrapping key.");
+const WRAPPED: Field =
+    Field::new("ciphertext", Encoded, "The key, wrapped for the mount's wrapping key.").credential();
 const WRAP_HASH: Field = Field::new("hash_function", Text, "The hash of RSA-OAEP.").with_default("SHA256");
 pub(super) const IMPORT: &[Field] = &[
     WRAPPED,
@@ -224,7 +225,7 @@ pub(super) const DIALECT: Field =
     Field::new("format", Choice(&["openbao", "vault"]), "The server that will restore the backup.")
         .with_default("openbao");
 pub(super) const BACKUP: Field =
-    Field::new("backup", Encoded, "A key with all its versions.").secret().required();
+    Field::new("backup", Encoded, "A key with all its versions.").secret().credential().required();
 pub(super) const RESTORE: &[Field] = &[
     BACKUP,
     Field::new("name", Text, "By default, the name in the backup."),

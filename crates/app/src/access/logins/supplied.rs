@@ -1,14 +1,14 @@
 //! Notes in the audit log which requests supplied a password or another credential to an auth method, and reads that back
-//! for offboarding. A method declares such a field as a secret input of its forms.
+//! for offboarding. A route declares which of its fields are credentials.
 
 use hyperion_vault_audit::{Action, AuditContext, Record};
 use hyperion_vault_auth::{Purpose, Route, Verb};
-use hyperion_vault_core::auth::{AppRole, AuthKind, AuthSetting, JwtConfig, KubernetesConfig};
+use hyperion_vault_core::auth::{AppRole, AuthKind};
 use hyperion_vault_engine::fields::Fields;
 use zeroize::Zeroizing;
 
 use super::manage::kind_of;
-use super::{Entry, Logins, MountedAuthMethod};
+use super::{Entry, Logins, MountedAuthMethod, transition};
 use crate::error::AppError;
 
 /// Separates these MACs from all other uses of the integrity key.
@@ -35,24 +35,42 @@ impl Fingerprint {
 
 /// A credential that a request sent or read.
 pub(crate) struct Handled {
-    /// The full path of its setting.
+    /// See [`Slot::path`].
     pub path: String,
     pub fingerprint: Option<Fingerprint>,
     /// False for a write under an older release, which did not record whether it had one, and for a repeated role ID.
     pub is_certain: bool,
 }
 
-/// The field through which a route takes a credential.
+/// A field through which a route takes a credential.
 struct Slot {
     field: &'static str,
-    /// The route of the whole setting.
-    pattern: &'static str,
+    /// The full path of the setting. Each credential after its first adds `#FIELD`, so that they are tracked separately.
+    path: String,
 }
 
 impl Slot {
-    fn path(&self, mounted: &MountedAuthMethod, route: &Route, name: &str) -> String {
+    fn all(mounted: &MountedAuthMethod, route: &Route, name: &str) -> Vec<Slot> {
         let name = if route.ignores_case() { name.to_lowercase() } else { name.to_owned() };
-        format!("/auth/{}/{}", mounted.name(), self.pattern.replace("{}", &name))
+        // Secret IDs are tracked by their accessors.
+        let fields =
+            route.fields.iter().filter(|field| field.is_credential && route.purpose != Purpose::SecretIds);
+        let slots = fields.enumerate().map(|(index, field)| {
+            let pattern = match route.pattern.rsplit_once('/') {
+                _ if kind_of(route) == Some(AuthKind::AppRole) => ROLE_ID,
+                Some((setting, last)) if last == field.name => setting,
+                _ => route.pattern,
+            };
+            let setting = format!("/auth/{}/{}", mounted.name(), pattern.replace("{}", &name));
+            let path = if index == 0 { setting } else { format!("{setting}#{}", field.name) };
+            Slot { field: field.name, path }
+        });
+        slots.collect()
+    }
+
+    /// An older release did not record whether the request supplied this credential.
+    fn unrecorded(self) -> Handled {
+        Handled { path: self.path, fingerprint: None, is_certain: false }
     }
 }
 
@@ -64,97 +82,101 @@ impl Logins {
         fields: &Fields<'_>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        if kind_of(route) == Some(AuthKind::AppRole) {
-            return self.note_role_id(entry, route, fields, audit);
+        let mut credentials = Vec::new();
+        for Slot { field, path } in Slot::all(entry.mounted, route, entry.name) {
+            // The method reports a value of the wrong type.
+            let value =
+                fields.text(field).ok().flatten().map(Zeroizing::new).filter(|value| !value.is_empty());
+            let version = match (value, kind_of(route)) {
+                (None, Some(AuthKind::AppRole)) => continue,
+                (None, _) => None,
+                (Some(value), Some(AuthKind::AppRole)) => {
+                    let role =
+                        self.settings.find::<AppRole>(entry.mounted.name(), &route.row_name(entry.name)?)?;
+                    let is_repeated = role.is_some_and(|role| role.role_id.as_str() == value.as_str());
+                    Some(if is_repeated { REPEATED } else { NO_FINGERPRINT })
+                }
+                (Some(_), Some(AuthKind::User)) => Some(NO_FINGERPRINT),
+                (Some(value), _) => Some(self.fingerprint(&path, &value)?),
+            };
+            credentials.push((path, version));
         }
-        let Some(slot) = self.slot(entry.mounted, route) else { return Ok(()) };
-        let path = slot.path(entry.mounted, route, entry.name);
-        // The method reports a value of the wrong type.
-        let value =
-            fields.text(slot.field).ok().flatten().map(Zeroizing::new).filter(|value| !value.is_empty());
-        let version = match value {
-            Some(_) if kind_of(route) == Some(AuthKind::User) => Some(NO_FINGERPRINT),
-            Some(value) => Some(self.fingerprint(&path, &value)?),
-            None => None,
-        };
-        audit.set_supplied(path, version);
+        if !credentials.is_empty() {
+            audit.set_supplied(credentials);
+        }
         Ok(())
     }
 
-    fn note_role_id(
-        &self,
-        entry: Entry<'_>,
-        route: &Route,
-        fields: &Fields<'_>,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
-        let slot = Slot { field: "role_id", pattern: ROLE_ID };
-        let value = fields.text(slot.field).ok().flatten().map(Zeroizing::new);
-        let Some(value) = value.filter(|value| !value.is_empty()) else { return Ok(()) };
-        let role = self.settings.find::<AppRole>(entry.mounted.name(), &route.row_name(entry.name)?)?;
-        let is_repeated = role.is_some_and(|role| role.role_id.as_str() == value.as_str());
-        let version = if is_repeated { REPEATED } else { NO_FINGERPRINT };
-        audit.set_supplied(slot.path(entry.mounted, route, entry.name), Some(version));
-        Ok(())
-    }
-
-    /// Returns the credential that the request of an audit record supplied, or the role ID that it read.
-    pub(crate) fn credential_in(&self, record: &Record) -> Result<Option<Handled>, AppError> {
+    /// Returns the credentials that the request of an audit record supplied, or the role ID that it read.
+    pub(crate) fn credentials_in(&self, record: &Record) -> Result<Vec<Handled>, AppError> {
         if !matches!(record.action, Action::LoginSettingWrite | Action::LoginSettingRead | Action::LoginSetUp)
         {
-            return Ok(None);
+            return Ok(Vec::new());
         }
         if let Some(setting) = record.secrets.first() {
             if setting.name.ends_with("/role-id") && self.stored_credential(&setting.name)?.is_none() {
-                return Ok(None);
+                return Ok(Vec::new());
             }
-            return Ok(setting.version.map(|version| Handled {
-                path: setting.name.clone(),
-                fingerprint: (version > REPEATED).then_some(Fingerprint(version)),
-                is_certain: version != REPEATED,
-            }));
+            let supplied = record.secrets.iter().filter_map(|secret| {
+                secret.version.map(|version| Handled {
+                    path: secret.name.clone(),
+                    fingerprint: (version > REPEATED).then_some(Fingerprint(version)),
+                    is_certain: version != REPEATED,
+                })
+            });
+            let slots = self
+                .write_route(&setting.name)?
+                .map(|(mounted, route, name)| Slot::all(&mounted, route, name));
+            let unrecorded = slots
+                .into_iter()
+                .flatten()
+                .filter(|slot| record.secrets.iter().all(|secret| secret.name != slot.path));
+            return Ok(supplied.chain(unrecorded.map(Slot::unrecorded)).collect());
         }
         let name = record.name.as_deref().unwrap_or_default();
         if name.ends_with("/role-id") {
             let path = format!("/auth/{name}");
-            return Ok(self.stored_credential(&path)?.map(|_| Handled {
-                path,
-                fingerprint: None,
-                is_certain: true,
-            }));
+            let stored = self.stored_credential(&path)?;
+            return Ok(Vec::from_iter(stored.map(|_| Handled { path, fingerprint: None, is_certain: true })));
         }
-        let path = if record.action == Action::LoginSettingRead {
-            None
-        } else {
-            self.older_path(record.action, name)?
-        };
-        Ok(path.map(|path| Handled { path, fingerprint: None, is_certain: false }))
+        if record.action == Action::LoginSettingRead {
+            return Ok(Vec::new());
+        }
+        Ok(self.older_slots(record.action, name)?.into_iter().map(Slot::unrecorded).collect())
     }
 
-    /// Names the credential at a full path, such as `ldap bindpass`. `None` if there is none.
+    /// Names the credential at the path of a slot, such as `ldap bindpass`. `None` if there is none.
     pub(crate) fn stored_credential(&self, path: &str) -> Result<Option<String>, AppError> {
-        let path = path.strip_prefix("/auth/").unwrap_or(path);
-        let Some((mounted, Some((route, name)))) = self.resolve(Verb::Write, path)? else { return Ok(None) };
-        let Some((kind, name)) = kind_of(route).zip(route.row_name(name).ok()) else { return Ok(None) };
-        let field = match self.settings.get(mounted.name(), kind, &name)? {
-            // With secret IDs, a role ID is not a credential.
-            Some(AuthSetting::AppRole(role)) => {
-                (route.pattern == ROLE_ID && !role.needs_secret_id).then_some("role_id")
-            }
-            Some(
-                AuthSetting::JwtConfig(JwtConfig { client_secret: None, .. })
-                | AuthSetting::KubernetesConfig(KubernetesConfig { reviewer_jwt: None, .. }),
-            )
-            | None => None,
-            Some(_) => self.slot(&mounted, route).map(|slot| slot.field),
-        };
-        Ok(field.map(|field| format!("{} {field}", mounted.mount().type_name())))
+        // A name can contain `#` too.
+        let further = path.rsplit_once('#').map(|(setting, field)| (setting, Some(field)));
+        for (setting, field) in [(path, None)].into_iter().chain(further) {
+            let Some((mounted, route, name)) = self.write_route(setting)? else { continue };
+            let mut slots = Slot::all(&mounted, route, name).into_iter();
+            let Some(slot) = slots.find(|slot| field.is_none() || slot.path == path) else { continue };
+            let Some((kind, name)) = kind_of(route).zip(route.row_name(name).ok()) else { continue };
+            let Some(row) = self.settings.get(mounted.name(), kind, &name)? else { continue };
+            let is_stored = match route.purpose {
+                Purpose::Transition => transition::has_credential(&row, slot.field),
+                _ => (self.declaration(mounted.method()).has_credential)(&row, slot.field),
+            };
+            return Ok(is_stored.then(|| format!("{} {}", mounted.mount().type_name(), slot.field)));
+        }
+        Ok(None)
     }
 
-    /// Returns the setting that an older release may have written for a record with this name. That is the path of the
-    /// Vault API, or `METHOD` or `METHOD/NAME` from the web UI and the guided setup.
-    fn older_path(&self, action: Action, name: &str) -> Result<Option<String>, AppError> {
-        let Some(mounted) = self.containing(&format!("{name}/"))? else { return Ok(None) };
+    /// Returns the route that writes the setting at a full path, and its parameter.
+    fn write_route<'a>(
+        &self,
+        path: &'a str,
+    ) -> Result<Option<(MountedAuthMethod, &'static Route, &'a str)>, AppError> {
+        let found = self.resolve(Verb::Write, path.strip_prefix("/auth/").unwrap_or(path))?;
+        Ok(found.and_then(|(mounted, route)| route.map(|(route, name)| (mounted, route, name))))
+    }
+
+    /// Returns what an older release may have written for a record with this name. That is the path of the Vault API, or
+    /// `METHOD` or `METHOD/NAME` from the web UI and the guided setup.
+    fn older_slots(&self, action: Action, name: &str) -> Result<Vec<Slot>, AppError> {
+        let Some(mounted) = self.containing(&format!("{name}/"))? else { return Ok(Vec::new()) };
         let declared = self.declaration(mounted.method());
         let rest = name.get(mounted.name().as_str().len() + 1..).unwrap_or_default();
         let found = match action == Action::LoginSetUp || rest.is_empty() {
@@ -165,25 +187,14 @@ impl Logins {
             {
                 None
             }
-            true => declared.config_form.and_then(|form| declared.resolve(Verb::Write, form.pattern)),
+            true => declared.config_path().and_then(|path| declared.resolve(Verb::Write, path)),
             false => declared
                 .resolve(Verb::Write, rest)
                 .or_else(|| Some((declared.route_for(AuthKind::User)?, rest))),
         };
-        Ok(found.and_then(|(route, name)| Some(self.slot(&mounted, route)?.path(&mounted, route, name))))
-    }
-
-    fn slot(&self, mounted: &MountedAuthMethod, route: &Route) -> Option<Slot> {
-        if route.purpose == Purpose::Transition {
-            return Some(Slot { field: "token", pattern: route.pattern });
-        }
-        let declared = self.declaration(mounted.method());
-        declared.config_form.into_iter().chain(declared.role_form).find_map(|form| {
-            let field = form.shown_fields().find(|field| field.is_secret)?.name;
-            let rest = route.pattern.strip_prefix(form.pattern)?;
-            (rest.is_empty() || rest.strip_prefix('/') == Some(field))
-                .then_some(Slot { field, pattern: form.pattern })
-        })
+        // Even today, the record of a role lists nothing unless the request had a role ID.
+        let found = found.filter(|(route, _)| kind_of(route) != Some(AuthKind::AppRole));
+        Ok(found.map(|(route, name)| Slot::all(&mounted, route, name)).unwrap_or_default())
     }
 
     fn fingerprint(&self, path: &str, value: &str) -> Result<u64, AppError> {

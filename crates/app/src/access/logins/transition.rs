@@ -10,7 +10,7 @@ use std::sync::Arc;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_auth::form::Submission;
 use hyperion_vault_auth::{AuthError, Request, Response, invalid, required};
-use hyperion_vault_core::auth::{AuthKind, AuthName, FallbackId, GuardedBytes, MethodData};
+use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, FallbackId, GuardedBytes, MethodData};
 use hyperion_vault_core::policy::call::SecretIdSelector;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::fields::Fields;
@@ -46,6 +46,12 @@ impl Transition {
             server: serde_json::from_slice(json).ok()?,
         })
     }
+}
+
+/// Only the client certificate is optional.
+pub(super) fn has_credential(row: &AuthSetting, field: &str) -> bool {
+    let (AuthSetting::MethodData(row), "client_pem") = (row, field) else { return true };
+    Transition::decode(row).is_none_or(|transition| transition.server.client_pem.is_some())
 }
 
 impl AuthSettings {

@@ -153,7 +153,7 @@ impl People {
             } else if !REPLACEMENTS.contains(&record.action) {
                 evidence.note_transfer(record);
             } else if record.action == Action::BackupRestore || !failed.contains(&request) {
-                evidence.holdings.note_replacement(record, self.logins.credential_in(record)?);
+                evidence.holdings.note_replacement(record, self.logins.credentials_in(record)?);
             }
             Ok(())
         };
@@ -214,9 +214,9 @@ impl People {
             Action::SecretIdWrite if record.secrets.is_empty() => evidence.note_unnamed_secret_id(record),
             Action::SecretIdWrite => holdings.hold_all(accessors.map(Credential::SecretId), &holding),
             Action::LoginSettingWrite | Action::LoginSettingRead | Action::LoginSetUp => {
-                if let Some(handled) = self.logins.credential_in(record)? {
+                for handled in self.logins.credentials_in(record)? {
                     let is_certain = is_certain && handled.is_certain;
-                    let holding = Holding { is_certain, fingerprint: handled.fingerprint, ..holding };
+                    let holding = Holding { is_certain, fingerprint: handled.fingerprint, ..holding.clone() };
                     holdings.hold_all([Credential::Setting(handled.path)], &holding);
                 }
             }

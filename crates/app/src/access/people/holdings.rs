@@ -184,25 +184,24 @@ impl Holdings {
         }
     }
 
-    /// `setting` is what the record says about the credential of an auth method.
-    pub(super) fn note_replacement(&mut self, record: &Record, setting: Option<Handled>) {
+    /// `settings` is what the record says about the credentials of an auth method.
+    pub(super) fn note_replacement(&mut self, record: &Record, settings: Vec<Handled>) {
         let at = Stamp::of(record);
         let name = record.name.clone().unwrap_or_default();
-        match (record.action, setting) {
-            (Action::BackupRestore, _) if record.detail.as_deref() != Some("dry run") => {
-                self.restores.push(at)
-            }
-            (Action::PasswordChange, _) => {
+        match record.action {
+            Action::BackupRestore if record.detail.as_deref() != Some("dry run") => self.restores.push(at),
+            Action::PasswordChange => {
                 let last = self.changes.entry(name).or_insert(at);
                 *last = at.max(*last);
             }
-            (Action::TokenIssue, _) if Accessor::parse(&name).is_none() => {
+            Action::TokenIssue if Accessor::parse(&name).is_none() => {
                 self.writes.entry(Credential::Token(name)).or_default().push((at, None));
             }
-            (_, Some(Handled { path, fingerprint, is_certain: true })) => {
-                self.writes.entry(Credential::Setting(path)).or_default().push((at, fingerprint));
+            _ => {
+                for Handled { path, fingerprint, .. } in settings.into_iter().filter(|one| one.is_certain) {
+                    self.writes.entry(Credential::Setting(path)).or_default().push((at, fingerprint));
+                }
             }
-            _ => {}
         }
     }
 

@@ -1,5 +1,6 @@
 //! Offboarding follows credentials that were made with credentials, and lists those that were typed into settings.
 
+use hyperion_vault_fixtures::port::free_port;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
@@ -156,6 +157,35 @@ async fn lists_a_typed_setting_until_its_value_changes() {
     assert!(!json!(audit_records(&vault, "login_setting.write").await).to_string().contains("known-to-her"));
 }
 
+/// Regression test: only the first credential in a setting's form was listed.
+#[tokio::test]
+async fn tracks_each_credential_of_a_setting() {
+    const CONFIG: &str = "auth/ldap/config";
+    const KEY: &str = "/auth/ldap/config#client_tls_key current manual";
+    let (vault, ada) = with_ada().await;
+    let identity = || {
+        let own = rcgen::generate_simple_self_signed(["vault".to_owned()]).unwrap();
+        json!({"certificate": own.cert.pem(), "client_tls_cert": own.cert.pem(), "client_tls_key": own.signing_key.serialize_pem()})
+    };
+    let listed = async || items(&preview(&vault, json!([])).await);
+    post(&vault, "sys/auth/ldap", json!({"type": "ldap"})).await;
+    let url = format!("ldaps://127.0.0.1:{}", free_port());
+    post_as(&vault, &ada, CONFIG, json!({"url": url, "bindpass": "known-to-her"}), 204).await;
+    post(&vault, CONFIG, identity()).await;
+    assert_eq!(listed().await, ["/auth/ldap/config current manual"]);
+
+    let hers = identity();
+    post_as(&vault, &ada, CONFIG, hers.clone(), 204).await;
+    assert_eq!(listed().await, ["/auth/ldap/config current manual", KEY]);
+    post(&vault, CONFIG, json!({"bindpass": "new"})).await;
+    post(&vault, CONFIG, hers).await;
+    assert_eq!(listed().await, [KEY]);
+    post(&vault, CONFIG, json!({"client_tls_cert": "", "client_tls_key": ""})).await;
+    assert_eq!(listed().await, [KEY.replace("current", "missing")]);
+    post(&vault, CONFIG, identity()).await;
+    assert_eq!(listed().await, [""; 0]);
+}
+
 /// Regression test: only a role ID that they had read was listed.
 #[tokio::test]
 async fn lists_a_role_id_that_they_chose() {
@@ -165,6 +195,8 @@ async fn lists_a_role_id_that_they_chose() {
     post_as(&vault, &ada, "auth/approle/role/open", open("chosen"), 204).await;
     post_as(&vault, &ada, "auth/approle/role/closed", json!({"role_id": "harmless"}), 204).await;
     post(&vault, "auth/approle/role/open", open("chosen")).await;
+    // This route ignores a role ID, so it replaces nothing.
+    post(&vault, "auth/approle/role/open/token-ttl", json!({"token_ttl": 60, "role_id": "ignored"})).await;
     assert_eq!(items(&preview(&vault, json!([])).await), ["/auth/approle/role/open/role-id current manual"]);
     post(&vault, "auth/approle/role/open", open("new")).await;
     assert_eq!(items(&preview(&vault, json!([])).await), [""; 0]);
