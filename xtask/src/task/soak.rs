@@ -118,7 +118,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "production",
-        description: "three nodes behind HAProxy serve 1,000 clients through KMS faults and restarts, in both key modes, and are recovered from S3",
+        description: "three nodes behind HAProxy serve 1,000 clients through KMS, network, disk and DNS faults and restarts, in both key modes, and are recovered from S3",
         needs: NEEDS,
         step: TESTS,
         args: &[

@@ -1,7 +1,8 @@
 //! The deployment that the manual recommends, under load and faults: `cargo xtask soak production`.
 //!
 //! Three nodes with TLS run behind the manual's HAProxy configuration, with a slow KMS, S3 and PostgreSQL. Each test
-//! runs a seeded list of faults, and then recovers the data from the bucket into a new cluster. It checks that:
+//! runs a seeded list of faults, rehearses a recovery, repairs folders, and then recovers the data from the bucket into a
+//! new cluster. It checks that:
 //!
 //! - no acknowledged write is lost,
 //! - no Vault API read is stale while there is a leader,
@@ -15,7 +16,9 @@ mod connection;
 mod history;
 mod kms_faults;
 mod leadership;
+mod machine_faults;
 mod manual;
+mod private_network;
 mod recovery;
 mod restarts;
 mod site;
@@ -28,6 +31,8 @@ use clients::Clients;
 use history::{Allowance, History};
 use kms_faults::{KmsFault, Scope};
 use leadership::Leadership;
+use machine_faults::Member;
+use private_network::PrivateNetwork;
 use site::{KeyMode, Site};
 use tokio::time::{Instant, sleep};
 
@@ -42,7 +47,7 @@ struct Scale {
     secrets: usize,
     cache_ttl: Duration,
     backup_interval: Duration,
-    /// How long one node lacks the KMS. The fault always lasts until another node does the leader's work.
+    /// How long one node is sick. The fault always lasts until another node does the leader's work.
     node_fault: Duration,
     /// How long the clients keep running once a fault has had its full effect, and again after it has ended.
     observation: Duration,
@@ -74,6 +79,9 @@ enum Step {
     Kms(Scope, KmsFault),
     /// The KMS refuses the leader for so long that its accounts would be overdue if no other node revoked them.
     LongRefusalOfLeader,
+    Partition(Member),
+    HungDisk(Member),
+    SilentNameServer,
     RestartLeader,
     RollingRestart,
     /// Changes the setting by a rolling restart, and kills the leader halfway through the conversion.
@@ -98,35 +106,38 @@ async fn survives_a_fault_of_the_leader() {
     let mut random = seeded();
     let mode = random.choice([KeyMode::Direct, KeyMode::BranchKeys]).unwrap();
     let fault = random.choice([KmsFault::Errors, KmsFault::ClosedPort, KmsFault::Refusal]).unwrap();
-    let step = if random.bool() { Step::Kms(Scope::Leader, fault) } else { Step::RestartLeader };
-    run(&SAMPLE, mode, &[step], random).await;
+    let step = if random.bool() { Step::Kms(Scope::One(Member::Leader), fault) } else { Step::RestartLeader };
+    run(&SAMPLE, None, mode, &[step], random).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes 6 minutes: cargo xtask soak production"]
+#[ignore = "takes 10 minutes: cargo xtask soak production"]
 async fn survives_every_fault_in_direct_mode() {
+    let Some(network) = PrivateNetwork::enter().await else { return };
     let mut random = seeded();
-    run(&FULL, KeyMode::Direct, &every_fault(&mut random), random).await;
+    run(&FULL, Some(network), KeyMode::Direct, &every_fault(&mut random), random).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes 6 minutes: cargo xtask soak production"]
+#[ignore = "takes 10 minutes: cargo xtask soak production"]
 async fn survives_every_fault_with_branch_keys() {
+    let Some(network) = PrivateNetwork::enter().await else { return };
     let mut random = seeded();
-    run(&FULL, KeyMode::BranchKeys, &every_fault(&mut random), random).await;
+    run(&FULL, Some(network), KeyMode::BranchKeys, &every_fault(&mut random), random).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes 5 minutes: cargo xtask soak production"]
 async fn survives_switching_branch_keys_on_and_off() {
+    let Some(network) = PrivateNetwork::enter().await else { return };
     let mut random = seeded();
     let steps = [
-        Step::Kms(Scope::Leader, KmsFault::outage(&mut random)),
+        Step::Kms(Scope::One(Member::Leader), KmsFault::outage(&mut random)),
         Step::SwitchTo(KeyMode::BranchKeys),
         Step::Kms(Scope::All, KmsFault::outage(&mut random)),
         Step::SwitchTo(KeyMode::Direct),
     ];
-    run(&FULL, KeyMode::Direct, &steps, random).await;
+    run(&FULL, Some(network), KeyMode::Direct, &steps, random).await;
 }
 
 fn seeded() -> fastrand::Rng {
@@ -138,9 +149,14 @@ fn seeded() -> fastrand::Rng {
 fn every_fault(random: &mut fastrand::Rng) -> Vec<Step> {
     let mut steps = vec![
         Step::RollingRestart,
+        Step::Partition(Member::Leader),
+        Step::Partition(Member::Follower),
+        Step::HungDisk(Member::Leader),
+        Step::HungDisk(Member::Follower),
+        Step::SilentNameServer,
         Step::LongRefusalOfLeader,
-        Step::Kms(Scope::Leader, KmsFault::outage(random)),
-        Step::Kms(Scope::Follower, KmsFault::outage(random)),
+        Step::Kms(Scope::One(Member::Leader), KmsFault::outage(random)),
+        Step::Kms(Scope::One(Member::Follower), KmsFault::outage(random)),
         Step::Kms(Scope::All, KmsFault::outage(random)),
         Step::Kms(Scope::All, KmsFault::SilentConnections),
         Step::Kms(Scope::All, KmsFault::Throttling),
@@ -150,9 +166,15 @@ fn every_fault(random: &mut fastrand::Rng) -> Vec<Step> {
     steps
 }
 
-async fn run(scale: &'static Scale, mode: KeyMode, steps: &[Step], random: fastrand::Rng) {
+async fn run(
+    scale: &'static Scale,
+    network: Option<PrivateNetwork>,
+    mode: KeyMode,
+    steps: &[Step],
+    random: fastrand::Rng,
+) {
     println!("{mode:?}: {steps:?}");
-    let mut soak = Soak::start(scale, mode, random).await;
+    let mut soak = Soak::start(scale, network, mode, random).await;
     for step in steps {
         soak.take(*step).await;
     }
@@ -169,8 +191,13 @@ async fn run(scale: &'static Scale, mode: KeyMode, steps: &[Step], random: fastr
 }
 
 impl Soak {
-    async fn start(scale: &'static Scale, mode: KeyMode, mut random: fastrand::Rng) -> Soak {
-        let site = Site::start(scale, mode).await;
+    async fn start(
+        scale: &'static Scale,
+        network: Option<PrivateNetwork>,
+        mode: KeyMode,
+        mut random: fastrand::Rng,
+    ) -> Soak {
+        let site = Site::start(scale, network, mode).await;
         let history = Arc::new(History::new(scale.secrets));
         Soak {
             leadership: Leadership::watch(&site.cluster),
@@ -193,8 +220,11 @@ impl Soak {
             Step::Kms(scope, fault) => self.fail_kms(scope, fault, Duration::ZERO).await,
             Step::LongRefusalOfLeader => {
                 let duration = self.scale.cache_ttl + site::LEASE_TTL * 2 + accounts::OVERDUE_MAX;
-                self.fail_kms(Scope::Leader, KmsFault::Refusal, duration).await;
+                self.fail_kms(Scope::One(Member::Leader), KmsFault::Refusal, duration).await;
             }
+            Step::Partition(member) => self.partition(member).await,
+            Step::HungDisk(member) => self.hang_disk(member).await,
+            Step::SilentNameServer => self.silence_name_server().await,
             Step::RestartLeader => self.restart(self.site.cluster.leader().await).await,
             Step::RollingRestart => self.rolling_restart().await,
             Step::SwitchTo(mode) => self.switch_to(mode).await,

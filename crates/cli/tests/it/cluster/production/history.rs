@@ -30,6 +30,8 @@ pub(super) enum Cause {
     Connection,
     /// The request met an idle connection that was closing, and was sent again.
     Resent,
+    /// The read missed an acknowledged write.
+    Stale,
 }
 
 /// Failures that the manual allows for requests that overlap a period.
@@ -50,7 +52,6 @@ struct State {
     /// The remaining fields cover the time since the last verdict.
     successes: BTreeMap<Operation, u64>,
     failures: Vec<Failure>,
-    stale_reads: Vec<(Period, String)>,
     contradictions: Vec<String>,
 }
 
@@ -136,7 +137,8 @@ impl History {
         }
         if version < expected.version {
             let detail = format!("{read} after version {} was acknowledged", expected.version);
-            state.stale_reads.push((expected.started..Instant::now(), detail));
+            let period = expected.started..Instant::now();
+            state.failures.push(Failure { operation: Operation::Read, cause: Cause::Stale, period, detail });
         }
     }
 
@@ -154,15 +156,10 @@ impl History {
             violations: std::mem::take(&mut state.contradictions),
             ..Verdict::default()
         };
-        for (period, detail) in state.stale_reads.drain(..) {
-            if had_leader(&period) {
-                verdict.violations.push(self.describe(&period, &detail));
-            } else {
-                verdict.stale_without_leader += 1;
-            }
-        }
         for failure in state.failures.drain(..) {
-            if allowances.iter().any(|allowance| allowance.covers(&failure)) {
+            if failure.cause == Cause::Stale && !had_leader(&failure.period) {
+                verdict.stale_without_leader += 1;
+            } else if allowances.iter().any(|allowance| allowance.covers(&failure)) {
                 *verdict.allowed.entry((failure.operation, failure.cause)).or_default() += 1;
             } else {
                 let detail =
@@ -215,7 +212,7 @@ async fn reports_what_no_allowance_covers() {
     history.end_read(&history.begin_read(0), 2, "lost");
 
     let violations = history.judge(&[allowance], |_| true).violations;
-    let expected = ["another value", "after version 2", "too late", "wrong status", "wrong operation"];
+    let expected = ["another value", "too late", "wrong status", "wrong operation", "after version 2"];
     assert_eq!(violations.len(), expected.len(), "{violations:?}");
     for (violation, expected) in violations.iter().zip(expected) {
         assert!(violation.contains(expected), "{violation}");

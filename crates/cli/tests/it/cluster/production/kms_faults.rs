@@ -7,6 +7,7 @@ use reqwest::Method;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::history::{Allowance, Cause, Operation, Period};
+use super::machine_faults::Member;
 use super::site::{self, CACHED_PATH, KeyMode, NODES, ROTATED};
 use super::{Soak, manual};
 use crate::cluster::until;
@@ -19,8 +20,7 @@ const HANG: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Scope {
-    Leader,
-    Follower,
+    One(Member),
     All,
 }
 
@@ -66,13 +66,14 @@ impl Soak {
     /// Injects a fault for at least `duration`, and returns once every node has recovered.
     pub(super) async fn fail_kms(&mut self, scope: Scope, fault: KmsFault, duration: Duration) {
         self.fill_caches().await;
-        let leader = self.site.cluster.leader().await;
-        let follower = self.random.choice(self.site.cluster.others(&[leader])).unwrap();
         match scope {
-            Scope::Leader => self.fail_one_node(leader, fault, duration).await,
-            Scope::Follower => self.fail_one_node(follower, fault, duration).await,
+            Scope::One(member) => self.fail_one_node(member, fault, duration).await,
             Scope::All => self.fail_all_nodes(fault, duration).await,
         }
+        self.wait_until_all_serve().await;
+    }
+
+    pub(super) async fn wait_until_all_serve(&self) {
         for id in NODES {
             self.site.cluster.wait_ready(id).await;
             until("the node passes its health check", async || {
@@ -92,7 +93,8 @@ impl Soak {
     }
 
     /// Clients, leadership and the leader's work must all move to the other nodes.
-    async fn fail_one_node(&mut self, id: u64, fault: KmsFault, duration: Duration) {
+    async fn fail_one_node(&mut self, member: Member, fault: KmsFault, duration: Duration) {
+        let id = self.pick(member).await;
         let started = Instant::now();
         fault.inject(&self.site.kms[&id]);
         let leader = self.site.cluster.leader_among(&self.site.cluster.others(&[id])).await;
@@ -128,7 +130,7 @@ impl Soak {
         sleep_until(ended + manual::kms_recovery()).await;
     }
 
-    async fn expect_rotation_and_backup(&self, leader: u64) {
+    pub(super) async fn expect_rotation_and_backup(&self, leader: u64) {
         let path = format!("secrets/{ROTATED}");
         let version = async || self.site.get(leader, &path).await["version"].as_u64().unwrap();
         let before = version().await;

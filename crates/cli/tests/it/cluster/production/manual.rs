@@ -19,6 +19,19 @@ pub(super) fn election() -> Duration {
     seconds_after("docs/operations/operating-a-node.md", "writes until the election, for up to")
 }
 
+/// From a node's loss of its peers until no client is on that node.
+pub(super) fn partition() -> Duration {
+    seconds_after(
+        "docs/operations/operating-a-node.md",
+        "cut off from its peers | Those that reach it, for up to",
+    )
+}
+
+/// From a node's first blocked write until no client is on that node.
+pub(super) fn hung_disk() -> Duration {
+    seconds_before("docs/operations/operating-a-node.md", "s from its first blocked write")
+}
+
 fn seconds_before(page: &str, phrase: &str) -> Duration {
     seconds(split(page, phrase).0.split_whitespace().last())
 }
@@ -40,5 +53,9 @@ fn seconds(word: Option<&str>) -> Duration {
 
 #[test]
 fn states_every_limit() {
-    assert!([kms_recovery(), kms_failover(), election()].iter().all(|limit| !limit.is_zero()));
+    assert!(
+        [kms_recovery(), kms_failover(), election(), partition(), hung_disk()]
+            .iter()
+            .all(|limit| !limit.is_zero())
+    );
 }

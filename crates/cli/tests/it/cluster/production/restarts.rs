@@ -54,7 +54,7 @@ impl Soak {
         self.convert_down_to(0).await;
     }
 
-    async fn crash(&mut self, id: u64) {
+    pub(super) async fn crash(&mut self, id: u64) {
         let started = Instant::now();
         self.site.cluster.kill(id);
         let in_flight = started..Instant::now();

@@ -19,6 +19,7 @@ use tempfile::TempDir;
 
 use super::balancer::{self, Balancer};
 use super::connection::Endpoint;
+use super::private_network::PrivateNetwork;
 use super::{Scale, clients};
 use crate::cluster::network::Network;
 use crate::cluster::{Cluster, REQUEST_MAX};
@@ -60,6 +61,8 @@ pub(super) struct Site {
     pub(super) postgres: Arc<Server>,
     pub(super) mode: KeyMode,
     pub(super) files: Files,
+    /// The sample has none, so that it runs without root.
+    network: Option<PrivateNetwork>,
 }
 
 /// The certificate of all nodes, and that of its CA.
@@ -74,7 +77,7 @@ pub(super) fn credentials() -> Value {
 }
 
 impl Site {
-    pub(super) async fn start(scale: &Scale, mode: KeyMode) -> Site {
+    pub(super) async fn start(scale: &Scale, network: Option<PrivateNetwork>, mode: KeyMode) -> Site {
         require_program(balancer::PROGRAM);
         let postgres = Arc::new(Server::start());
         let kms = start_kms();
@@ -91,16 +94,31 @@ impl Site {
             node.set("VAULT_RECOVERY_RECIPIENTS", &recovery_key.recipient);
             mode.configure(&mut cluster, id);
         }
+        if network.is_some() {
+            cluster.allow_hung_disks();
+            PrivateNetwork::name_peers(&mut cluster);
+            for (id, kms) in &kms {
+                cluster.set(
+                    *id,
+                    "AWS_ENDPOINT_URL_KMS",
+                    &PrivateNetwork::name_service(&kms.endpoint(), "kms"),
+                );
+            }
+        }
         cluster.scheme = "https";
         cluster.http = files.operator_client();
         cluster.start_all().await;
         cluster.expect_one_cluster().await;
         let balancer = Balancer::start(&cluster, &files.authority_path(), files.folder.path()).await;
-        let site = Site { balancer, cluster, kms, s3, postgres, mode, files };
+        let site = Site { balancer, cluster, kms, s3, postgres, mode, files, network };
         site.add_secrets().await;
         site.add_login().await;
         site.add_database().await;
         site
+    }
+
+    pub(super) fn network(&self) -> &PrivateNetwork {
+        self.network.as_ref().expect("this fault needs the private network")
     }
 
     pub(super) fn endpoint(&self) -> Endpoint {
@@ -136,7 +154,11 @@ impl Site {
 
     async fn add_database(&self) {
         self.post("sys/mounts/database", json!({"type": "database"})).await;
-        let connection = superuser_connection(&self.postgres);
+        let mut connection = superuser_connection(&self.postgres);
+        if self.network.is_some() {
+            let url = &mut connection["connection_url"];
+            *url = PrivateNetwork::name_service(url.as_str().unwrap(), "postgres").into();
+        }
         self.post("database/config/main", connection).await;
         let statements = r#"CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}'"#;
         for (name, ttl_secs) in [("short", LEASE_TTL.as_secs()), ("long", 3_600)] {
