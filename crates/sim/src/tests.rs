@@ -9,13 +9,15 @@ use tracing_subscriber::EnvFilter;
 
 use crate::run::run;
 
-const SAMPLE_SEEDS: Range<u64> = 0..3;
+/// The soak test repeats every fiftieth seed.
+const REPEATED_SEED: u64 = 0;
+const SAMPLE_SEEDS: Range<u64> = 1..3;
 const SOAK_SEEDS: u64 = 2_000;
 
 #[test]
 fn same_seed_gives_same_trace() {
-    let first = run(100);
-    assert_eq!(first, run(100));
+    let first = run(REPEATED_SEED);
+    assert_eq!(first, run(REPEATED_SEED));
     assert_eq!(first.violation, None);
 }
 

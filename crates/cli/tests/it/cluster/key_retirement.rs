@@ -293,25 +293,25 @@ fn oldest_version_in(path: &Path) -> Option<u64> {
 /// This test and the next two are samples of the soak test `key-retirement`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retiring_what_is_called_safe_loses_nothing() {
-    run(false, &STEPS, 24).await;
+    run(false, &STEPS).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retiring_loses_nothing_with_branch_keys() {
-    run(true, &STEPS, 12).await;
+    run(true, &STEPS).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retiring_loses_nothing_while_switching_modes() {
-    run(false, &[&STEPS[..], &[Step::Switch; 2]].concat(), 12).await;
+    run(false, &[&STEPS[..], &[Step::Switch; 2]].concat()).await;
 }
 
-async fn run(has_branch_keys: bool, round: &[Step], default_steps: u64) {
+async fn run(has_branch_keys: bool, round: &[Step]) {
     let seed = test_env::seed();
     println!("VAULT_TEST_SEED={seed}");
     let mut scenario = Scenario::start(seed, has_branch_keys).await;
     let mut steps = vec![Step::Write, Step::BackUp];
-    for _ in 0..test_env::rounds(default_steps).div_ceil(round.len() as u64) {
+    for _ in 0..test_env::rounds(1).div_ceil(round.len() as u64) {
         let mut round = round.to_vec();
         scenario.random.shuffle(&mut round);
         steps.extend(round);
