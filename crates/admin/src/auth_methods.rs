@@ -1,5 +1,6 @@
 //! Auth methods and their configuration.
 
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_auth::{Declaration, Purpose};
 use hyperion_vault_auth_methods::DECLARATIONS;
 use hyperion_vault_core::auth::AuthKind;
@@ -160,10 +161,10 @@ impl Admin {
             Err(error) if error.is_denied() => error,
             methods => return methods?.into_iter().find(|method| method.path == path).ok_or_else(missing),
         };
-        for (route, absent) in [("sys/mounts/auth", "No secret engine mount"), ("sys/auth", "No auth engine")]
-        {
+        for route in ["sys/mounts/auth", "sys/auth"] {
             let entry = self.get::<Fields>(&format!("{route}/{path}")).await;
-            if let Some(entry) = unless_denied(entry.map_err(|error| error.missing_if(absent, item(path))))? {
+            let entry = entry.map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(path)));
+            if let Some(entry) = unless_denied(entry)? {
                 return Ok(AuthMethod::new(path, &entry.ok_or_else(missing)?));
             }
         }

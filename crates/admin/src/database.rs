@@ -1,6 +1,7 @@
 //! Database connections, their roles and their credentials.
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::text::SecretText;
 use serde::{Deserialize, Serialize};
 
@@ -9,8 +10,6 @@ use crate::error::{invalid, unless_denied};
 use crate::{Admin, Body, Fields, Response, Result};
 
 const PASSWORD_PLACEHOLDER: &str = "{{password}}";
-/// Starts the 400 that reports a missing role.
-const NO_ROLE: &str = "unknown role";
 
 /// A database mount.
 pub struct Database<'a>(Engine<'a>);
@@ -181,7 +180,7 @@ impl Database<'_> {
     pub async fn check_role(&self, name: &str) -> Result<SetupCheck> {
         let role = DatabaseRecord::Role.named(name);
         let checked = self.0.call(PathVerb::Write, "roles/{}/check", role, Some(&Body::default())).await;
-        checked.map_err(|error| error.missing_if(NO_ROLE, role))
+        checked.map_err(|error| error.missing_if(ErrorCode::NotFound, role))
     }
 
     /// Logs in, and reports whether a static role could manage the account `username`.
@@ -201,7 +200,7 @@ impl Database<'_> {
     pub async fn rotate_static_role(&self, name: &str) -> Result<()> {
         let role = DatabaseRecord::StaticRole.named(name);
         let rotated = self.0.send(PathVerb::Write, "rotate-role/{}", role, Some(&Body::default())).await;
-        rotated.map(drop).map_err(|error| error.missing_if(NO_ROLE, role))
+        rotated.map(drop).map_err(|error| error.missing_if(ErrorCode::NotFound, role))
     }
 
     /// Creates an account with a lease, or reads the current password of a static role.
@@ -210,7 +209,10 @@ impl Database<'_> {
             true => ("static-creds/{}", DatabaseRecord::StaticRole.named(name)),
             false => ("creds/{}", DatabaseRecord::Role.named(name)),
         };
-        self.0.send(PathVerb::Read, route, role, None).await.map_err(|error| error.missing_if(NO_ROLE, role))
+        self.0
+            .send(PathVerb::Read, route, role, None)
+            .await
+            .map_err(|error| error.missing_if(ErrorCode::NotFound, role))
     }
 }
 

@@ -3,12 +3,13 @@
 use std::fmt;
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_core::full_path::FullPath;
 use serde::de::DeserializeOwned;
 
 use crate::error::{invalid, not_found};
 use crate::mounts::mount_path;
-use crate::request::{NO_MOUNT, data};
+use crate::request::data;
 use crate::{Admin, AdminError, Body, Response, Result};
 
 /// A mount that is expected to have a certain type.
@@ -113,7 +114,7 @@ impl<'a> Engine<'a> {
         if error.is_unsupported() {
             return self.wrong_type();
         }
-        match error.mentions(NO_MOUNT) {
+        match error.has_code(ErrorCode::MountNotFound) {
             true => AdminError::NoEngine { kind: self.kind, mount: self.mount.to_owned() },
             false => error,
         }

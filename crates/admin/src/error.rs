@@ -1,10 +1,11 @@
 //! The errors of administrative operations.
 
 use hyperion_vault_api::client::{ClientError, PathVerb};
+use hyperion_vault_api::error::ErrorCode;
 
 use crate::Result;
 
-const FORBIDDEN: u16 = 403;
+pub(crate) const FORBIDDEN: u16 = 403;
 
 /// A failed operation. Never contains secret values. An `item` names a record, as in `user ada`.
 #[derive(Debug, thiserror::Error)]
@@ -68,19 +69,18 @@ impl AdminError {
         )
     }
 
-    /// Whether the server rejected the request with a message that contains `text`.
-    pub(crate) fn mentions(&self, text: &str) -> bool {
-        matches!(self.client_error(), Some(ClientError::Refused { message, .. }) if message.contains(text))
+    pub(crate) fn has_code(&self, code: ErrorCode) -> bool {
+        self.client_error().is_some_and(|error| error.has_code(code))
     }
 
     /// Whether the mount exists but has no such route.
     pub(crate) fn is_unsupported(&self) -> bool {
-        self.mentions("unsupported path")
+        self.has_code(ErrorCode::UnsupportedPath)
     }
 
     /// Recognizes the 400 with which some routes report a missing record.
-    pub(crate) fn missing_if(self, text: &str, item: impl ToString) -> AdminError {
-        if self.mentions(text) { not_found(item) } else { self }
+    pub(crate) fn missing_if(self, code: ErrorCode, item: impl ToString) -> AdminError {
+        if self.has_code(code) { not_found(item) } else { self }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Leases on dynamic credentials.
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::text::SecretText;
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +14,6 @@ const REVOKE: &str = "sys/leases/revoke";
 const RENEW: &str = "sys/leases/renew";
 const STATUS: &str = "sys/leases/status";
 const RESUME: &str = "sys/leases/resume";
-/// Parts of the 400 responses that report an unknown or expired lease.
-const NO_LEASE: [&str; 2] = ["invalid lease", "lease not found"];
 /// Each mount, route and role is one folder.
 const FOLDERS_MAX: usize = 10_000;
 
@@ -148,5 +147,5 @@ fn item(id: &str) -> String {
 }
 
 fn missing_lease(error: AdminError, id: &str) -> AdminError {
-    NO_LEASE.iter().fold(error, |error, text| error.missing_if(text, item(id)))
+    error.missing_if(ErrorCode::NotFound, item(id))
 }

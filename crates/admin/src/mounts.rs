@@ -1,5 +1,6 @@
 //! The mounts of KV and other secrets engines, including disabled ones.
 
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
 use serde::Serialize;
 use serde_json::json;
@@ -145,7 +146,7 @@ impl Admin {
         let denied = match self.get::<Fields>(&format!("sys/mounts/{path}")).await {
             Ok(entry) => return Ok(Mount::new(path, &entry.ok_or_else(|| not_found(item(path)))?)),
             Err(error) if error.is_denied() => error,
-            Err(error) => return Err(error.missing_if("No secret engine mount", item(path))),
+            Err(error) => return Err(error.missing_if(ErrorCode::MountNotFound, item(path))),
         };
         let candidates = match unless_denied(self.mount_containing(path).await)? {
             Some(mount) => Vec::from_iter(mount),
@@ -204,7 +205,7 @@ impl Admin {
             .with_optional("options", version.map(|version| json!({"version": version.to_string()})));
         if !tuning.is_empty() {
             let tuned = self.put(&format!("sys/mounts/{path}/tune"), &tuning).await;
-            tuned.map_err(|error| error.missing_if("no mount at", item(path)))?;
+            tuned.map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(path)))?;
         }
         if config.is_empty() {
             return Ok(());
@@ -228,7 +229,7 @@ impl Admin {
         let body = Body::default().with("from", mount_path(from)?).with("to", to);
         self.put("sys/remount", &body)
             .await
-            .map_err(|error| error.missing_if("no matching mount", item(from)))
+            .map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(from)))
     }
 
     pub async fn disable_mount(&self, path: &str) -> Result<()> {

@@ -1,15 +1,11 @@
 //! Sends single requests, reports their warnings and classifies their errors.
 
-use hyperion_vault_api::client::{ClientError, NO_REASON, PathVerb};
+use hyperion_vault_api::client::{ClientError, PathVerb};
+use hyperion_vault_api::error::ErrorCode;
 use serde::de::DeserializeOwned;
 
+use crate::error::FORBIDDEN;
 use crate::{Admin, AdminError, Body, Response, Result};
-
-/// Ends the 403 for a token that is unknown, revoked or expired.
-const INVALID_TOKEN: &str = "invalid token";
-/// Starts the 404 for a path outside every mount.
-pub(crate) const NO_MOUNT: &str = "no handler for route";
-const LIST_OF_ONE: &str = "1 error occurred:\n\t* ";
 
 pub(crate) type Query<'a> = &'a [(&'a str, &'a str)];
 
@@ -26,19 +22,16 @@ impl Admin {
             Ok(json) => {
                 return Response::parse(json).map(Some).ok_or_else(|| unreadable(verb, path));
             }
-            Err(error) => without_list_format(error),
+            Err(error) => error.without_list_format(),
         };
         let path = path.to_owned();
-        match &error {
-            ClientError::Refused { status: 404, message, .. } if message == NO_REASON => Ok(None),
-            ClientError::Refused { status: 404, message, .. }
-                if message.starts_with(NO_MOUNT) && path.starts_with("auth/") =>
-            {
+        let is_anonymous = error.status() == Some(FORBIDDEN) && !self.client.has_credentials();
+        match error.code() {
+            _ if error.is_empty_not_found() => Ok(None),
+            Some(ErrorCode::MountNotFound) if path.starts_with("auth/") => {
                 Err(AdminError::NoAuthMethod { path })
             }
-            ClientError::Refused { status: 403, message, .. }
-                if message.ends_with(INVALID_TOKEN) || !self.client.has_credentials() =>
-            {
+            code if code == Some(ErrorCode::InvalidToken) || is_anonymous => {
                 Err(AdminError::Unauthenticated(error))
             }
             _ => Err(AdminError::Request { verb, path, error }),
@@ -71,14 +64,6 @@ impl Admin {
     pub(crate) async fn put(&self, path: &str, body: &Body) -> Result<()> {
         self.write(path, body).await.map(drop)
     }
-}
-
-/// Removes the frame that Vault puts around some messages.
-fn without_list_format(mut error: ClientError) -> ClientError {
-    if let ClientError::Refused { message, .. } = &mut error {
-        *message = message.trim_start_matches(LIST_OF_ONE).trim_end().to_owned();
-    }
-    error
 }
 
 pub(crate) fn data<T: DeserializeOwned>(

@@ -1,6 +1,7 @@
 //! The secret IDs of AppRole login roles.
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::text::SecretText;
 use serde::Deserialize;
 use serde_json::Value;
@@ -105,9 +106,7 @@ impl Admin {
 /// Returns `None` if the role or the accessor doesn't exist.
 fn unless_missing<T>(result: Result<Option<T>>) -> Result<Option<T>> {
     match result {
-        Err(error) if error.mentions("\" does not exist") || error.mentions("failed to find accessor") => {
-            Ok(None)
-        }
+        Err(error) if error.has_code(ErrorCode::NotFound) => Ok(None),
         result => result.map_err(explain),
     }
 }

@@ -1,6 +1,7 @@
 //! Requests SSH certificates, and sets up a mount for them.
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::text::SecretText;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -65,7 +66,7 @@ impl Admin {
         let ttl_secs = request.ttl_secs;
         match self.sign_ssh_key_for(request, Some(ttl_secs)).await {
             // The token need not be able to read the role, whose own default is within its maximum.
-            Err(error) if ttl_secs == DEFAULT_TTL_SECS && error.mentions("ttl is larger than maximum") => {
+            Err(error) if ttl_secs == DEFAULT_TTL_SECS && error.has_code(ErrorCode::TtlTooLong) => {
                 self.sign_ssh_key_for(request, None).await
             }
             result => result,
@@ -167,7 +168,7 @@ impl Admin {
         }
         match self.put(&format!("{mount}/config/ca"), &Body::default().with("key_type", "ed25519")).await {
             Ok(()) => created.push("an Ed25519 CA key".to_owned()),
-            Err(error) if error.mentions("keys are already configured") => {}
+            Err(error) if error.has_code(ErrorCode::CaExists) => {}
             Err(error) => return Err(error),
         }
         if !has_policy {

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::text::SecretText;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -13,8 +14,6 @@ use crate::error::invalid;
 use crate::listing::text;
 use crate::{Admin, AdminError, Body, Fields, Response, Result};
 
-/// Parts of the 400 responses that report a missing key.
-const NO_KEY: [&str; 3] = ["key not found", "no existing key", "key; not found"];
 /// Ends the warning with which the creation of an existing key succeeds.
 const EXISTED: &str = "already existed";
 
@@ -256,7 +255,7 @@ fn key(name: &str) -> Named<'_> {
 }
 
 fn missing_key(error: AdminError, name: &str) -> AdminError {
-    NO_KEY.iter().fold(error, |error, text| error.missing_if(text, key(name)))
+    error.missing_if(ErrorCode::NotFound, key(name))
 }
 
 fn encode(bytes: &[u8]) -> Zeroizing<String> {

@@ -1,5 +1,6 @@
 //! The users of a userpass auth method.
 
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::text::SecretText;
 
 use crate::auth_methods::auth_path;
@@ -9,7 +10,6 @@ use crate::{Admin, AdminError, AuthTuning, Body, Record, Resource, Result, Token
 
 /// The type of the auth method, and its usual path.
 pub const USERPASS: &str = "userpass";
-const UNKNOWN_USER: &str = "username does not exist";
 
 impl Resource {
     /// `method` is the path of the auth method. The name is converted to lower case, as on the server.
@@ -69,7 +69,7 @@ impl Admin {
         };
         let written =
             self.put_if(&format!("{}/policies", user.path()), &revision, &change.body(&current, user)?).await;
-        unless_denied(written.map_err(|error| error.missing_if(UNKNOWN_USER, user)))?.ok_or(denied)?;
+        unless_denied(written.map_err(|error| error.missing_if(ErrorCode::NotFound, user)))?.ok_or(denied)?;
         self.warn_of_missing_policies(&change.policies).await;
         Ok(())
     }
@@ -77,7 +77,7 @@ impl Admin {
     /// Changes only the password. The user's tokens stay valid.
     pub async fn set_password(&self, user: &Resource, password: &SecretText) -> Result<()> {
         let written = self.put(&format!("{}/password", user.path()), &password_body(password)).await;
-        written.map_err(|error| error.missing_if(UNKNOWN_USER, user))
+        written.map_err(|error| error.missing_if(ErrorCode::NotFound, user))
     }
 }
 

@@ -11,6 +11,7 @@
 //! Response bodies are read into memory that is wiped on drop. Connection buffers are not wiped.
 
 mod access;
+mod codes;
 mod config;
 mod consistency;
 mod endpoints;
@@ -31,6 +32,7 @@ mod row_keys;
 mod scheduled_backups;
 mod session;
 mod stream;
+mod uncoded;
 mod usage;
 mod vault_path;
 mod watch;

@@ -1,6 +1,10 @@
-//! Error response bodies.
+//! The bodies and codes of error responses.
 
+pub use hyperion_vault_core::error_code::ErrorCode;
 use serde::{Deserialize, Serialize};
+
+/// The response header that carries the [`ErrorCode`], in both APIs.
+pub const ERROR_CODE_HEADER: &str = "x-vault-error-code";
 
 /// A human-readable error message. Never contains submitted values.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

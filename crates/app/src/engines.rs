@@ -50,7 +50,7 @@ use crate::secrets::mounts::{KvMountChange, SecretMounts};
 use crate::state::derived::DerivedCache;
 use crate::state::replica::Replica;
 
-const NO_SUCH_MOUNT: AppError = AppError::NotFound("no such mount");
+const NO_SUCH_MOUNT: AppError = AppError::NO_SUCH_MOUNT;
 /// Enough for a few thousand tokens.
 const OWNERS_BYTES_MAX: usize = 4 * 1024 * 1024;
 

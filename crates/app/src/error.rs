@@ -1,9 +1,12 @@
 //! Use case errors, grouped by how the caller can respond. `hyperion-vault-pipeline` maps them to HTTP statuses.
 
+mod code;
+
 use std::borrow::Cow;
 
 pub use hyperion_vault_api::text::KEYS_UNAVAILABLE;
 use hyperion_vault_audit::AuditError;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::permissions::PermissionsError;
 use hyperion_vault_core::policy::Denied;
 use hyperion_vault_core::state::{EncodeError, Refusal, StateFault};
@@ -61,6 +64,9 @@ pub enum Unavailability {
 pub enum AppError {
     #[error("{0}")]
     Invalid(String),
+    /// Like `Invalid`, for a cause that clients act on.
+    #[error("{1}")]
+    Rejected(ErrorCode, String),
     #[error("authentication required: send a valid token")]
     Unauthenticated { detail: &'static str, token: TokenProblem },
     #[error("{0}")]
@@ -105,6 +111,14 @@ pub enum AppError {
 }
 
 impl AppError {
+    pub const NO_SUCH_MOUNT: AppError = AppError::NotFound("no such mount");
+    pub const NO_SUCH_TOKEN: AppError = AppError::NotFound("no such token");
+
+    /// For a missing record that Vault reports as an invalid request.
+    pub fn missing(message: impl Into<String>) -> AppError {
+        AppError::Rejected(ErrorCode::NotFound, message.into())
+    }
+
     #[must_use]
     pub const fn denied(message: &'static str) -> AppError {
         AppError::Denied(Denied::Because(message))
@@ -191,7 +205,7 @@ impl From<Refusal> for AppError {
         match refusal {
             Refusal::SecretNotFound => AppError::NotFound("no such secret"),
             Refusal::RoleNotFound => AppError::NotFound("no such role"),
-            Refusal::TokenNotFound => AppError::NotFound("no such token"),
+            Refusal::TokenNotFound => AppError::NO_SUCH_TOKEN,
             // This node does not know the outcome of the original proposal.
             Refusal::AppliedBefore => AppError::Unconfirmed { detail: refusal.to_string() },
             Refusal::NotAutomatic => AppError::Invalid(refusal.to_string()),

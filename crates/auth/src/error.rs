@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fmt::Display;
 
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_engine::EngineError;
 use hyperion_vault_engine::fields::InvalidFields;
 
@@ -11,6 +12,9 @@ pub enum AuthError {
     /// The request cannot be carried out as sent.
     #[error("{0}")]
     Invalid(String),
+    /// Like `Invalid`, for a cause that clients act on.
+    #[error("{1}")]
+    Rejected(ErrorCode, String),
     #[error("{0}")]
     NotFound(&'static str),
     /// The name or secret is wrong, and the message does not say which. For a password, this counts as a guess.
@@ -36,6 +40,11 @@ pub enum AuthError {
 }
 
 impl AuthError {
+    /// For a missing record that Vault reports as an invalid request.
+    pub fn missing(message: impl Into<String>) -> AuthError {
+        AuthError::Rejected(ErrorCode::NotFound, message.into())
+    }
+
     pub fn invalid(message: impl ToString) -> AuthError {
         AuthError::Invalid(message.to_string())
     }
@@ -70,6 +79,7 @@ impl From<EngineError> for AuthError {
     fn from(error: EngineError) -> AuthError {
         match error {
             EngineError::Invalid(message) => AuthError::Invalid(message),
+            EngineError::Rejected(code, message) => AuthError::Rejected(code, message),
             other => AuthError::internal(other),
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hyperion_vault_api::client::ClientError;
-use hyperion_vault_api::text::KEYS_UNAVAILABLE;
+use hyperion_vault_api::error::ErrorCode;
 
 /// Half of the KMS calls that a node makes at once.
 const CONCURRENT_REQUESTS_MAX: usize = 32;
@@ -64,7 +64,7 @@ where
 
 /// After such a failure, nothing was changed.
 fn is_kms_failure(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { status: 503, message, .. } if message == KEYS_UNAVAILABLE)
+    error.has_code(ErrorCode::KmsUnavailable)
 }
 
 #[cfg(test)]
@@ -72,6 +72,7 @@ mod tests {
     use std::cell::{Cell, RefCell};
     use std::time::Duration;
 
+    use hyperion_vault_api::text::KEYS_UNAVAILABLE;
     use tokio::time::{Instant, sleep};
 
     use super::*;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use hyperion_vault_admin::AdminError;
 use hyperion_vault_api::client::{ClientError, Unreached};
+use hyperion_vault_api::error::ErrorCode;
 
 use crate::duration::format_secs;
 use crate::http_status::{CONFLICT, INVALID, PRECONDITION_FAILED};
@@ -95,7 +96,7 @@ pub(crate) fn with_hint(error: ClientError) -> anyhow::Error {
 fn hint_for(error: &ClientError) -> Option<String> {
     let hint = match (error, error.status()) {
         (_, Some(401)) => return Some(token_source_hint()),
-        (ClientError::Refused { message, .. }, Some(403)) if message.contains("the token needs") => {
+        _ if error.has_code(ErrorCode::MissingPermission) => {
             Some("ask an admin to add it to your role or policies")
         }
         (_, Some(403)) => {
@@ -104,7 +105,7 @@ fn hint_for(error: &ClientError) -> Option<String> {
         (_, Some(429)) => Some(
             "try again later, or ask an admin to lift the lockout for this address or raise the rate limit",
         ),
-        (ClientError::Refused { message, .. }, Some(404)) if message == "no such mount" => Some(
+        (_, Some(404)) if error.has_code(ErrorCode::MountNotFound) => Some(
             "a full path starts with a mount, as in /secret/shop/db; `hyperion-vault mount list` shows the mounts",
         ),
         (ClientError::Unreachable(tried), _) => connection_hint(tried),
@@ -191,7 +192,7 @@ fn hinted(error: ClientError, hint: Option<String>) -> anyhow::Error {
 
 /// The Vault API reports an invalid token with the same status as a missing capability.
 pub(crate) fn is_invalid_token(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { status: 403, message, .. } if message.ends_with("invalid token"))
+    error.has_code(ErrorCode::InvalidToken)
 }
 
 /// For a request that was refused because it had no valid token.

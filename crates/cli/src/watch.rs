@@ -6,11 +6,12 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 use hyperion_vault_api::client::ClientError;
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::watch::WatchEvent;
 use tokio::time::sleep;
 
 use crate::failure::with_hint;
-use crate::http_status::{NOT_FOUND, TOO_MANY_REQUESTS};
+use crate::http_status::TOO_MANY_REQUESTS;
 use crate::output::{Format, is_pipe_open, printable, report_error};
 use crate::remote::{MountRemote, block_on};
 use crate::token_renewer::renew_until_exit;
@@ -70,7 +71,7 @@ pub(crate) fn is_temporary(error: &ClientError) -> bool {
 }
 
 fn open_error(error: ClientError) -> anyhow::Error {
-    let is_unknown = matches!(&error, ClientError::Refused { status: NOT_FOUND, message, .. } if message == "no such path");
+    let is_unknown = error.has_code(ErrorCode::UnsupportedPath);
     let error = with_hint(error);
     if is_unknown { error.context("the server does not support watching; upgrade it") } else { error }
 }

@@ -4,6 +4,7 @@
 use hyperion_vault_app::access::logins::{Entry, LoginError, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::access::service_tokens::IssuedServiceToken;
 use hyperion_vault_auth::{Credential, Purpose, Response, SignOn, SignOnCallback, required};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::lockout::Guess;
 use hyperion_vault_pipeline::{Admission, Call, Freshness, RequestError, Route};
 use serde::Serialize;
@@ -108,7 +109,7 @@ pub(crate) async fn manage(api: &VaultApi, matched: &RouteMatch, call: &mut Call
             Reply::json(&()).with_status(202)
         }
         Response::NotFound => Reply::not_found(),
-        Response::Missing(message) => Reply::errors(404, &[&message]),
+        Response::Missing(message) => Reply::errors(404, ErrorCode::NotFound, &[&message]),
         Response::Defaults(defaults) => Reply::json(&defaults),
         Response::Data(json) => Reply::data(json),
         Response::SecretId(json, accessor) => Reply::secret_id(json, accessor),
@@ -140,7 +141,7 @@ pub(crate) async fn log_in(api: &VaultApi, matched: &RouteMatch, call: &mut Call
         Err(LoginError::NotAdmitted { reason, .. })
             if api.logins.declaration(mounted.method()).refuses_as_denied =>
         {
-            Ok(Reply::errors(403, &[&reason]))
+            Ok(Reply::errors(403, ErrorCode::Denied, &[&reason]))
         }
         Err(LoginError::NeedsSecondFactor(challenge)) => {
             Box::pin(mfa::login::challenge(api, &challenge, call)).await
@@ -241,7 +242,7 @@ pub(crate) fn login_reply(api: &VaultApi, result: LoginResult) -> HandlerResult 
 }
 
 fn unsupported() -> Reply {
-    Reply::errors(404, &["1 error occurred:\n\t* unsupported path\n\n"])
+    Reply::errors(404, ErrorCode::UnsupportedPath, &["1 error occurred:\n\t* unsupported path\n\n"])
 }
 
 /// Builds a LIST response. As in Vault, an empty list is a 404.

@@ -7,6 +7,7 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::operations::rate_limits::meter::Target;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route};
 use serde_json::json;
@@ -86,7 +87,7 @@ impl Frontend for CaApi {
         match error {
             RequestError::NoSuchPath => {
                 let message = "no such path: this port serves only CA certificates, CRLs, OCSP, SSH public keys and KRLs";
-                Reply::errors(404, &[message]).into_response("")
+                Reply::errors(404, ErrorCode::UnsupportedPath, &[message]).into_response("")
             }
             other => self.0.error(other),
         }

@@ -68,8 +68,13 @@ pub(crate) async fn call(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     let result = api.engines.host.call(request, &mut call.audit).await;
     secret_json::discard(body);
     if route.may_be_guess() {
-        let is_rejected =
-            matches!(result, Err(AppError::Invalid(_) | AppError::NotFound(_) | AppError::Denied { .. }));
+        let is_rejected = matches!(
+            result,
+            Err(AppError::Invalid(_)
+                | AppError::Rejected(..)
+                | AppError::NotFound(_)
+                | AppError::Denied { .. })
+        );
         call.record_guess(!is_rejected)?;
     }
     let EngineReply { response, lease } = result?;

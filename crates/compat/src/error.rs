@@ -1,6 +1,7 @@
 //! Maps errors to the statuses that Vault clients expect. A rejected token is always 403, and a conflict is 400.
 
 use hyperion_vault_app::error::{AppError, TokenProblem};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::Denied;
 use hyperion_vault_pipeline::RequestError;
 
@@ -15,26 +16,31 @@ const INVALID_TOKEN: &str = "invalid token";
 
 pub(crate) fn reply(error: &RequestError) -> Reply {
     let text = error.to_string();
+    let code = error.code();
     let status = error.status().as_u16();
-    let RequestError::App(error) = error else { return Reply::errors(status, &[&text]) };
+    let RequestError::App(error) = error else { return Reply::errors(status, code, &[&text]) };
     match error {
         AppError::Unauthenticated { token: TokenProblem::Unknown | TokenProblem::Invalid, .. } => {
-            Reply::errors(403, &[DENIED, INVALID_TOKEN])
+            Reply::errors(403, code, &[DENIED, INVALID_TOKEN])
         }
-        AppError::Unauthenticated { .. } => Reply::errors(403, &[DENIED]),
+        // A new token would be bound to the same addresses.
+        AppError::Unauthenticated { token: TokenProblem::Address, .. } => {
+            Reply::errors(403, ErrorCode::Denied, &[DENIED])
+        }
+        AppError::Unauthenticated { .. } => Reply::errors(403, code, &[DENIED]),
         AppError::Denied { .. } | AppError::ReaderDenied if text.starts_with(DENIED) => {
-            Reply::errors(403, &[&text])
+            Reply::errors(403, code, &[&text])
         }
         AppError::Denied { .. } | AppError::ReaderDenied => {
-            Reply::errors(403, &[&format!("{DENIED}: {text}")])
+            Reply::errors(403, code, &[&format!("{DENIED}: {text}")])
         }
         AppError::NotFound(_) => Reply::not_found(),
         AppError::OtherVersion { .. } | AppError::Replaced | AppError::NoVersionExpected => {
-            Reply::errors(400, &[CAS_MISMATCH])
+            Reply::errors(400, code, &[CAS_MISMATCH])
         }
-        AppError::Conflict(_) | AppError::NotForced(_) => Reply::errors(400, &[&text]),
-        AppError::External(_) => Reply::errors(500, &[&text]),
-        _ => Reply::errors(status, &[&text]),
+        AppError::Conflict(_) | AppError::NotForced(_) => Reply::errors(400, code, &[&text]),
+        AppError::External(_) => Reply::errors(500, code, &[&text]),
+        _ => Reply::errors(status, code, &[&text]),
     }
 }
 
@@ -51,6 +57,11 @@ pub(crate) fn as_requested(error: RequestError, permission: &'static str, path: 
 /// Builds a 400 error with the given message.
 pub(crate) fn invalid(error: impl ToString) -> RequestError {
     AppError::Invalid(error.to_string()).into()
+}
+
+/// Like [`invalid`], for a cause that clients act on.
+pub(crate) fn rejected(code: ErrorCode, message: impl Into<String>) -> RequestError {
+    AppError::Rejected(code, message.into()).into()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Handlers for unknown paths and unsupported methods. Both check the policies first, so a client without access cannot
 //! probe for mounts.
 
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_pipeline::{Call, RequestError};
 use percent_encoding::percent_decode_str;
 
@@ -59,16 +60,24 @@ pub(crate) async fn no_such_path(_: &VaultApi, matched: &RouteMatch, call: &mut 
     authorize(call)?;
     let path = matched.path.as_str();
     if path.starts_with("identity/oidc/") {
-        return Ok(Reply::errors(404, &["unsupported path: this vault does not issue OIDC identity tokens"]));
+        return Ok(Reply::errors(
+            404,
+            ErrorCode::UnsupportedPath,
+            &["unsupported path: this vault does not issue OIDC identity tokens"],
+        ));
     }
     Ok(if !call.mount().is_built_in() || MOUNTS.iter().any(|mount| path.starts_with(mount)) {
-        Reply::errors(404, &["1 error occurred:\n\t* unsupported path\n\n"])
+        Reply::errors(404, ErrorCode::UnsupportedPath, &["1 error occurred:\n\t* unsupported path\n\n"])
     } else {
-        Reply::errors(404, &[&format!("no handler for route {path:?}. route entry not found.")])
+        Reply::errors(
+            404,
+            ErrorCode::MountNotFound,
+            &[&format!("no handler for route {path:?}. route entry not found.")],
+        )
     })
 }
 
 pub(crate) async fn unsupported_method(_: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     authorize(call)?;
-    Ok(Reply::errors(405, &["1 error occurred:\n\t* unsupported operation\n\n"]))
+    Ok(Reply::errors(405, ErrorCode::InvalidRequest, &["1 error occurred:\n\t* unsupported operation\n\n"]))
 }

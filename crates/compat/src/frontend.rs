@@ -26,6 +26,7 @@ use hyperion_vault_app::secrets::mounts::SecretMounts;
 use hyperion_vault_app::secrets::wrapping::Wrapping;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditLog;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount, MountId, NATIVE_ROOTS};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::token::TokenFingerprint;
@@ -141,7 +142,7 @@ impl VaultApi {
 
     async fn reply(&self, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
         if !is_root_namespace(&call.headers) {
-            return Ok(Reply::errors(404, &["namespace not found"]));
+            return Ok(Reply::errors(404, ErrorCode::InvalidRequest, &["namespace not found"]));
         }
         if let Some(MountId::Cubbyhole(_)) = call.mount().id() {
             let owner = match call.used_token() {

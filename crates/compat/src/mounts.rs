@@ -8,6 +8,7 @@ use hyperion_vault_app::access::auth_settings::auth_name;
 use hyperion_vault_app::access::logins::LOGIN_TTL_DEFAULT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthMount, KvMount, SecretsMount, TokenType};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, MountId};
 use hyperion_vault_core::policy::call::{
     DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneMount, TuneRoute,
@@ -18,7 +19,7 @@ use hyperion_vault_core::token_limits::SYSTEM_TTL_MAX;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
-use crate::error::invalid;
+use crate::error::{invalid, rejected};
 use crate::fields::Fields;
 use crate::inert::{self, Kind};
 use crate::reply::{HandlerResult, Reply};
@@ -97,7 +98,7 @@ impl VaultApi {
     fn kv_mount(&self, mount: &mount::Mount) -> Result<Mount, RequestError> {
         Ok(match mount.id() {
             Some(MountId::Kv(id)) => {
-                additional_mount(&self.secret_mounts.record(&id)?.ok_or(AppError::NotFound("no such mount"))?)
+                additional_mount(&self.secret_mounts.record(&id)?.ok_or(AppError::NO_SUCH_MOUNT)?)
             }
             Some(MountId::Cubbyhole(_)) => {
                 secrets_mount(CUBBYHOLE_MOUNT, self.cluster_id()?, &SecretsMount::default())
@@ -224,14 +225,14 @@ pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> 
     match MountPath::new(&matched.path) {
         MountPath::Secrets(name) => match api.kv_mount_at(name)? {
             Some(mount) => Ok(Reply::flattened(&mount)),
-            None => Err(invalid(format!("No secret engine mount at {name}/"))),
+            None => Err(rejected(ErrorCode::MountNotFound, format!("No secret engine mount at {name}/"))),
         },
         MountPath::Auth(name) => match api.mounts.login(name)? {
             Some(mount) => Ok(Reply::flattened(&auth_mount(&mount))),
             None if matched.path.starts_with("sys/mounts/") => {
-                Err(invalid(format!("No secret engine mount at auth/{name}/")))
+                Err(rejected(ErrorCode::MountNotFound, format!("No secret engine mount at auth/{name}/")))
             }
-            None => Err(invalid(format!("No auth engine at {name}/"))),
+            None => Err(rejected(ErrorCode::MountNotFound, format!("No auth engine at {name}/"))),
         },
     }
 }
@@ -249,7 +250,7 @@ pub(crate) async fn read_for_path(api: &VaultApi, _: &RouteMatch, call: &mut Cal
         let text = format!(
             "preflight capability check returned 403, please ensure client's policies grant access to path {path:?}"
         );
-        return Ok(Reply::errors(403, &[&text]));
+        return Ok(Reply::errors(403, ErrorCode::Denied, &[&text]));
     };
     Ok(Reply::json(&Mount { path: Some(format!("{}/", mount.path())), ..api.kv_mount(&mount)? }))
 }
@@ -297,8 +298,10 @@ pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
     let (caller, body) = matched.body(call).await?;
     match MountPath::new(&matched.path) {
         MountPath::Secrets(name) => {
-            let mount =
-                api.secret_mounts.any_at(name)?.ok_or_else(|| invalid(format!("no mount at {name}/")))?;
+            let mount = api
+                .secret_mounts
+                .any_at(name)?
+                .ok_or_else(|| rejected(ErrorCode::MountNotFound, format!("no mount at {name}/")))?;
             let change = secret_mounts::change(&Fields::parse(&body)?)?;
             api.secret_mounts.tune(&caller.permit(TuneMount(mount))?, &change, &mut call.audit).await?;
         }

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
+use hyperion_vault_api::error::{ERROR_CODE_HEADER, ErrorCode};
 use hyperion_vault_app::engines::LeaseGrant;
 use hyperion_vault_app::operations::backup::BackupStream;
 use hyperion_vault_core::service_token::Accessor;
@@ -96,11 +97,12 @@ impl Reply {
 
     /// A 404 with an empty error list. Clients would interpret other JSON as a secret.
     pub(crate) fn not_found() -> Reply {
-        Reply::errors(404, &[])
+        Reply::errors(404, ErrorCode::NotFound, &[])
     }
 
-    pub(crate) fn errors(status: u16, strings: &[&str]) -> Reply {
-        Reply::new(status, Content::Bare(errors(strings)))
+    pub(crate) fn errors(status: u16, code: ErrorCode, strings: &[&str]) -> Reply {
+        let header = (HeaderName::from_static(ERROR_CODE_HEADER), HeaderValue::from_static(code.as_str()));
+        Reply { headers: vec![header], ..Reply::new(status, Content::Bare(errors(strings))) }
     }
 
     pub(crate) fn with_status(self, status: u16) -> Reply {

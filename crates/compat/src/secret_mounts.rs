@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::secrets::mounts::{Disabled, KvMountChange, NewKvMount};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{MountId, MountPath};
 use hyperion_vault_core::policy::call::{
     DestroyMount, DisableMount, EnableMount, ListDeletedMounts, MoveMount, RecoverMount,
@@ -12,7 +13,7 @@ use hyperion_vault_pipeline::{Call, RequestError};
 use serde_json::json;
 
 use crate::VaultApi;
-use crate::error::invalid;
+use crate::error::{invalid, rejected};
 use crate::fields::Fields;
 use crate::mounts::{enabling_change, mount_change, uuid};
 use crate::reply::{HandlerResult, Reply};
@@ -85,7 +86,7 @@ pub(crate) async fn remount(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     let mount = api
         .secret_mounts
         .any_at(from)?
-        .ok_or_else(|| invalid(format!("no matching mount at \"{from}/\"")))?;
+        .ok_or_else(|| rejected(ErrorCode::MountNotFound, format!("no matching mount at \"{from}/\"")))?;
     call.audit.set_mount(mount.additional_path());
     let id = match mount.id() {
         Some(MountId::Kv(id)) => uuid(&id),

@@ -44,7 +44,7 @@ pub(crate) async fn restore(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
 
 /// Rewrites advice that names parameters of the native API, and explains a 404, which has no message in this API.
 fn for_vault_clients(error: AppError) -> AppError {
-    if matches!(error, AppError::NotFound("no such token")) {
+    if error == AppError::NO_SUCH_TOKEN {
         return AppError::denied(
             "permission denied: nothing was restored, because the token expired, was revoked or has no uses left; \
              use one that outlasts the restore",

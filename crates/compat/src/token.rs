@@ -3,6 +3,7 @@
 use hyperion_vault_app::access::service_tokens::{ChosenId, IssuedServiceToken, TokenRef, TokenRequest};
 use hyperion_vault_app::error::{AppError, TokenProblem};
 use hyperion_vault_core::auth::{AuthName, TokenType};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::call::{
     CreateToken, ListAccessors, RenewToken, RevokeOrphan, RevokeToken, TokenKind, TokenSelector,
 };
@@ -14,7 +15,7 @@ use serde::Serialize;
 use zeroize::Zeroizing;
 
 use crate::VaultApi;
-use crate::error::invalid;
+use crate::error::{invalid, rejected};
 use crate::fields::Fields;
 use crate::reply::{HandlerResult, Reply};
 use crate::route_match::RouteMatch;
@@ -67,7 +68,7 @@ pub(crate) async fn look_up(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     let (caller, body) = matched.body(call).await?;
     let token = Zeroizing::new(required_field(&Fields::parse(&body)?, "token")?);
     let found = api.token_view(&caller, TokenSelector::Token(&token)).await?;
-    let Some(found) = found else { return Ok(Reply::errors(403, &["bad token"])) };
+    let Some(found) = found else { return Ok(Reply::errors(403, ErrorCode::NotFound, &["bad token"])) };
     Ok(Reply::data(found.lookup_json(&token, api.service_tokens.now()?)))
 }
 
@@ -105,7 +106,9 @@ fn token_kind(matched: &RouteMatch, call: &Call) -> Result<TokenKind, RequestErr
     Ok(match call.parameter.as_str() {
         "" if matched.path.ends_with("-orphan") => TokenKind::Orphan,
         "" => TokenKind::Child,
-        role => TokenKind::Role(AuthName::parse(role).map_err(|_| invalid("unknown role"))?),
+        role => {
+            TokenKind::Role(AuthName::parse(role).map_err(|_| rejected(ErrorCode::NotFound, "unknown role"))?)
+        }
     })
 }
 

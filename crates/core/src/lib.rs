@@ -7,6 +7,7 @@ pub mod allowlist;
 pub mod auth;
 pub mod client_address;
 pub mod engine_row;
+pub mod error_code;
 pub mod full_path;
 pub mod generator;
 pub mod grant;

@@ -276,7 +276,7 @@ impl Principal {
     /// [`Denied`] unless the token has `update` and `sudo` on [`ADMIN_PATH`].
     pub fn authorize_admin(&self) -> Result<AdminPermit, Denied> {
         let service_token = self.named_roles.is_none().then_some(self.fingerprint);
-        if self.acl.is_admin() { Ok(AdminPermit { service_token }) } else { Err(Denied::NOT_ADMIN) }
+        if self.acl.is_admin() { Ok(AdminPermit { service_token }) } else { Err(Denied::NotAdmin) }
     }
 
     /// Whether a listing by `prefix` includes the secret. A prefix that is the full name is a metadata read: it reveals

@@ -67,7 +67,7 @@ pub(crate) async fn create(
     let host = context.host;
     let accounts = context.accounts()?;
     let role =
-        role::load(host, name)?.ok_or_else(|| EngineError::Invalid(format!("unknown role: {name}")))?;
+        role::load(host, name)?.ok_or_else(|| EngineError::missing(format!("unknown role: {name}")))?;
     let config = connection::load_for_role(host, &role.db_name, name)?;
     let logins = config.value.logins()?;
     let (creation, rollback) = role::parse_statements(&role, logins.dialect())?;

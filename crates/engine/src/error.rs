@@ -1,5 +1,7 @@
 //! Errors of engines and their host. No message may contain a secret or a submitted value other than a name.
 
+use hyperion_vault_core::error_code::ErrorCode;
+
 use crate::fields::InvalidFields;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -7,6 +9,9 @@ pub enum EngineError {
     /// The request cannot be carried out as sent. The client sees the message.
     #[error("{0}")]
     Invalid(String),
+    /// Like `Invalid`, for a cause that clients act on.
+    #[error("{1}")]
+    Rejected(ErrorCode, String),
     #[error("not found")]
     NotFound,
     #[error("permission denied")]
@@ -29,6 +34,11 @@ pub enum EngineError {
 }
 
 impl EngineError {
+    /// For a missing record that Vault reports as an invalid request.
+    pub fn missing(message: impl Into<String>) -> EngineError {
+        EngineError::Rejected(ErrorCode::NotFound, message.into())
+    }
+
     pub fn invalid(message: impl Into<String>) -> EngineError {
         EngineError::Invalid(message.into())
     }

@@ -13,6 +13,7 @@ use hyperion_vault_app::access::authentication::UsedToken;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::operations::memory::RequestMemory;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::text_file;
@@ -314,10 +315,11 @@ impl Call {
     fn unknown_parameter(&self, known: &[&str]) -> AppError {
         let consistency = self.takes_consistency.then_some(CONSISTENCY);
         let known: Vec<_> = known.iter().copied().chain(consistency).collect();
-        AppError::Invalid(match known.as_slice() {
+        let message = match known.as_slice() {
             [] => "this path takes no query parameters".to_owned(),
             known => format!("unknown query parameter; expected one of: {}", known.join(", ")),
-        })
+        };
+        AppError::Rejected(ErrorCode::UnknownParameter, message)
     }
 }
 

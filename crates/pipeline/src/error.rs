@@ -3,6 +3,7 @@
 use axum::http::header::{ALLOW, RETRY_AFTER};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
+use hyperion_vault_api::error::{ERROR_CODE_HEADER, ErrorCode};
 use hyperion_vault_api::json::InvalidBody;
 use hyperion_vault_app::access::logins::AuthError;
 use hyperion_vault_app::error::{self as app_error, AppError, Unavailability};
@@ -77,6 +78,18 @@ impl RequestError {
         }
     }
 
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            RequestError::App(error) => error.code(),
+            RequestError::NoSuchPath => ErrorCode::UnsupportedPath,
+            RequestError::Body(_)
+            | RequestError::InvalidBody(_)
+            | RequestError::MediaType { .. }
+            | RequestError::Method(_) => ErrorCode::InvalidRequest,
+        }
+    }
+
     /// Logs the error and adds its headers to `response`. A handler that renders an error itself must call this.
     #[must_use]
     pub fn complete(&self, mut response: Response) -> Response {
@@ -99,6 +112,8 @@ impl RequestError {
     }
 
     fn add_headers(&self, headers: &mut HeaderMap) {
+        // A frontend that words the error differently has already chosen the code.
+        headers.entry(ERROR_CODE_HEADER).or_insert(HeaderValue::from_static(self.code().as_str()));
         if let Some(secs) = self.retry_after_secs() {
             headers.insert(RETRY_AFTER, HeaderValue::from(secs));
         }
@@ -146,7 +161,7 @@ pub(crate) fn error_response(frontend: &impl Frontend, error: &RequestError) -> 
 
 fn http_status(error: &AppError) -> StatusCode {
     match error {
-        AppError::Invalid(_) => StatusCode::BAD_REQUEST,
+        AppError::Invalid(_) | AppError::Rejected(..) => StatusCode::BAD_REQUEST,
         AppError::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
         AppError::Denied { .. } | AppError::ReaderDenied => StatusCode::FORBIDDEN,
         AppError::LockedOut { .. } | AppError::RateLimited { .. } => StatusCode::TOO_MANY_REQUESTS,
@@ -217,6 +232,22 @@ mod tests {
                 error_response(&Plain, &error).headers().contains_key(X_VAULT_UNCONFIRMED),
                 is_unknown
             );
+        }
+    }
+
+    #[test]
+    fn outages_have_distinct_codes() {
+        for (error, code) in [
+            (AppError::from(ProposeError::NoQuorum), "unconfirmed"),
+            (ProposeError::NoLeader.into(), "no_quorum"),
+            (ProposeError::DiskFull.into(), "disk_full"),
+            (
+                KmsError::Unavailable { outage: Outage::Throttled, detail: String::new() }.into(),
+                "kms_unavailable",
+            ),
+            (KmsError::Misconfigured { detail: String::new() }.into(), "kms_unavailable"),
+        ] {
+            assert_eq!(error_response(&Plain, &error.into()).headers().get(ERROR_CODE_HEADER).unwrap(), code);
         }
     }
 

@@ -35,7 +35,7 @@ impl Call {
                 // Policies refer to the path, at which there may now be another mount.
                 let current = mounts.select(&principal, path)?;
                 if current.id() != mount.id() {
-                    return Err(AppError::NotFound("no such mount"));
+                    return Err(AppError::NO_SUCH_MOUNT);
                 }
                 principal = Principal { mount: current, ..principal };
             }

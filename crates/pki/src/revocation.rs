@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Lease, Request, Requester, Response, Transaction};
 use serde::{Deserialize, Serialize};
@@ -185,8 +186,10 @@ fn identify(
                 pem::decode("certificate", &text)?.into_iter().find(|block| block.label == pem::CERTIFICATE);
             let certificate = Certificate::from_der(&first.map(|block| block.der).unwrap_or_default())?;
             let issuer = catalog.issuer_of(&certificate).filter(|issuer| catalog.key_of(issuer).is_some());
-            let issuer = issuer
-                .ok_or_else(|| EngineError::invalid("no key of this mount has signed the certificate"))?;
+            let issuer = issuer.ok_or_else(|| {
+                let message = "no key of this mount has signed the certificate";
+                EngineError::Rejected(ErrorCode::ForeignCertificate, message.to_owned())
+            })?;
             let Certificate { der, serial, not_after, .. } = certificate;
             let stored =
                 Stored { requester: Requester::default(), ..Stored::new(host, issuer, der, not_after) };

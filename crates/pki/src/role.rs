@@ -133,7 +133,7 @@ impl Role {
     }
 
     pub(crate) fn unknown(name: &str) -> EngineError {
-        EngineError::Invalid(format!("unknown role: {name}"))
+        EngineError::missing(format!("unknown role: {name}"))
     }
 
     /// The role of the routes for administrators. It allows every well-formed name, and sets no purpose.

@@ -1,5 +1,6 @@
 //! The handlers that add, show, rotate and delete issuers.
 
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_engine::FieldKind::{Choice, Lines};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Inputs, MediaType, Response, WriteOnly, inputs, offload};
@@ -39,10 +40,10 @@ inputs! {
 
 /// Like Vault, this refuses to replace the default, because servers would not trust the new key.
 pub(crate) async fn configure(host: &dyn Host, fields: &Fields<'_>) -> Result<Response, EngineError> {
-    require(
-        Issuer::find(host, DEFAULT)?.is_none(),
-        "keys are already configured; delete them before reconfiguring, or rotate them with issuers/import",
-    )?;
+    if Issuer::find(host, DEFAULT)?.is_some() {
+        let message = "keys are already configured; delete them before reconfiguring, or rotate them with issuers/import";
+        return Err(EngineError::Rejected(ErrorCode::CaExists, message.to_owned()));
+    }
     add(host, "", true, fields).await
 }
 

@@ -56,7 +56,7 @@ impl Order {
     fn check(host: &dyn Host, request: &Request<'_>) -> Result<Order, EngineError> {
         let name = request.name();
         let role =
-            Role::load(host, name)?.ok_or_else(|| EngineError::Invalid(format!("Unknown role: {name}")))?;
+            Role::load(host, name)?.ok_or_else(|| EngineError::missing(format!("Unknown role: {name}")))?;
         let terms = Terms::decide(host, &role, request.fields)?;
         Ok(Order { issuer: Issuer::trusted(host, &role.issuer_ref)?, role, terms })
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{EngineError, Host, Template};
@@ -135,7 +136,10 @@ fn ttl(host: &dyn Host, role: &Role, cert_type: CertType, fields: &Fields<'_>) -
         (0, ttl, _) | (ttl, ..) => ttl,
     };
     let ttl = fields.seconds("ttl")?.map(Seconds::get).filter(|ttl| *ttl > 0).unwrap_or(default.min(max));
-    require(ttl <= max, &format!("ttl is larger than maximum allowed {max}"))?;
+    if ttl > max {
+        let message = format!("ttl is larger than maximum allowed {max}");
+        return Err(EngineError::Rejected(ErrorCode::TtlTooLong, message));
+    }
     Ok(ttl)
 }
 

@@ -46,7 +46,7 @@ impl Key {
     }
 
     pub(crate) fn require(host: &dyn Host, name: &str) -> Result<(Key, Revision), EngineError> {
-        Key::load(host, name)?.ok_or_else(|| EngineError::Invalid(format!("unknown key: {name}")))
+        Key::load(host, name)?.ok_or_else(|| EngineError::missing(format!("unknown key: {name}")))
     }
 
     /// Newest first.

@@ -149,7 +149,7 @@ async fn attempt<O: Operation>(
     items: &Items<'_>,
     operation: &O,
 ) -> Attempt<O::Output> {
-    let ring = ring.ok_or_else(|| EngineError::invalid(O::KEY_NOT_FOUND))?;
+    let ring = ring.ok_or_else(|| EngineError::missing(O::KEY_NOT_FOUND))?;
     operation.check(ring)?;
     if matches!(ring.kind(), KeyType::Rsa(_)) {
         check_length(items.as_slice().len(), RSA_ITEMS_MAX)?;
@@ -158,7 +158,7 @@ async fn attempt<O: Operation>(
     for item in items.as_slice() {
         results.push(match operation.apply(ring, item).await {
             Ok(output) => Ok(output),
-            Err(EngineError::Invalid(message)) => Err(message),
+            Err(EngineError::Invalid(message) | EngineError::Rejected(_, message)) => Err(message),
             Err(error) => return Err(error),
         });
     }
@@ -168,7 +168,7 @@ async fn attempt<O: Operation>(
 fn is_rejected<O: Operation>(attempt: &Attempt<O::Output>) -> bool {
     match attempt {
         Ok(results) => results.iter().any(|result| result.as_ref().map_or(true, O::is_rejection)),
-        Err(error) => matches!(error, EngineError::Invalid(_)),
+        Err(error) => matches!(error, EngineError::Invalid(_) | EngineError::Rejected(..)),
     }
 }
 

@@ -55,7 +55,7 @@ impl<'a> NamedKey<'a> {
 
     pub(crate) fn require(host: &dyn Host, name: &'a str) -> Result<NamedKey<'a>, EngineError> {
         NamedKey::load(host, name)?
-            .ok_or_else(|| EngineError::Invalid(format!("no existing key named {name} could be found")))
+            .ok_or_else(|| EngineError::missing(format!("no existing key named {name} could be found")))
     }
 
     pub(crate) fn version_row(&self, number: u32) -> String {

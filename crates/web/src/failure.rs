@@ -96,7 +96,10 @@ impl HandlerError {
     pub(crate) fn into_form_message(self) -> Result<String, HandlerError> {
         match self {
             HandlerError::Request(RequestError::App(
-                AppError::Invalid(reason) | AppError::Conflict(reason) | AppError::NotForced(reason),
+                AppError::Invalid(reason)
+                | AppError::Rejected(_, reason)
+                | AppError::Conflict(reason)
+                | AppError::NotForced(reason),
             )) => Ok(sentence(&reason)),
             other => Err(other),
         }
@@ -127,9 +130,11 @@ pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
         AppError::OtherVersion { .. } | AppError::Replaced | AppError::NoVersionExpected => {
             ErrorKind::Changed
         }
-        AppError::Invalid(_) | AppError::Conflict(_) | AppError::NotForced(_) | AppError::Gone(_) => {
-            ErrorKind::Invalid { reason: reason() }
-        }
+        AppError::Invalid(_)
+        | AppError::Rejected(..)
+        | AppError::Conflict(_)
+        | AppError::NotForced(_)
+        | AppError::Gone(_) => ErrorKind::Invalid { reason: reason() },
         AppError::Unconfirmed { .. } => ErrorKind::Unavailable { reason: UNCONFIRMED.to_owned() },
         AppError::LockedOut { .. }
         | AppError::Behind { .. }

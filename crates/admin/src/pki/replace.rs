@@ -1,14 +1,12 @@
 //! Carries out the replacement of an intermediate CA. Issuing works between any two steps, and each can be repeated.
 
 use hyperion_vault_api::client::PathVerb;
+use hyperion_vault_api::error::ErrorCode;
 
 use super::plan::{Issuer, ReplacementPlan, Successor, UNFINISHED};
 use crate::error::{invalid, not_found};
 use crate::listing::{strings, text};
 use crate::{Admin, Body, Fields, Result};
-
-/// Is part of the refusal to revoke another CA's certificate.
-const SIGNED_ELSEWHERE: &str = "no key of this mount has signed";
 
 impl Admin {
     /// Returns the new intermediate, if the plan has one. After a failure, a new plan continues the work.
@@ -77,7 +75,9 @@ impl Admin {
             let path = format!("{mount}/issuer/{issuer_id}/revoke");
             self.send_quietly(PathVerb::Write, &path, &[], Some(&Body::default())).await?;
             match self.put(&at_root, &Body::default().with("certificate", certificate.as_str())).await {
-                Err(error) if error.mentions(SIGNED_ELSEWHERE) => foreign.push(issuer_id.as_str()),
+                Err(error) if error.has_code(ErrorCode::ForeignCertificate) => {
+                    foreign.push(issuer_id.as_str())
+                }
                 result => result?,
             }
         }

@@ -29,7 +29,7 @@ pub struct Unreached {
     pub why: String,
 }
 
-/// A failed request. Never contains secret values.
+/// A failed request. Never contains secret values. Tell refusals apart with [`ClientError::code`].
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     #[error("{message}{}", reference(*.status, .message, .request_id.as_deref()))]

@@ -12,6 +12,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::{ApiRequest, Client, ClientError, Path, header, read_json, read_list, write};
+use crate::error::ErrorCode;
 use crate::history::{
     DeletedSecret, DescribedSecret, Material, PutOptions, RelocateRequest, RollbackRequest, SecretMaterial,
     ShareAnswer, UndeleteRequest, VersionEntry,
@@ -113,8 +114,7 @@ impl Client {
         let path = Path::new("/v1/secrets").with(&[("source", source.as_str())]);
         let body = write::create_material(at.name(), material, options)?;
         let result = at.client.execute(ApiRequest::keyed(Method::POST, path).with(body)).await;
-        if matches!(&result, Err(ClientError::Refused { status: 400, message, .. }) if message.contains("query parameter"))
-        {
+        if result.as_ref().is_err_and(|error| error.has_code(ErrorCode::UnknownParameter)) {
             return self.create_material(name, material, options).await;
         }
         Ok(at.named(parse_secret(result?).await?))

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::{ApiRequest, Client, ClientError, Path, header, path, read_json};
+use crate::error::ErrorCode;
 use crate::history::{DeletedSecret, DescribedSecret, SecretMaterial};
 use crate::secrets::{LOOKALIKE_HEADER, SecretMetadata, SecretValue};
 
@@ -160,7 +161,7 @@ impl Client {
         let path = Path::vault(path)?;
         let used = self.authorization().await?;
         let result = self.execute(ApiRequest::get(path.clone())).await;
-        let is_rejected = matches!(&result, Err(ClientError::Refused { status: 403, message, .. }) if message.ends_with("invalid token"));
+        let is_rejected = result.as_ref().is_err_and(|error| error.has_code(ErrorCode::InvalidToken));
         let (true, Some(session), Some(used)) = (is_rejected, &self.session, used) else { return result };
         session.forget(&used).await;
         self.execute(ApiRequest::get(path)).await

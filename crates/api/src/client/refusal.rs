@@ -3,8 +3,8 @@
 use reqwest::Response;
 use reqwest::header::CONTENT_TYPE;
 
-use super::{ClientError, X_REQUEST_ID, header, read};
-use crate::error::{ErrorBody, ErrorList};
+use super::{ClientError, X_REQUEST_ID, codes, header, read};
+use crate::error::{ERROR_CODE_HEADER, ErrorBody, ErrorList};
 
 /// The message if a response has none, as when the Vault-compatible API reports a missing record.
 pub const NO_REASON: &str = "no reason was given";
@@ -15,6 +15,9 @@ const REASON_CHARS_MAX: usize = 1_000;
 pub(super) async fn refusal(response: Response) -> ClientError {
     let status = response.status().as_u16();
     let request_id = header(&response, X_REQUEST_ID).map(str::to_owned);
+    if let (Some(request_id), Some(code)) = (&request_id, header(&response, ERROR_CODE_HEADER)) {
+        codes::record(request_id, code);
+    }
     let is_text =
         header(&response, CONTENT_TYPE.as_str()).is_some_and(|kind| kind.starts_with(TEXT_MEDIA_TYPE));
     let body = read(response).await.ok();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, InertChange};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::limits::MOUNT_PATH_SEGMENTS_MAX;
 use hyperion_vault_core::policy::{Permit, call};
@@ -127,7 +128,9 @@ impl AuthMounts {
                 Some(AuthSetting::Mount(mount)) => Some(mount),
                 _ => built_in.clone(),
             };
-            let found = found.ok_or_else(|| AppError::Invalid(format!("no mount at auth/{name}/")))?;
+            let found = found.ok_or_else(|| {
+                AppError::Rejected(ErrorCode::MountNotFound, format!("no mount at auth/{name}/"))
+            })?;
             Ok(AuthSetting::Mount(changed(found, change)?))
         };
         self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await

@@ -247,6 +247,7 @@ impl<'a> MountHost<'a> {
     pub(super) fn engine_error(&self, error: AppError) -> EngineError {
         let converted = match &error {
             AppError::Invalid(message) | AppError::Conflict(message) => EngineError::Invalid(message.clone()),
+            AppError::Rejected(code, message) => EngineError::Rejected(*code, message.clone()),
             AppError::Denied { .. } => EngineError::Denied,
             AppError::Internal { detail } => EngineError::Internal(detail.clone()),
             other => EngineError::Unavailable(other.to_string()),
@@ -270,6 +271,7 @@ impl<'a> MountHost<'a> {
         }
         match error {
             EngineError::Invalid(message) => AppError::Invalid(message),
+            EngineError::Rejected(code, message) => AppError::Rejected(code, message),
             EngineError::NotFound => AppError::NotFound("not found"),
             EngineError::Denied => Denied::OTHER.into(),
             EngineError::Conflict => CommitError::Conflict.into(),

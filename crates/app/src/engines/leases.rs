@@ -115,7 +115,7 @@ impl Engines {
             Some(mount) => self.describe_lease(&mount, id).await?,
             None => None,
         };
-        found.ok_or_else(|| AppError::Invalid("invalid lease".to_owned()))
+        found.ok_or_else(|| AppError::missing("invalid lease"))
     }
 
     /// Lists the next segment of the lease IDs below `prefix`. Segments that have more below them end with a slash.

@@ -1,6 +1,7 @@
 //! Creating, changing and deleting secrets.
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, SecretPermit};
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretId, VersionNumber};
@@ -214,7 +215,7 @@ impl Secrets {
         let secret = secrets::get(&**view, name)?.ok_or(Refusal::SecretNotFound)?;
         if lacks_version && self.requires_check_and_set(name)? {
             let message = "check-and-set is required for this secret (cas_required): send its current version in If-Match";
-            return Err(AppError::Invalid(message.to_owned()).into());
+            return Err(AppError::Rejected(ErrorCode::VersionRequired, message.to_owned()).into());
         }
         change.check_against(&secret)?;
         if let Some(ValueSource::Earlier(number)) = &change.payload {

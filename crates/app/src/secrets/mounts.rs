@@ -130,7 +130,7 @@ impl SecretMounts {
             Some(KvMount { path, engine: Some(kind), .. }) => {
                 AppError::Invalid(format!("{path}/ is a {kind} mount, not a KV mount"))
             }
-            _ => AppError::NotFound("no such mount"),
+            _ => AppError::NO_SUCH_MOUNT,
         })
     }
 

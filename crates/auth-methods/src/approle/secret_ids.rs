@@ -27,7 +27,7 @@ pub(super) async fn manage(request: &mut Request<'_>) -> Result<Response, AuthEr
         },
         (List, "role/{}/secret-id") => {
             let accessors = request.target.list_secret_ids()?;
-            let accessors = accessors.ok_or_else(|| AuthError::Invalid(no_role(request)))?;
+            let accessors = accessors.ok_or_else(|| AuthError::missing(no_role(request)))?;
             Ok(Response::Keys(accessors.iter().map(ToString::to_string).collect()))
         }
         (Write, "role/{}/secret-id") => create(request, None).await,

@@ -74,5 +74,5 @@ async fn set_policies(request: &mut Request<'_>) -> Result<Response, AuthError> 
 }
 
 fn existing(user: Option<User>) -> Result<User, AuthError> {
-    user.ok_or_else(|| invalid("username", "does not exist"))
+    user.ok_or_else(|| AuthError::missing("username does not exist"))
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::Args;
 use format::{HEADER_BYTES, Header, Key};
-use hyperion_vault_api::client::{ClientError, NO_REASON};
+use hyperion_vault_api::client::ClientError;
 use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::{KEY_BYTES, NONCE_BYTES};
@@ -29,8 +29,6 @@ use crate::sources::{Sources, Value};
 
 const ENTRY_BYTES_MAX: u64 = 64 << 20;
 const SUFFIX: &str = ".run-cache";
-/// The client reports this with the status of a failed login.
-const NO_CREDENTIALS: &str = "failed to read login credentials";
 
 #[derive(Args)]
 pub(super) struct CacheArgs {
@@ -142,8 +140,7 @@ impl Cache {
     /// Erases the entries for these sources if the vault refused them, and all of the token's entries if it is invalid. A
     /// failed login has status 400.
     pub(super) fn erase_if_refused(&self, error: &ClientError) {
-        let was_not_sent =
-            matches!(error, ClientError::Refused { message, .. } if message.starts_with(NO_CREDENTIALS));
+        let was_not_sent = error.lacks_login_credentials();
         if matches!(error.status(), Some(400 | 401 | 403 | 404)) && !is_outage(error) && !was_not_sent {
             self.erase_entry();
         }
@@ -175,14 +172,7 @@ impl Cache {
 
 /// Whether the vault made no decision. A lockout is a decision.
 pub(super) fn is_outage(error: &ClientError) -> bool {
-    match error {
-        // A gateway such as Traefik has no route while the vault is stopped.
-        ClientError::Refused { status: 404, message, request_id: None } => {
-            message == NO_REASON || message.starts_with("404 ")
-        }
-        ClientError::Refused { status: 400..500, .. } => false,
-        _ => true,
-    }
+    error.is_gateway_not_found() || !matches!(error.status(), Some(400..500))
 }
 
 fn is_expired(path: &Path) -> bool {

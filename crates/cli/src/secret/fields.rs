@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_api::history::{Material, PutOptions};
 use hyperion_vault_api::secrets::SecretMetadata;
 use hyperion_vault_api::text::SecretText;
@@ -17,7 +18,7 @@ use zeroize::Zeroizing;
 use super::find_secret;
 use super::precondition::Precondition;
 use crate::failure::with_hint;
-use crate::http_status::{CONFLICT, DENIED, INVALID, NOT_FOUND};
+use crate::http_status::{CONFLICT, DENIED, NOT_FOUND};
 use crate::value_input::{self, InputMode};
 
 const EMPTY_INPUT_HINT: &str = "pass --value-file /dev/null for an empty value";
@@ -178,5 +179,5 @@ pub(crate) async fn patch(
 }
 
 fn requires_version(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { status: INVALID, message, .. } if message.contains("cas_required"))
+    error.has_code(ErrorCode::VersionRequired)
 }

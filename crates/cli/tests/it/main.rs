@@ -33,6 +33,7 @@ mod dev_server;
 mod disk_reserve;
 mod docs;
 mod engines;
+mod error_codes;
 mod freshness;
 mod history;
 mod host_names;

@@ -5,6 +5,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{
     ExpectedVersion, NewSecret, NewSecretValue, SecretChange, SecretMap, SecretState, Secrets,
 };
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, Principal, SecretPermit};
 use hyperion_vault_core::secret::{Secret, SecretFormat, SecretKind, VersionNumber};
@@ -15,7 +16,7 @@ use serde_json::value::RawValue;
 use super::response::{Version, version_with_data};
 use super::secret_name;
 use crate::VaultApi;
-use crate::error::{CAS_MISMATCH, invalid};
+use crate::error::{CAS_MISMATCH, invalid, rejected};
 use crate::fields::Fields;
 use crate::query;
 use crate::reply::{HandlerResult, Reply};
@@ -63,7 +64,9 @@ impl<'a> WriteRequest<'a> {
         let options = fields.object("options")?;
         let cas = options.map(|options| options.number("cas")).transpose()?.flatten();
         // A negative number cannot match any version.
-        let cas = cas.map(|number| u64::try_from(number).map_err(|_| invalid(CAS_MISMATCH)));
+        let cas = cas.map(|number| {
+            u64::try_from(number).map_err(|_| rejected(ErrorCode::VersionMismatch, CAS_MISMATCH))
+        });
         Ok(WriteRequest { data, cas: cas.transpose()? })
     }
 
@@ -155,7 +158,7 @@ fn check_cas_required(
     new: &WriteRequest<'_>,
 ) -> Result<(), RequestError> {
     if new.cas.is_none() && secrets.requires_check_and_set(name)? {
-        return Err(invalid("check-and-set parameter required for this call"));
+        return Err(rejected(ErrorCode::VersionRequired, "check-and-set parameter required for this call"));
     }
     Ok(())
 }
@@ -167,7 +170,7 @@ async fn create(
     call: &mut Call,
 ) -> Result<Secret, RequestError> {
     if new.cas.is_some_and(|number| number != 0) {
-        return Err(invalid(CAS_MISMATCH));
+        return Err(rejected(ErrorCode::VersionMismatch, CAS_MISMATCH));
     }
     let payload = NewSecretValue::Map(new.map()?);
     let secret = NewSecret::parse(SecretKind::Manual, Some(payload), None, None, None)?;

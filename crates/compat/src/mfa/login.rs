@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_app::access::logins::LoginError;
 use hyperion_vault_app::access::logins::mfa::{Challenge, Choice, Passcode};
+use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_pipeline::Call;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -58,7 +59,7 @@ pub(crate) async fn self_enroll(api: &VaultApi, _: &RouteMatch, call: &mut Call)
 
 async fn finish(api: &VaultApi, request_id: &str, codes: &[Passcode], call: &mut Call) -> HandlerResult {
     match api.logins.finish_login(request_id, codes, (call.client, None), &mut call.audit).await {
-        Err(LoginError::NotAdmitted { reason, .. }) => Ok(Reply::errors(403, &[&reason])),
+        Err(LoginError::NotAdmitted { reason, .. }) => Ok(Reply::errors(403, ErrorCode::Denied, &[&reason])),
         result => login_reply(api, result),
     }
 }

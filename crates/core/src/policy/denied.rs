@@ -12,6 +12,8 @@ pub enum Denied {
     /// Only for a token that has the other capability that the path needs.
     #[error("permission denied: the token also needs sudo on {path}")]
     Sudo { path: String },
+    #[error("permission denied: the token needs an admin role")]
+    NotAdmin,
     #[error("{0}")]
     Because(&'static str),
 }
@@ -20,7 +22,6 @@ impl Denied {
     /// For a denial that no single permission explains.
     pub const OTHER: Denied =
         Denied::Because("permission denied: the token's role or policies do not allow this operation");
-    pub(super) const NOT_ADMIN: Denied = Denied::Because("permission denied: the token needs an admin role");
 
     #[must_use]
     pub fn missing(permission: &'static str, path: &str) -> Denied {

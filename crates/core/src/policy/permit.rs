@@ -36,7 +36,7 @@ impl Requirement {
             Requirement::Explicit(needed) if acl.permits(path, needed) => {
                 Err(Denied::missing("a rule without wildcards", path))
             }
-            Requirement::AsAdmin(_) if !acl.is_admin() => Err(Denied::NOT_ADMIN),
+            Requirement::AsAdmin(_) if !acl.is_admin() => Err(Denied::NotAdmin),
             Requirement::Only(needed) | Requirement::Explicit(needed) | Requirement::AsAdmin(needed) => {
                 Err(Denied::missing(needed.name(), path))
             }

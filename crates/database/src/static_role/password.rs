@@ -47,7 +47,7 @@ fn claimed_account(host: &dyn Host, role: &Stored<StaticRole>) -> Result<Account
 }
 
 fn load(host: &dyn Host, name: &str) -> Result<Stored<StaticRole>, EngineError> {
-    Stored::load(host, name)?.ok_or_else(|| EngineError::Invalid(format!("unknown role: {name}")))
+    Stored::load(host, name)?.ok_or_else(|| EngineError::missing(format!("unknown role: {name}")))
 }
 
 pub(crate) async fn rotate(context: Context<'_>, name: &str) -> Result<Response, EngineError> {

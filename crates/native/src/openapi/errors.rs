@@ -1,13 +1,17 @@
 //! The error responses in the OpenAPI document, shared between endpoints.
 
-use hyperion_vault_api::error::ErrorBody;
+use hyperion_vault_api::error::{ErrorBody, ErrorCode};
 use utoipa::ToSchema;
 use utoipa::openapi::content::ContentBuilder;
+use utoipa::openapi::header::Header;
 use utoipa::openapi::response::{Response, ResponseBuilder};
+use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{ComponentsBuilder, Ref, ResponsesBuilder};
 
 use super::{Access, JSON, TEXT, text_schema};
 use crate::endpoints::{Endpoint, Route};
+
+const CODE_SCHEMA: &str = "ErrorCode";
 
 struct ErrorResponse {
     status: u16,
@@ -34,11 +38,27 @@ const ERROR_RESPONSES: [ErrorResponse; 13] = [
 
 /// Adds the descriptions that [`add`] refers to.
 pub(super) fn describe(components: ComponentsBuilder) -> ComponentsBuilder {
+    let components = components.schema(CODE_SCHEMA, code_schema());
     ERROR_RESPONSES.iter().fold(components, |components, error| {
         let body = ContentBuilder::new().schema(Some(Ref::from_schema_name(ErrorBody::name()))).build();
-        let response = ResponseBuilder::new().description(error.description).content(JSON, body);
+        let response = ResponseBuilder::new()
+            .description(error.description)
+            .header("X-Vault-Error-Code", Header::new(Ref::from_schema_name(CODE_SCHEMA)))
+            .content(JSON, body);
         components.response(error.name, response.build())
     })
+}
+
+/// The codes are not an `enum`, because a generated client would then reject those of a later release.
+fn code_schema() -> ObjectBuilder {
+    let lines: Vec<_> =
+        ErrorCode::ALL.iter().map(|code| format!("- `{}`: {}", code.as_str(), code.description())).collect();
+    let description =
+        format!("Why the request failed. Later releases may add codes.\n\n{}", lines.join("\n"));
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .description(Some(description))
+        .examples(ErrorCode::ALL.iter().map(|code| code.as_str()))
 }
 
 /// Adds the error responses that `route` can return.

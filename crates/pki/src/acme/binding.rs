@@ -65,7 +65,7 @@ impl Binding {
 
 pub(super) async fn create(host: &dyn Host, role: &str) -> Result<Response, EngineError> {
     if !role.is_empty() && Role::load(host, role)?.is_none() {
-        return Err(EngineError::Invalid(format!("unknown role: {role}")));
+        return Err(EngineError::missing(format!("unknown role: {role}")));
     }
     let id = store::random_id(host);
     let key = MacKey::generate(host);

@@ -48,7 +48,7 @@ impl Kind {
     /// Gives this kind to a refusal by the rest of the engine.
     pub(super) fn if_refused(self, error: EngineError) -> Failure {
         match error {
-            EngineError::Invalid(message) => self.because(message),
+            EngineError::Invalid(message) | EngineError::Rejected(_, message) => self.because(message),
             other => Failure::Host(other),
         }
     }
@@ -105,7 +105,9 @@ impl Failure {
                 .problem("the resource does not exist or has expired")
                 .response()
                 .with_status(Status::NotFound),
-            Failure::Host(EngineError::Invalid(message)) => Kind::Malformed.problem(message).response(),
+            Failure::Host(EngineError::Invalid(message) | EngineError::Rejected(_, message)) => {
+                Kind::Malformed.problem(message).response()
+            }
             Failure::Host(error) => Kind::ServerInternal.problem(error.to_string()).response(),
         })
     }

@@ -74,7 +74,7 @@ impl Mount {
     pub(crate) async fn refuse(&self, path: &str, body: Value, reason: &str) {
         let result = self.send(Verb::Write, path, body).await;
         assert!(
-            matches!(&result, Err(EngineError::Invalid(text)) if text.contains(reason)),
+            matches!(&result, Err(EngineError::Invalid(text) | EngineError::Rejected(_, text)) if text.contains(reason)),
             "{path}, {reason}: {result:?}"
         );
     }

@@ -58,7 +58,9 @@ pub(crate) async fn encrypt(
 
 /// Creates a missing key. The host requires the `create` capability for this.
 async fn upsert(host: &dyn Host, request: &Request<'_>, items: &Items<'_>) -> Result<(), EngineError> {
-    require(!MountSettings::load(host)?.0.disable_upsert, Encrypt::KEY_NOT_FOUND)?;
+    if MountSettings::load(host)?.0.disable_upsert {
+        return Err(EngineError::missing(Encrypt::KEY_NOT_FOUND));
+    }
     if let Items::Single(item) = items {
         // A malformed request should not leave a key behind.
         input::required_base64(item, "plaintext")?;

@@ -62,7 +62,7 @@ fn check_same_algorithm(
 pub(crate) async fn delete(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
     let name = request.name();
     let row =
-        host.get(&KEYS, name)?.ok_or_else(|| EngineError::invalid("could not delete key; not found"))?;
+        host.get(&KEYS, name)?.ok_or_else(|| EngineError::missing("could not delete key; not found"))?;
     require(
         row.decode::<Key>()?.allows_deletion,
         "deletion is not allowed for this key: set deletion_allowed in its config first",

@@ -81,7 +81,7 @@ impl Mount {
     /// Checks that the request is rejected with a message that contains `reason`.
     pub(crate) async fn refuses(&self, line: &str, body: Value, reason: &str) {
         match self.send(line, body.clone()).await {
-            Err(EngineError::Invalid(message)) => {
+            Err(EngineError::Invalid(message) | EngineError::Rejected(_, message)) => {
                 assert!(message.contains(reason), "{line} {body}: {message}")
             }
             other => panic!("{line} {body}: {:?}", other.map(|response| data(&response))),

@@ -50,7 +50,9 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
             call.audit.set_name(&format!("{mount}/{name}"));
             ui.sign_in_with_password((&mount, &name), password, "", call).await
         }
-        Err(AppError::Invalid(reason)) => ask_for_password(&form, name, Some(sentence(&reason))),
+        Err(AppError::Invalid(reason) | AppError::Rejected(_, reason)) => {
+            ask_for_password(&form, name, Some(sentence(&reason)))
+        }
         Err(AppError::Conflict(_)) => ask_for_link(StatusCode::NOT_FOUND, Some(ENDED), call),
         Err(error) => Err(error.into()),
     }

@@ -141,6 +141,7 @@ impl From<AuthError> for AppError {
             AuthError::WrongCredentials(message) | AuthError::UnknownRole(message) => {
                 AppError::Invalid(message.to_owned())
             }
+            AuthError::Rejected(code, message) => AppError::Rejected(code, message),
             AuthError::NotFound(message) => AppError::NotFound(message),
             AuthError::Unavailable { message, detail } => AppError::unavailable(message, detail),
             AuthError::Interrupted { message, detail } => {

@@ -265,7 +265,7 @@ impl ServiceTokens {
             TokenKind::Orphan => Ok(TokenRole { is_orphan: true, ..TokenRole::unrestricted() }),
             TokenKind::Role(name) => {
                 let role = self.settings.find(&auth_name(TOKEN_MOUNT)?, name)?;
-                role.ok_or_else(|| AppError::Invalid("unknown role".to_owned()))
+                role.ok_or_else(|| AppError::missing("unknown role"))
             }
         }
     }

@@ -79,5 +79,5 @@ impl MountHost<'_> {
 }
 
 fn not_found() -> AppError {
-    AppError::Invalid("lease not found".to_owned())
+    AppError::missing("lease not found")
 }

@@ -128,7 +128,7 @@ impl Engines {
             let (result, sources) = self.handle_and_keep(&host, &request, path).await;
             match result {
                 // For example, an issuer without its key has no CRL.
-                Ok(_) | Err(AppError::Invalid(_) | AppError::NotFound(_)) => {}
+                Ok(_) | Err(AppError::Invalid(_) | AppError::Rejected(..) | AppError::NotFound(_)) => {}
                 Err(error) => return Err(error),
             }
             sources.iter().for_each(|sources| all.include(sources));

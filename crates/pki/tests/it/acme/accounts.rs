@@ -134,7 +134,7 @@ async fn every_directory_needs_an_allowed_role() {
     ] {
         let error = site.call(Verb::Write, "config/acme", json!({field: value})).await.err();
         assert!(
-            matches!(&error, Some(EngineError::Invalid(message)) if message.contains(cause)),
+            matches!(&error, Some(EngineError::Invalid(message) | EngineError::Rejected(_, message)) if message.contains(cause)),
             "{error:?}"
         );
     }

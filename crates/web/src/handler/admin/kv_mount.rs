@@ -30,7 +30,7 @@ enum Target {
 }
 
 fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, AdminPage), HandlerError> {
-    const MISSING: AppError = AppError::NotFound("no such mount");
+    const MISSING: AppError = AppError::NO_SUCH_MOUNT;
     user.admin()?;
     let [path, deleted] = call.query(["path", "deleted"])?.map(Option::unwrap_or_default);
     let address = links::address("kv-mount", &[("path", &path), ("deleted", &deleted)]);
