@@ -3,6 +3,7 @@
 mod auth;
 mod commands;
 mod engines;
+mod shared_rows;
 
 use std::fs;
 use std::path::Path;

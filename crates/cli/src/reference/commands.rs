@@ -2,6 +2,7 @@
 
 use clap::{Arg, Command, CommandFactory};
 
+use super::shared_rows::SharedRows;
 use super::{code_list, escaped, table};
 use crate::Cli;
 use crate::failure::EXIT_CODES;
@@ -16,32 +17,52 @@ pub(super) fn page() -> Vec<String> {
             Vec::from_iter(names.iter().map(|name| format!("[`{name}`](#{name})"))).join(", ")
         )
     });
+    let mut sections = Vec::new();
+    for name in GROUPS.iter().flat_map(|(_, names)| *names) {
+        collect(root.find_subcommand(name).unwrap(), &root, name, &mut sections);
+    }
+    // A required argument, such as `<NAME>`, is always explained in place.
+    let optional =
+        sections.iter().flat_map(|section| &section.arguments).filter(|argument| !argument.is_required_set());
+    let common = SharedRows::among(["Argument", "Meaning"], optional.copied().map(row));
     let mut blocks = vec![
         "# CLI reference".to_owned(),
         Vec::from_iter(index).join("\n"),
         escaped(EXIT_CODES),
         "Commands that connect to a server take these options. The options of a command also apply to its subcommands.".to_owned(),
         table(["Option", "Meaning"], root.get_arguments().map(row)),
+        common.section("## Common arguments"),
     ];
-    for name in GROUPS.iter().flat_map(|(_, names)| *names) {
-        describe(root.find_subcommand(name).unwrap(), &root, name, &mut blocks);
+    for Section { path, command, arguments } in sections {
+        blocks.push(format!("{} {path}", if path.contains(' ') { "###" } else { "##" }));
+        blocks.extend(
+            command.get_long_about().or(command.get_about()).map(|about| escaped(&about.to_string())),
+        );
+        let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        blocks.push(format!("```text\n{}\n\n{}\n```", command.clone().render_usage(), examples.trim_end()));
+        blocks.extend(
+            common.abridge(arguments.into_iter().map(row).collect(), "[Common arguments](#common-arguments)"),
+        );
     }
     blocks
 }
 
-fn describe(command: &Command, parent: &Command, path: &str, blocks: &mut Vec<String>) {
+/// A command, with the arguments that it does not inherit.
+struct Section<'a> {
+    path: String,
+    command: &'a Command,
+    arguments: Vec<&'a Arg>,
+}
+
+fn collect<'a>(command: &'a Command, parent: &Command, path: &str, sections: &mut Vec<Section<'a>>) {
     let is_inherited = |argument: &Arg| {
         let is_shared = argument.is_global_set() || argument.get_id() == "help";
         is_shared && parent.get_arguments().any(|other| other.get_id() == argument.get_id())
     };
     let own = command.get_arguments().filter(|argument| !argument.is_hide_set() && !is_inherited(argument));
-    blocks.push(format!("{} {path}", if path.contains(' ') { "###" } else { "##" }));
-    blocks.extend(command.get_long_about().or(command.get_about()).map(|about| escaped(&about.to_string())));
-    let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    blocks.push(format!("```text\n{}\n\n{}\n```", command.clone().render_usage(), examples.trim_end()));
-    blocks.push(table(["Argument", "Meaning"], own.map(row)));
+    sections.push(Section { path: path.to_owned(), command, arguments: own.collect() });
     for child in command.get_subcommands().filter(|child| !child.is_hide_set()) {
-        describe(child, command, &format!("{path} {}", child.get_name()), blocks);
+        collect(child, command, &format!("{path} {}", child.get_name()), sections);
     }
 }
 

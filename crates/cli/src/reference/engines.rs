@@ -2,6 +2,7 @@
 
 use hyperion_vault_engine::{Access, Field, FieldKind, Prominence, Route, Verb};
 
+use super::shared_rows::SharedRows;
 use super::{code_list, escaped, table};
 use crate::admin::engines::ENGINES;
 
@@ -15,6 +16,7 @@ pub(super) fn page() -> Vec<String> {
     let mut blocks = vec![INTRODUCTION.to_owned(), Vec::from_iter(index).join("\n")];
     for (kind, _, routes) in ENGINES {
         blocks.push(format!("## {kind}"));
+        let mut operations = Vec::new();
         let mut remaining: Vec<&Route> = routes.iter().collect();
         while let Some(first) = remaining.first().copied() {
             let same: Vec<_> = remaining
@@ -22,14 +24,23 @@ pub(super) fn page() -> Vec<String> {
                     (route.title, route.help, route.fields) == (first.title, first.help, first.fields)
                 })
                 .collect();
-            blocks.extend(describe(kind, &same));
+            operations.push(same);
         }
+        let all_fields = operations.iter().flat_map(|same| fields(same));
+        let optional = all_fields.filter(|field| field.prominence != Prominence::Required);
+        let common = SharedRows::among(["Field", "Type", "Meaning"], optional.map(row));
+        let link = format!("[Common fields](#common-{kind}-fields)");
+        for same in &operations {
+            blocks.extend(describe(kind, same));
+            blocks.extend(common.abridge(fields(same).into_iter().map(row).collect(), &link));
+        }
+        blocks.push(common.section(&format!("### Common {kind} fields")));
     }
     blocks
 }
 
 /// Describes the paths of one operation.
-fn describe(kind: &str, routes: &[&Route]) -> [String; 4] {
+fn describe(kind: &str, routes: &[&Route]) -> [String; 3] {
     let request = |route: &Route| {
         format!(
             "`{} {kind}/{}`",
@@ -38,18 +49,21 @@ fn describe(kind: &str, routes: &[&Route]) -> [String; 4] {
         )
     };
     let first = routes[0];
-    let mut fields = Vec::<&Field>::new();
-    for field in first.fields.iter().chain(routes.iter().flat_map(|route| route.path_fields())) {
-        if *field != Field::NAME && !fields.iter().any(|known| known.name == field.name) {
-            fields.push(field);
-        }
-    }
     [
         format!("### {}", request(first)),
         format!("{} Needs {}.", escaped(first.help), needs(first)),
         table(["Also at", "Needs"], routes[1..].iter().map(|route| [request(route), needs(route)])),
-        table(["Field", "Type", "Meaning"], fields.into_iter().map(row)),
     ]
+}
+
+fn fields<'a>(routes: &[&'a Route]) -> Vec<&'a Field> {
+    let mut fields = Vec::<&Field>::new();
+    for field in routes[0].fields.iter().chain(routes.iter().flat_map(|route| route.path_fields())) {
+        if *field != Field::NAME && !fields.iter().any(|known| known.name == field.name) {
+            fields.push(field);
+        }
+    }
+    fields
 }
 
 fn needs(route: &Route) -> String {
