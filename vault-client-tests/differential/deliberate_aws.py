@@ -1,4 +1,4 @@
-"""The deliberate differences that docs/guides/aws-login.md and docs/reference/vault-api.md list."""
+"""The deliberate differences that docs/reference/logins.md and docs/reference/vault-api.md list."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""The deliberate differences that docs/guides/ldap.md lists."""
+"""The deliberate differences that docs/reference/logins.md lists."""
 
 import re
 

@@ -106,7 +106,7 @@ impl SecretMounts {
         Err(AppError::Invalid(format!(
             "cannot serve secret/ as KV version {number}, because these policies{condition} would change their \
              meaning: {}; removing a rule can expose secrets, so follow the steps under \"Switch a vault that has \
-             policies\" in docs/concepts/mounts.md",
+             policies\" in docs/reference/mounts.md",
             abbreviated(names)
         )))
     }
