@@ -12,6 +12,7 @@
 pub mod acme_request;
 pub mod aws_login;
 pub mod backup_archive;
+pub mod backup_name;
 pub mod backups;
 pub mod corpus;
 pub mod database_url;
@@ -107,6 +108,7 @@ mod seeds_are_accepted {
         aws_login,
         sections,
         backup_archive,
+        backup_name,
         backups,
         dotenv,
         editor_draft,

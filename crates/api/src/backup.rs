@@ -128,6 +128,10 @@ pub struct ScheduledBackups {
     pub backups: Vec<ScheduledBackupInfo>,
     /// Why some destinations could not be listed.
     pub errors: Vec<String>,
+    /// The name that `restore --scheduled latest` takes, which is not always the first. `null` from older servers.
+    pub latest: Option<String>,
+    /// Why there is no `latest`, for example because several clusters wrote to the destinations.
+    pub latest_error: Option<String>,
 }
 
 /// A backup in one destination.
@@ -141,8 +145,12 @@ pub struct ScheduledBackupInfo {
     pub location: String,
     /// The first digits of the ID of the cluster that took it.
     pub cluster: String,
+    /// The first digits of the ID in that cluster's status, which `cluster recover` replaces. `null` for older backups.
+    pub lineage: Option<String>,
     /// Whether that is the responding cluster.
     pub own: bool,
+    /// Why it was taken: `scheduled`, `restore`, `backfill` or `manual`. `null` for older backups.
+    pub reason: Option<String>,
     pub time: String,
     pub log_index: u64,
     pub bytes: u64,

@@ -20,6 +20,7 @@
 
 mod archive;
 mod lines;
+mod name;
 mod order;
 mod reader;
 mod writer;
@@ -32,6 +33,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::wrap::BranchKeyId;
 
 pub use archive::{ArchiveError, ArchiveReader, ArchiveWriter};
+pub use name::{BackupName, LABELS_SINCE, Reason};
 pub use reader::{BackupReader, Verified, read_all};
 pub use writer::BackupWriter;
 

@@ -5,7 +5,7 @@ mod scheduled;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, bail};
 use clap::Args;
 use futures::TryStreamExt;
 use hyperion_vault_admin::Admin;
@@ -13,6 +13,7 @@ use hyperion_vault_api::backup::{
     AffectedKind, Difference, Names, RestoreEffects, RestorePlan, RestoredRotations,
 };
 use hyperion_vault_api::client::{Client, ClientError, RestoreOptions, Upload};
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use indicatif::ProgressBar;
 use tokio_util::io::ReaderStream;
 
@@ -25,6 +26,8 @@ use crate::remote::{MountRemote, block_on};
 const CONFIRMATION_WORD: &str = "restore";
 /// Maximum number of names printed for each kind of change.
 const NAMES_SHOWN: usize = 20;
+const NO_CHANGE: &str = "nothing would change, because the backup matches the current data; to undo damage, name an \
+    earlier backup from `hyperion-vault restore --list`";
 
 /// Replace the cluster's data with a backup.
 ///
@@ -94,12 +97,11 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
         if args.prefix.is_none() {
             warn_about_disabled_people(&client).await;
         }
-        if !args.yes || args.dry_run {
-            let effects = source.effects(&client, &options).await;
-            ignore_broken_pipe(print_effects(&effects.map_err(with_hint)?))?;
-            if args.dry_run {
-                return Ok(());
-            }
+        preview(args, &source, &client, &options).await?;
+        if args.dry_run {
+            return Ok(());
+        }
+        if !args.yes {
             let scope = args.prefix.as_ref().map(|prefix| format!(" to secrets under {prefix:?}"));
             let warning = format!("Changes made{} since the backup will be lost.", scope.unwrap_or_default());
             confirm(args.yes, &warning, CONFIRMATION_WORD)?;
@@ -110,6 +112,47 @@ pub(crate) fn run(args: &RestoreArgs) -> anyhow::Result<()> {
             warn_if_paused(client).await;
         }
         Ok(())
+    })
+}
+
+/// Shows the preview unless `--yes` skips it, and points out a backup that was taken too late to repair anything.
+async fn preview(
+    args: &RestoreArgs,
+    source: &Source,
+    client: &Client,
+    options: &RestoreOptions,
+) -> anyhow::Result<()> {
+    let is_partial = args.prefix.is_some() || client.mount() != BUILT_IN_MOUNT;
+    let latest = match source {
+        Source::File(_) => None,
+        Source::Scheduled(chosen) => chosen.latest.as_ref(),
+    };
+    let effects = if !args.yes || args.dry_run {
+        let effects = source.effects(client, options).await.map_err(with_hint)?;
+        ignore_broken_pipe(print_effects(&effects))?;
+        Some(effects)
+    } else if is_partial && args.scheduled.is_some() {
+        Some(source.effects(client, options).await.map_err(with_hint)?)
+    } else if latest.is_some_and(|latest| latest.own) {
+        // A whole backup can be too large to preview. The restore itself reports any other error.
+        source.effects(client, options).await.ok()
+    } else {
+        None
+    };
+    if !effects.as_ref().is_some_and(changes_nothing) {
+        return Ok(());
+    }
+    if is_partial && latest.is_some() && !args.dry_run {
+        bail!(NO_CHANGE);
+    }
+    report_error(&format!("warning: {NO_CHANGE}"));
+    Ok(())
+}
+
+fn changes_nothing(effects: &RestoreEffects) -> bool {
+    affected_kinds(effects).iter().all(|kind| {
+        let Difference { added, changed, removed } = &kind.difference;
+        [added, changed, removed].iter().all(|names| names.count == 0)
     })
 }
 
@@ -138,8 +181,7 @@ async fn warn_about_disabled_people(client: &Client) {
 /// Where the backup comes from.
 enum Source {
     File(UploadedFile),
-    /// The name of a backup in the server's destinations.
-    Scheduled(String),
+    Scheduled(scheduled::Chosen),
 }
 
 impl Source {
@@ -154,7 +196,7 @@ impl Source {
                 file.progress.finish_and_clear();
                 effects
             }
-            Source::Scheduled(name) => client.effects_of_scheduled_restore(name, options).await,
+            Source::Scheduled(chosen) => client.effects_of_scheduled_restore(&chosen.name, options).await,
         }
     }
 
@@ -165,7 +207,7 @@ impl Source {
                 file.progress.finish_and_clear();
                 restored
             }
-            Source::Scheduled(name) => client.restore_scheduled(name, options).await,
+            Source::Scheduled(chosen) => client.restore_scheduled(&chosen.name, options).await,
         }
     }
 }
@@ -174,7 +216,7 @@ fn print_restored(source: &Source, key_ids: &[String]) -> io::Result<()> {
     let mut out = io::stdout().lock();
     match source {
         Source::File(file) => writeln!(out, "restored {}", file.path.display())?,
-        Source::Scheduled(name) => writeln!(out, "restored {}", printable(name))?,
+        Source::Scheduled(chosen) => writeln!(out, "restored {}", printable(&chosen.name))?,
     }
     key_ids.iter().try_for_each(|key_id| writeln!(out, "the restored values require master key {key_id}"))
 }
@@ -269,6 +311,12 @@ impl UploadedFile {
         let progress = self.progress.clone();
         let opened = async move { backup_file::open(&path).map(tokio::fs::File::from_std) };
         let chunks = futures::stream::once(opened).map_ok(ReaderStream::new).try_flatten();
-        Box::pin(chunks.inspect_ok(move |chunk| progress.inc(chunk.len() as u64)))
+        Box::pin(chunks.inspect_ok(move |chunk| {
+            progress.inc(chunk.len() as u64);
+            // Makes room for the server's progress.
+            if Some(progress.position()) == progress.length() {
+                progress.finish_and_clear();
+            }
+        }))
     }
 }

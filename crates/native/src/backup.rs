@@ -44,6 +44,10 @@ pub(crate) async fn list(backups: &Backups, call: &mut Call) -> HandlerResult {
     let mut listed = ScheduledBackups::default();
     listed.backups = listing.backups.into_iter().map(backup_info).collect();
     listed.errors = listing.errors;
+    match listing.latest {
+        Ok(name) => listed.latest = Some(name.to_string()),
+        Err(error) => listed.latest_error = Some(error.to_string()),
+    }
     Ok(respond::json(StatusCode::OK, &listed))
 }
 
@@ -52,6 +56,8 @@ fn backup_info(stored: StoredBackup) -> ScheduledBackupInfo {
     info.name = stored.name.to_string();
     info.location = stored.location;
     info.cluster = stored.name.cluster().to_owned();
+    info.lineage = stored.name.lineage().map(str::to_owned);
+    info.reason = stored.name.reason().map(|reason| reason.as_str().to_owned());
     info.own = stored.is_own;
     info.time = rfc3339(stored.name.at());
     info.log_index = stored.name.log_index();

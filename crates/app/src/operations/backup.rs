@@ -5,6 +5,7 @@
 
 mod branch_keys;
 mod check;
+mod chronology;
 mod directory;
 mod engines;
 mod grants;
@@ -19,6 +20,7 @@ mod retention;
 mod rotations;
 mod schedule;
 mod spool;
+mod store;
 mod stored;
 mod take;
 
@@ -38,20 +40,25 @@ use hyperion_vault_kms::KeyProvider;
 use tokio::sync::{Mutex, Semaphore};
 
 pub use check::RequiredKmsKey;
+pub use chronology::NoLatest;
 pub use directory::BackupDirectory;
 pub use hyperion_vault_backup_format as format;
+pub use hyperion_vault_backup_format::{BackupName, Reason};
 pub use offline::{OfflineError, back_up_offline};
 pub use plan::{Difference, Kind, Names, PLAN_NAMES_MAX, Plan};
 pub use recover::{RecoverError, RecoveryReport, Unrecoverable, recover, verify_recoverable};
 pub use restore::{PAUSE_WARNING, Preview, SHARED_TARGET_WARNING};
 pub use rotations::RotationSummary;
-pub use schedule::{BackupName, BackupStore, Schedule, StoreError, StoredFile};
+pub(crate) use schedule::OwnBackups;
+pub use schedule::Schedule;
 pub use spool::{SPOOL_IDLE_MAX, SpooledBackup};
+pub use store::{BackupStore, StoreError, StoredFile};
 pub use stored::{BackupListing, StoredBackup};
 pub use take::BackupStream;
 
 use crate::error::AppError;
 use crate::keys::recovery::{Coverage, RecoveryKeys};
+use crate::ports::View;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
 
@@ -184,14 +191,24 @@ impl Backups {
     pub(crate) fn next_name(&self) -> Result<BackupName, AppError> {
         self.dependencies.grants.ensure_ready()?;
         let (view, log_index) = self.dependencies.replica.view_at();
-        let cluster = meta::cluster(&*view)?.ok_or_else(not_initialized)?;
-        Ok(BackupName::new(&cluster.id, self.dependencies.replica.present_time(), log_index))
+        self.name_of(&view, log_index, Reason::Scheduled)
+    }
+
+    /// Uses the present time, because the last change may be much older.
+    fn name_of(&self, view: &View, log_index: u64, reason: Reason) -> Result<BackupName, AppError> {
+        let replica = &self.dependencies.replica;
+        let cluster = meta::cluster(&**view)?.ok_or_else(not_initialized)?;
+        let name = BackupName::new(&cluster.id, replica.present_time(), log_index);
+        Ok(match replica.lineage() {
+            Some(lineage) if cluster.feature_level >= format::LABELS_SINCE => name.labelled(&lineage, reason),
+            _ => name,
+        })
     }
 
     /// Writes a backup to an anonymous temporary file.
-    pub(crate) async fn spool(&self) -> Result<(BackupName, SpooledBackup), AppError> {
-        let snapshot = self.snapshot()?;
-        let name = snapshot.name();
+    pub(crate) async fn spool(&self, reason: Reason) -> Result<(BackupName, SpooledBackup), AppError> {
+        let snapshot = self.snapshot(reason)?;
+        let name = snapshot.name.clone();
         let directory = self.dependencies.spool_dir.clone();
         let written = tokio::task::spawn_blocking(move || {
             SpooledBackup::write(&directory, |file| snapshot.write(file))

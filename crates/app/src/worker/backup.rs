@@ -17,7 +17,7 @@ use super::periodic::PeriodicTimer;
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
 use crate::keys::recovery::RecoveryKeys;
-use crate::operations::backup::{BackupName, BackupStore, Backups, Schedule, StoreError};
+use crate::operations::backup::{BackupName, BackupStore, Backups, OwnBackups, Reason, Schedule, StoreError};
 use crate::ports::View;
 
 /// Maximum retry delay after a failed backup.
@@ -52,6 +52,8 @@ pub struct BackupTimer {
     awaits_data: AtomicBool,
     /// Unix time of the last restore that was seen, or 0.
     restored_ms: AtomicU64,
+    /// Unix time at which the period of the last round ends.
+    period_end_ms: AtomicU64,
 }
 
 impl BackupTimer {
@@ -64,6 +66,7 @@ impl BackupTimer {
             has_read_latest: AtomicBool::new(false),
             awaits_data: AtomicBool::new(false),
             restored_ms: AtomicU64::new(0),
+            period_end_ms: AtomicU64::new(0),
         }
     }
 }
@@ -116,9 +119,13 @@ impl ScheduledBackup {
         self
     }
 
-    /// Returns the name that a backup taken now would have. Makes the timer due after a restore.
+    /// Returns the name that a backup taken now would have. Makes the timer due after a restore and in a new period.
     fn begin_round(&self) -> Result<BackupName, AppError> {
         let now = self.backups.next_name()?;
+        let period_end_ms = self.schedule.period_end(now.at()).as_unix_ms();
+        if self.next.period_end_ms.swap(period_end_ms, Ordering::Relaxed) != period_end_ms {
+            self.next.timer.due_after(Duration::ZERO);
+        }
         let restored_ms = self.backups.restored_at()?.map_or(0, Timestamp::as_unix_ms);
         if self.next.restored_ms.swap(restored_ms, Ordering::Relaxed) != restored_ms {
             self.next.timer.due_after(Duration::ZERO);
@@ -131,48 +138,45 @@ impl ScheduledBackup {
 
     /// Returns the time until the next backup is due.
     async fn take_when_due(&self, now: &BackupName) -> Result<Duration, AppError> {
-        let interval = Duration::from_secs(self.schedule.interval.get());
-        let names = self.store.names().await.map_err(AppError::internal)?;
-        let newest = now.newest_among(&names);
-        if newest.is_none() && self.awaits_restore().await? {
-            return Ok(interval);
+        let own = OwnBackups::among(&self.store.names().await.map_err(AppError::internal)?, now);
+        if own.newest().is_none() && self.awaits_restore().await? {
+            return Ok(Duration::from_secs(self.schedule.interval.get()));
         }
-        self.report_newest(newest.unwrap_or(Timestamp::EPOCH));
-        let regular_in_ms = self.schedule.due_in_ms(&names, now);
-        let after_restore_in_ms =
-            self.backups.restored_at()?.and_then(|at| Schedule::after_restore_in_ms(&names, now, at));
-        let in_ms = after_restore_in_ms.unwrap_or(regular_in_ms);
+        self.report_newest(own.newest().map_or(Timestamp::EPOCH, BackupName::at));
+        let due = self.schedule.next(&own, self.backups.restored_at()?);
         let is_recoverable =
             self.recovery.as_deref().map_or(Ok(true), |keys| self.backups.is_recoverable(keys))?;
-        if in_ms > 0 && is_recoverable {
-            self.read_latest_once(now.newest_name_among(&names)).await?;
+        if due.in_ms > 0 && is_recoverable {
+            self.read_latest_once(own.newest()).await?;
         }
         let was_waiting = self.next.awaits_backfill.fetch_or(!is_recoverable, Ordering::Relaxed);
-        // An extra backup follows a backfill, because the recovery key cannot open the earlier ones.
-        if in_ms > 0 && !(was_waiting && is_recoverable) {
-            return Ok(Duration::from_millis(in_ms));
-        }
-        let name = self.take_audited().await?;
+        let reason = match due.in_ms {
+            0 => due.reason,
+            // The recovery key cannot open the backups from before the backfill.
+            _ if was_waiting && is_recoverable => Reason::Backfill,
+            in_ms => return Ok(Duration::from_millis(in_ms)),
+        };
+        let name = self.take_audited(reason).await?;
         self.next.awaits_backfill.store(!is_recoverable, Ordering::Relaxed);
         if !is_recoverable {
             tracing::warn!(%name, "the backup lacks recovery copies; another follows when the backfill is complete");
         }
-        // Extra backups remove none, or trying one restore after another would erase the backups still to be tried.
-        if regular_in_ms == 0 {
+        if reason == Reason::Scheduled {
             let removed = self.remove_surplus(&name).await;
             report(
                 "failed to remove old backups",
                 removed.map_err(|error| self.located(&AppError::internal(error))),
             );
         }
-        Ok(interval)
+        let period_end = self.schedule.period_end(now.at());
+        Ok(Duration::from_millis(period_end.ms_since(self.backups.next_name()?.at())))
     }
 
-    async fn read_latest_once(&self, latest: Option<BackupName>) -> Result<(), AppError> {
+    async fn read_latest_once(&self, latest: Option<&BackupName>) -> Result<(), AppError> {
         if let Some((keys, name)) = self.recovery.as_deref().zip(latest)
             && !self.next.has_read_latest.load(Ordering::Relaxed)
         {
-            let lacks_copies = self.backups.lacks_recovery_copies(&*self.store, &name, keys).await;
+            let lacks_copies = self.backups.lacks_recovery_copies(&*self.store, name, keys).await;
             self.next.awaits_backfill.fetch_or(lacks_copies.map_err(AppError::internal)?, Ordering::Relaxed);
             self.next.has_read_latest.store(true, Ordering::Relaxed);
         }
@@ -191,12 +195,12 @@ impl ScheduledBackup {
         Ok(true)
     }
 
-    async fn take_audited(&self) -> Result<BackupName, AppError> {
+    async fn take_audited(&self, reason: Reason) -> Result<BackupName, AppError> {
         let audit_log = Arc::clone(&self.audit_log);
         let mut audit =
             AuditContext::for_worker(audit_log, self.request_ids.next(), "backup", Action::BackupTake);
         audit.record_before_change().await?;
-        let taken = self.take().await;
+        let taken = self.take(reason).await;
         let outcome = if taken.is_ok() { Outcome::Ok } else { Outcome::Error };
         audit.finish(Completion { status: None, outcome }).await?;
         let name = taken?;
@@ -220,8 +224,8 @@ impl ScheduledBackup {
         );
     }
 
-    async fn take(&self) -> Result<BackupName, AppError> {
-        let (name, file) = self.backups.spool().await?;
+    async fn take(&self, reason: Reason) -> Result<BackupName, AppError> {
+        let (name, file) = self.backups.spool(reason).await?;
         self.store.put(&name.to_string(), file).await.map_err(AppError::internal)?;
         Ok(name)
     }

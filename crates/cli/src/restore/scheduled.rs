@@ -29,29 +29,54 @@ fn row(backup: ScheduledBackupInfo) -> [String; 5] {
     [backup.name, whole_secs(&backup.time), cluster.to_owned(), backup.bytes.to_string(), backup.location]
 }
 
-/// Returns the file name for `latest`, or for a location as `kms verify` prints it. The preview and the restore then
-/// use the same backup, even if a newer one is taken between them.
-pub(super) async fn resolve(client: &Client, name: &str) -> anyhow::Result<String> {
+/// A backup in the server's destinations.
+pub(super) struct Chosen {
+    pub(super) name: String,
+    /// Set if the operator asked for the latest.
+    pub(super) latest: Option<ScheduledBackupInfo>,
+}
+
+/// Resolves `latest`, or a location as `kms verify` prints it, to a file name. The preview and the restore then use the
+/// same backup, even if a newer one is taken between them.
+pub(super) async fn resolve(client: &Client, name: &str) -> anyhow::Result<Chosen> {
     if name != LATEST {
-        return Ok(name.rsplit('/').next().unwrap_or(name).to_owned());
+        return Ok(Chosen { name: name.rsplit('/').next().unwrap_or(name).to_owned(), latest: None });
     }
-    let ScheduledBackups { backups, errors, .. } = fetch(client).await?;
-    if !errors.is_empty() {
-        bail!(
-            "cannot tell which backup is the latest; name one from --list: {}",
-            printable(&errors.join("; "))
-        );
-    }
-    let Some(latest) = backups.first() else { bail!(NO_BACKUPS) };
-    line(&printable(&format!("the latest backup is {}", latest.name)))?;
-    if let Some(later) = backups.iter().find(|backup| backup.time > latest.time) {
+    let listing = fetch(client).await?;
+    let Some(first) = listing.backups.first() else {
+        bail!(if listing.errors.is_empty() {
+            NO_BACKUPS.to_owned()
+        } else {
+            undecided(&listing.errors.join("; "))
+        })
+    };
+    let name = match (&listing.latest, &listing.latest_error) {
+        (Some(name), _) => name,
+        (None, Some(error)) => bail!(undecided(error)),
+        // An older server does not choose.
+        (None, None) if is_unrivalled(first, &listing) => &first.name,
+        (None, None) => bail!(undecided("name one from --list")),
+    };
+    let latest = listing.backups.iter().find(|backup| backup.name == *name);
+    line(&printable(&format!("the latest backup is {name}")))?;
+    if first.name != *name {
         line(&printable(&format!(
-            "{} has a later date, but seems to come from a wrong clock; name it instead if it was taken after \
-             `cluster recover`",
-            later.name
+            "{} is newer, but was not scheduled and may hold the damage that you are repairing",
+            first.name
         )))?;
     }
-    Ok(latest.name.clone())
+    if let Some(later) = listing.backups.iter().find(|backup| backup.time > first.time) {
+        line(&printable(&format!("{} has a later date, but seems to come from a wrong clock", later.name)))?;
+    }
+    Ok(Chosen { name: name.clone(), latest: latest.cloned() })
+}
+
+fn is_unrivalled(first: &ScheduledBackupInfo, listing: &ScheduledBackups) -> bool {
+    listing.errors.is_empty() && listing.backups.iter().all(|backup| backup.cluster == first.cluster)
+}
+
+fn undecided(reason: &str) -> String {
+    format!("cannot tell which backup is the latest: {}", printable(reason))
 }
 
 async fn fetch(client: &Client) -> anyhow::Result<ScheduledBackups> {

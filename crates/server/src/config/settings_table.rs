@@ -290,13 +290,19 @@ pub const BACKUP_INTERVAL_SECS: Setting = Setting {
     name: "VAULT_BACKUP_INTERVAL_SECS",
     values: Values::Number { min: 1, max: 366 * DAY_SECS },
     default: Default::Is("86400"),
-    doc: "Interval between scheduled backups, in seconds.",
+    doc: "Interval between scheduled backups, in seconds. Intervals are counted from the Unix epoch, so a daily backup is due at 00:00 UTC.",
 };
 pub const BACKUP_KEEP: Setting = Setting {
     name: "VAULT_BACKUP_KEEP",
     values: Values::Number { min: 0, max: 1_000_000 },
     default: Default::Is("7"),
-    doc: "Number of this cluster's scheduled backups to keep in each destination. 0 keeps all.",
+    doc: "Number of this cluster's scheduled backups to keep in each destination. Further backups within one interval don't count. 0 keeps all.",
+};
+pub const BACKUP_READ_ONLY: Setting = Setting {
+    name: "VAULT_BACKUP_READ_ONLY",
+    values: FLAG,
+    default: Default::Is("false"),
+    doc: "Whether this node only lists and restores the backups in its destinations, and never writes or removes one. Set to `true` on every node of a copy of a vault.",
 };
 pub const ROTATION_ENABLED: Setting = Setting {
     name: "VAULT_ROTATION_ENABLED",
@@ -515,6 +521,7 @@ pub const TABLE: &[&Setting] = &[
     &BACKUP_S3_URL,
     &BACKUP_INTERVAL_SECS,
     &BACKUP_KEEP,
+    &BACKUP_READ_ONLY,
     &ROTATION_ENABLED,
     &ROTATION_POLL_SECS,
     &DELETED_KEEP_SECS,

@@ -37,10 +37,14 @@ pub(super) fn backups(
 pub(super) fn stores(settings: &Backup) -> Result<Vec<Arc<dyn BackupStore>>, StoreError> {
     let mut stores: Vec<Arc<dyn BackupStore>> = Vec::new();
     if let Some(directory) = &settings.directory {
-        stores.push(Arc::new(BackupDirectory::new(directory.clone())));
+        let open = if settings.is_read_only { BackupDirectory::existing } else { BackupDirectory::new };
+        stores.push(Arc::new(open(directory.clone())));
     }
     if let Some(location) = &settings.s3 {
         stores.push(Arc::new(S3Backups::from_env(location.clone())?));
+    }
+    if settings.is_read_only {
+        tracing::warn!("this node takes no scheduled backups, because VAULT_BACKUP_READ_ONLY is set");
     }
     Ok(stores)
 }

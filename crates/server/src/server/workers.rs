@@ -71,7 +71,7 @@ impl Components {
         workers.run(AuthorityUpkeep::new(Arc::clone(&self.engines)));
         workers.run(Publisher::new(Arc::clone(&self.engines)));
         workers.run(KeyEviction(Arc::clone(&self.engines)));
-        for store in &self.backup_stores {
+        for store in self.backup_stores.iter().filter(|_| !backup.is_read_only) {
             workers.run(
                 ScheduledBackup {
                     backups: Arc::clone(&self.backups),

@@ -8,20 +8,27 @@ use async_trait::async_trait;
 
 use super::SpooledBackup;
 use super::format::{FormatError, read_all};
-use super::schedule::{BackupStore, StoreError, StoredFile};
 use super::spool::SpaceGuardedFile;
+use super::store::{BackupStore, StoreError, StoredFile};
 
 /// File name prefix of incomplete backups.
 const PARTIAL_PREFIX: &str = ".partial-hyperion-vault-";
 
 pub struct BackupDirectory {
     directory: PathBuf,
+    is_created_on_demand: bool,
 }
 
 impl BackupDirectory {
     #[must_use]
     pub fn new(directory: PathBuf) -> BackupDirectory {
-        BackupDirectory { directory }
+        BackupDirectory { directory, is_created_on_demand: true }
+    }
+
+    /// Reports a missing directory instead of creating it.
+    #[must_use]
+    pub fn existing(directory: PathBuf) -> BackupDirectory {
+        BackupDirectory { directory, is_created_on_demand: false }
     }
 }
 
@@ -33,8 +40,11 @@ impl BackupStore for BackupDirectory {
 
     async fn list(&self) -> Result<Vec<StoredFile>, StoreError> {
         let directory = self.directory.clone();
+        let is_created_on_demand = self.is_created_on_demand;
         blocking(move || {
-            fs::create_dir_all(&directory)?;
+            if is_created_on_demand {
+                fs::create_dir_all(&directory)?;
+            }
             fs::read_dir(&directory)?.map(|file| Ok(stored_file(&file?))).collect()
         })
         .await

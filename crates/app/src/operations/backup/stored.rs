@@ -8,6 +8,7 @@ use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::timeout;
 
+use super::chronology::{NoLatest, latest, newest_first};
 use super::{BackupName, BackupStore, Backups, SpooledBackup, StoreError, StoredFile};
 use crate::error::AppError;
 
@@ -30,12 +31,14 @@ pub struct StoredBackup {
     pub is_own: bool,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupListing {
     /// Newest first, followed by those that are dated in the future.
     pub backups: Vec<StoredBackup>,
     /// Why some destinations could not be listed.
     pub errors: Vec<String>,
+    /// The backup to restore if the operator names none.
+    pub latest: Result<BackupName, NoLatest>,
 }
 
 impl Backups {
@@ -74,7 +77,7 @@ impl Backups {
         if self.has_data()? {
             return Ok(None);
         }
-        let BackupListing { backups, mut errors } = self.listing().await?;
+        let BackupListing { backups, mut errors, .. } = self.listing().await?;
         if let Some(newest) = backups.iter().find(|backup| !backup.is_own) {
             return Ok(Some(newest.name.at()));
         }
@@ -93,21 +96,28 @@ impl Backups {
 
     async fn listing(&self) -> Result<BackupListing, AppError> {
         let own = self.next_name()?;
-        let mut listing = BackupListing::default();
+        let mut backups = Vec::new();
+        let mut errors = Vec::new();
         let listed = join_all(self.stores.iter().map(|store| list_in_time(&**store))).await;
         for (store, files) in self.stores.iter().zip(listed) {
             match files {
-                Ok(files) => listing.backups.extend(files.into_iter().filter_map(|file| {
+                Ok(files) => backups.extend(files.into_iter().filter_map(|file| {
                     let name = BackupName::parse(&file.name)?;
                     let is_own = name.is_same_cluster(&own);
                     Some(StoredBackup { name, location: store.location(), bytes: file.bytes, is_own })
                 })),
-                Err(error) => listing.errors.push(unreadable(&**store, &error)),
+                Err(error) => errors.push(unreadable(&**store, &error)),
             }
         }
-        listing.backups = own.newest_first(listing.backups, |backup| &backup.name);
-        listing.backups.truncate(LISTED_MAX);
-        Ok(listing)
+        let dated = newest_first(&own, backups, |backup: &StoredBackup| &backup.name);
+        let mut backups: Vec<_> = dated.into_iter().map(|(_, backup)| backup).collect();
+        let latest = if errors.is_empty() {
+            latest(&own, backups.iter().map(|backup| &backup.name).collect())
+        } else {
+            Err(NoLatest::Incomplete(errors.clone()))
+        };
+        backups.truncate(LISTED_MAX);
+        Ok(BackupListing { backups, errors, latest })
     }
 
     /// Opens only a name that the store lists, so that a caller cannot reach other files.

@@ -7,12 +7,11 @@ use bytes::Bytes;
 use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::state::table::{branch_keys, meta};
 use hyperion_vault_core::state::{StateFault, content};
-use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::IntegrityKey;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::format::{ArchiveWriter, BackupWriter, Counts, Header};
-use super::{BackupName, Backups, not_initialized};
+use super::{BackupName, Backups, Reason, not_initialized};
 use crate::error::AppError;
 use crate::ports::View;
 
@@ -31,8 +30,7 @@ pub struct BackupStream {
 pub(crate) struct BackupSnapshot {
     view: View,
     header: Header,
-    /// Cluster time of the snapshot. The header holds the time of the last change, which may be much older.
-    taken_at: Timestamp,
+    pub(super) name: BackupName,
     /// The key in the header, even if it is replaced while the backup is written.
     key: Arc<IntegrityKey>,
     _slot: OwnedSemaphorePermit,
@@ -60,8 +58,8 @@ impl Backups {
         &self,
         write: fn(BackupSnapshot, BufWriter<ChunkSender>) -> io::Result<()>,
     ) -> Result<BackupStream, AppError> {
-        let snapshot = self.snapshot()?;
-        let file_name = snapshot.name().to_string();
+        let snapshot = self.snapshot(Reason::Manual)?;
+        let file_name = snapshot.name.to_string();
         let (sender, chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         tokio::task::spawn_blocking(move || {
             let out = BufWriter::with_capacity(CHUNK_BYTES, ChunkSender(sender.clone()));
@@ -77,16 +75,16 @@ impl Backups {
     }
 
     /// Captures this node's current state for [`BackupSnapshot::write`].
-    pub(crate) fn snapshot(&self) -> Result<BackupSnapshot, AppError> {
+    pub(crate) fn snapshot(&self, reason: Reason) -> Result<BackupSnapshot, AppError> {
         let slot = Arc::clone(&self.taking).try_acquire_owned().map_err(|error| {
             AppError::unavailable("too many backups are running on this node; try again later", error)
         })?;
         self.dependencies.grants.ensure_ready()?;
         let (view, log_index) = self.dependencies.replica.view_at();
         let header = header(&view, log_index)?;
-        let taken_at = self.dependencies.replica.present_time();
+        let name = self.name_of(&view, log_index, reason)?;
         let key = Arc::clone(&self.dependencies.grants.keys_for(&*view)?.current);
-        Ok(BackupSnapshot { view, header, taken_at, key, _slot: slot })
+        Ok(BackupSnapshot { view, header, name, key, _slot: slot })
     }
 }
 
@@ -112,10 +110,6 @@ pub(super) fn header(view: &View, log_index: u64) -> Result<Header, AppError> {
 }
 
 impl BackupSnapshot {
-    pub(crate) fn name(&self) -> BackupName {
-        BackupName::new(&self.header.cluster_id, self.taken_at, self.header.log_index)
-    }
-
     /// Writes the entire backup. Blocks the calling thread.
     pub(crate) fn write(self, out: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::begin(out, &self.header)?;

@@ -90,6 +90,16 @@ async fn retains_configured_number_of_backups() {
     }
 }
 
+/// Timers stand still while a machine is suspended.
+#[tokio::test]
+async fn new_day_makes_a_backup_due_whatever_the_timer_says() {
+    let mut vault = IdleVault::new(7).await;
+    vault.run_on_day(0).await;
+    vault.clock.set(START_MS + DAY_MS);
+    vault.worker.round().await;
+    assert_eq!(files(&vault.dir.path().join("backups")).len(), 2);
+}
+
 /// Lists these files, or never answers.
 struct ListingStore(Option<Vec<StoredFile>>);
 

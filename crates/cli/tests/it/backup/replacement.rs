@@ -17,6 +17,7 @@ use crate::vault::{MASTER_KEY, Vault, expect};
 
 /// Base64 of 32 bytes 0x04.
 const NEW_KEY: &str = "BAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQ=";
+const LATEST: [&str; 4] = ["restore", "--scheduled", "latest", "--yes"];
 const WAITING: &str = "scheduled backups wait for a restore";
 
 /// Returns a directory with one backup of a lost cluster, which has the secret `a`, and the backup's name.
@@ -156,4 +157,66 @@ async fn backup_counts_only_recovery_copies_that_open() {
     let file = fs::read(vault.home().join("early.jsonl")).unwrap();
     assert_eq!(verify_recoverable(&file[..], &identities).unwrap().unrecoverable.count, SECRETS);
     expect_code(&taken, 0, &format!("1 of {} versions have a recovery copy; take another", SECRETS + 1));
+}
+
+/// Regression test: the rehearsal's stale backup became the latest, and the real recovery took it.
+#[tokio::test]
+async fn only_a_read_only_rehearsal_leaves_latest_unambiguous() {
+    let (directory, name) = destination_of_lost_cluster().await;
+    let real = replacement(directory.path(), &[]).await;
+    let settings =
+        [("VAULT_BACKUP_DIR", directory.path().to_str().unwrap()), ("VAULT_BACKUP_READ_ONLY", "true")];
+    let mut copy = Vault::start(&settings);
+    expect_code(&run(&copy, &LATEST), 0, &format!("restored {name}"));
+    // Each node that has a backup job exports its interval from the start.
+    let has_job = async |vault: &Vault| {
+        let metrics = vault.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
+        metrics.lines().any(|line| line.contains("backup_interval_seconds") && line.contains(" 86400"))
+    };
+    assert!(has_job(&real).await && !has_job(&copy).await);
+    copy.terminate();
+    assert_eq!(listed(&real).await.len(), 1);
+
+    copy.unset("VAULT_BACKUP_READ_ONLY");
+    copy.resume();
+    newest_of(&real, 2).await;
+    let refused = run(&real, &LATEST);
+    expect_code(&refused, 1, "several clusters");
+    expect_code(&refused, 1, &name);
+    expect_code(&run(&real, &["restore", "--scheduled", &name, "--yes"]), 0, "restored");
+}
+
+/// Regression test: the second folder came from the backup that followed the first restore, damage included.
+#[tokio::test]
+async fn latest_repairs_one_folder_after_another_until_the_cluster_is_recovered() {
+    // A long interval keeps midnight from making a backup due.
+    let mut vault = Vault::start(&[("VAULT_BACKUP_INTERVAL_SECS", "31622400")]);
+    put(&vault, "shop/db", "good").await;
+    put(&vault, "pay/db", "good").await;
+    vault.terminate();
+    let directory = vault.home().join("backups");
+    vault.set("VAULT_BACKUP_DIR", directory.to_str().unwrap());
+    vault.resume();
+    assert_eq!(newest_of(&vault, 1).await["reason"], "scheduled");
+    put(&vault, "shop/db", "bad").await;
+    put(&vault, "pay/db", "bad").await;
+
+    for (folder, backups) in [("shop/", 2), ("pay/", 3)] {
+        let repair = [&LATEST[..], &["--prefix", folder]].concat();
+        expect_code(&run(&vault, &repair), 0, "restored");
+        let read = expect(vault.request(Method::GET, &format!("/v1/secrets/{folder}db")), 200).await;
+        assert_eq!(read["value"], "good");
+        expect_code(&run(&vault, &repair), 1, "nothing would change");
+        assert_eq!(newest_of(&vault, backups).await["reason"], "restore");
+    }
+    expect_code(&run(&vault, &["backup"]), 0, "-manual-");
+
+    vault.terminate();
+    let mut recover = std::process::Command::new(&vault.program);
+    recover.args(["cluster", "recover", "--yes", "--data-dir"]).arg(vault.data_dir()).env_clear();
+    expect_code(&recover.output().unwrap(), 0, "");
+    vault.resume();
+    newest_of(&vault, 4).await;
+    vault.terminate();
+    expect_code(&run(&replacement(&directory, &[]).await, &LATEST), 1, "several clusters");
 }
