@@ -3,6 +3,7 @@
 
 mod bucket;
 mod connector;
+mod transfer;
 
 use std::collections::BTreeSet;
 use std::io::Read;

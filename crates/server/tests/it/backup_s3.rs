@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io::Write;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
@@ -154,4 +155,14 @@ async fn finds_the_region_of_the_bucket() {
         // The first upload with and without a checksum, and `HEAD`. Later requests know the region.
         assert_eq!(store.content().misdirected, misdirected, "{rejection:?}");
     }
+}
+
+/// Regression: the timeout covered a whole part, so a slow link never completed one.
+#[tokio::test]
+async fn slow_upload_outlasts_the_timeout() {
+    let store =
+        S3Store::start(Faults { slow_upload: Duration::from_millis(2_500), ..Faults::default() }).await;
+    let environment = [&environment(&store)[..], &[("AWS_TIMEOUT", "2s")]].concat();
+    assert_eq!(put(&environment, LARGE).await.error, "");
+    assert!(store.content().objects[KEY] == content(LARGE));
 }

@@ -3,14 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use http_body_util::BodyExt;
 use tokio::net::TcpListener;
+use tokio::time::{Instant, sleep_until};
 
 const ROOT: &str = "/bucket/";
 const OTHER_REGION: &str = "eu-west-1";
@@ -18,6 +20,8 @@ const OTHER_REGION: &str = "eu-west-1";
 /// Requests to reject, with a status that clients do not retry.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Faults {
+    /// Receives the first part of an upload over this time.
+    pub(crate) slow_upload: Duration,
     pub(crate) reads: bool,
     pub(crate) removals: bool,
     /// Rejects the upload part with this number, starting at 1.
@@ -80,7 +84,9 @@ impl S3Store {
 
 async fn handle(State(content): State<Arc<Mutex<Content>>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    let body = body.collect().await.unwrap().to_bytes();
+    let is_first_part = head.uri.query().is_some_and(|query| query.contains("partNumber=1"));
+    let duration = content.lock().unwrap().faults.slow_upload;
+    let body = receive(body, if is_first_part { duration } else { Duration::ZERO }).await;
     let query: BTreeMap<_, _> = head
         .uri
         .query()
@@ -106,6 +112,18 @@ async fn handle(State(content): State<Arc<Mutex<Content>>>, request: Request) ->
         .header("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
         .body(Body::from(response))
         .unwrap()
+}
+
+async fn receive(mut body: Body, duration: Duration) -> Vec<u8> {
+    let started = Instant::now();
+    let total = body.size_hint().lower().max(1);
+    let mut received = Vec::new();
+    while let Some(frame) = body.frame().await {
+        received.extend_from_slice(frame.unwrap().data_ref().unwrap());
+        let percent = u32::try_from(received.len() as u64 * 100 / total).unwrap();
+        sleep_until(started + duration * percent / 100).await;
+    }
+    received
 }
 
 fn is_for_other_region(headers: &HeaderMap) -> bool {

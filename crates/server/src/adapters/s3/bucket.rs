@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use hyperion_vault_app::operations::backup::StoreError;
 use hyperion_vault_aws::{Ambient, Environment, FETCH_MAX, REGION_DEFAULT, Service, Variant};
 use hyperion_vault_outbound::Client;
-use object_store::CredentialProvider;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
+use object_store::{ClientConfigKey, CredentialProvider};
 
 use super::connector::{self, Connector, is_enabled};
 use super::unusable;
@@ -76,7 +76,8 @@ impl Access {
     fn store_in(&self, region: &str) -> Result<Arc<Store>, StoreError> {
         let (library, bucket_url) =
             addressed(self.library.clone(), &self.name, region, self.environment.variant())?;
-        let connector = Connector::new(self.http.clone(), bucket_url, region);
+        let stall_max = connector::timeout(&library, ClientConfigKey::Timeout);
+        let connector = Connector::new(self.http.clone(), stall_max, bucket_url, region);
         let library = library.with_region(region).with_http_connector(connector.clone());
         let adds_checksums = self.environment.adds_checksums()
             && library.get_config_value(&AmazonS3ConfigKey::Checksum).is_none();

@@ -20,6 +20,8 @@ use object_store::client::{
 use object_store::{ClientConfigKey, ClientOptions};
 use reqwest::{NoProxy, Proxy};
 
+use super::transfer;
+
 /// Applies if the library reports a timeout that can't be parsed.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// For every response but a download. A page of a listing has at most 1,000 keys of 1 KiB.
@@ -30,11 +32,8 @@ const REGION_BYTES_MAX: usize = 32;
 /// Builds a client with the timeouts, proxy and TLS options of the library's own variables.
 pub(super) fn client(environment: &Environment, library: &AmazonS3Builder) -> Result<Client, StoreError> {
     let option = |key| library.get_config_value(&AmazonS3ConfigKey::Client(key));
-    let timeout = |key| {
-        option(key).and_then(|text| text.parse().ok()).map_or(TIMEOUT_DEFAULT, SignedDuration::unsigned_abs)
-    };
-    let mut settings = environment.settings(Some(timeout(ClientConfigKey::Timeout)));
-    settings.connect_timeout = timeout(ClientConfigKey::ConnectTimeout);
+    let mut settings = environment.settings(Some(timeout(library, ClientConfigKey::Timeout)));
+    settings.connect_timeout = timeout(library, ClientConfigKey::ConnectTimeout);
     if let Some(url) = option(ClientConfigKey::ProxyUrl) {
         let excluded = option(ClientConfigKey::ProxyExcludes).and_then(|hosts| NoProxy::from_string(&hosts));
         let proxy = Proxy::all(url).map_err(|_| StoreError::of("AWS_PROXY_URL is not a valid URL"))?;
@@ -54,6 +53,11 @@ pub(super) fn client(environment: &Environment, library: &AmazonS3Builder) -> Re
     Ok(Client::new(settings))
 }
 
+pub(super) fn timeout(library: &AmazonS3Builder, key: ClientConfigKey) -> Duration {
+    let text = library.get_config_value(&AmazonS3ConfigKey::Client(key));
+    text.and_then(|text| text.parse().ok()).map_or(TIMEOUT_DEFAULT, SignedDuration::unsigned_abs)
+}
+
 /// Reads a flag as the library does.
 pub(super) fn is_enabled(library: &AmazonS3Builder, key: AmazonS3ConfigKey) -> bool {
     let value = library.get_config_value(&key).map(|value| value.to_ascii_lowercase());
@@ -66,6 +70,8 @@ pub(super) struct Connector(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     http: Client,
+    /// How long a transfer may make no progress.
+    stall_max: Duration,
     bucket_url: String,
     /// The region for which requests are signed.
     region: String,
@@ -74,9 +80,10 @@ struct Shared {
 }
 
 impl Connector {
-    pub(super) fn new(http: Client, bucket_url: String, region: &str) -> Connector {
+    pub(super) fn new(http: Client, stall_max: Duration, bucket_url: String, region: &str) -> Connector {
         Connector(Arc::new(Shared {
             http,
+            stall_max,
             bucket_url,
             region: region.to_owned(),
             other_region: OnceLock::new(),
@@ -130,8 +137,15 @@ impl HttpService for Connector {
         let url = request.uri().to_string();
         let is_download = request.method() == Method::GET && request.uri().query().is_none();
         let is_listing = request.uri().query().is_some_and(|query| query.contains("list-type="));
-        let sent =
-            self.0.http.lend(&url, |http| async move { HttpService::call(&http, request).await }).await;
+        let is_transfer = is_download || request.method() == Method::PUT;
+        let send = |http| async move {
+            if is_transfer {
+                transfer::send(http, request, self.0.stall_max).await
+            } else {
+                HttpService::call(&http, request).await
+            }
+        };
+        let sent = self.0.http.lend(&url, send).await;
         let sent = sent.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
         let response = sent.map_err(|error| HttpError::new_boxed(error.kind(), cause(&error).into()))?;
         if !response.status().is_success() {
