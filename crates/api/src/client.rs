@@ -25,6 +25,7 @@ mod mfa;
 mod migration;
 mod path;
 mod permissions;
+mod progress;
 mod refusal;
 mod response;
 mod retry;
@@ -45,7 +46,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH, RETRY_AFTER};
 use reqwest::{Body, Method, Response, StatusCode};
-use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 pub use config::{ClientConfig, ConfigError};
@@ -92,6 +92,7 @@ pub struct Client {
     /// The path of the KV mount, if one was selected.
     mount: Option<String>,
     on_lookalike: Option<locate::LookalikeHandler>,
+    on_progress: progress::ProgressHandler,
 }
 
 struct Shared {
@@ -256,6 +257,7 @@ impl Client {
             is_linearizable: false,
             mount: None,
             on_lookalike: None,
+            on_progress: |_| {},
         })
     }
 
@@ -511,8 +513,9 @@ impl Client {
         if sends_index {
             request = request.header(X_VAULT_INDEX, index);
         }
-        let Ok(response) = timeout(time_limit, http.send(request)).await else {
-            return AttemptOutcome::Unconfirmed(format!("no response within {} s", time_limit.as_secs()));
+        let response = match self.final_response(request, call.timeout_class, time_limit).await {
+            Ok(response) => response,
+            Err(why) => return AttemptOutcome::Unconfirmed(why),
         };
         match response {
             Ok(response) if sends_index && consistency::is_behind(&response, index, if_match.is_some()) => {

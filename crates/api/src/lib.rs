@@ -16,6 +16,7 @@ pub mod kms;
 pub mod lockouts;
 pub mod material;
 pub mod offboarding;
+pub mod progress;
 pub mod roles;
 pub mod rotation;
 pub mod row_keys;

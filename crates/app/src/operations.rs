@@ -7,6 +7,7 @@ pub mod backup;
 pub mod cluster;
 pub mod cluster_time;
 pub mod memory;
+pub mod progress;
 pub mod quotas;
 pub mod rate_limits;
 pub mod readiness;

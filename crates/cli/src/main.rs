@@ -29,6 +29,7 @@ mod migrate;
 #[cfg_attr(not(feature = "server"), path = "node_absent.rs")]
 mod node;
 mod output;
+mod progress;
 mod project;
 mod prompt;
 mod remote;

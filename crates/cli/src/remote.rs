@@ -196,7 +196,7 @@ impl Remote {
     }
 
     pub(crate) fn client(&self) -> anyhow::Result<Client> {
-        Ok(self.service_client()?.reaching_within(UNREACHABLE_TIMEOUT))
+        Ok(self.service_client()?.reaching_within(UNREACHABLE_TIMEOUT).on_progress(crate::progress::show))
     }
 
     /// Builds a client for services, which waits longer for a server that is still starting.

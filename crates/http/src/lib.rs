@@ -4,6 +4,7 @@
 //! The entry point is [`serve::serve`].
 
 mod connection_slots;
+pub mod early;
 mod header_timer;
 mod idle;
 pub mod listen;

@@ -37,6 +37,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use super::connection_slots::{ConnectionSlot, ConnectionSlots};
+use super::early::first_response;
 use super::header_timer::HeaderTimer;
 use super::idle::{Activity, OpenRequest};
 use super::listen::{self, is_connection_error};
@@ -146,6 +147,11 @@ pub trait Handler: Clone + Send + Sync + 'static {
     /// Returns the response to a request whose connection is over a connection limit.
     fn too_many_connections(&self) -> Response<Body> {
         self.overloaded()
+    }
+
+    /// Whether the request gets an [`EarlyResponder`](crate::early::EarlyResponder).
+    fn may_respond_early(&self, _request: &Request<Body>) -> bool {
+        false
     }
 
     /// Whether to serve the request even over a connection limit. Its handler must be cheap, and safe to cancel.
@@ -435,6 +441,9 @@ impl<A: Handler> Server<A> {
                 Ok(admitted) if admitted.slot.is_spare() => {
                     Either::Right(admitted.respond_over_limit(request, tasks.clone()).boxed())
                 }
+                Ok(admitted) if handler.may_respond_early(&request) => {
+                    Either::Right(admitted.respond_early(request, &tasks))
+                }
                 Ok(admitted) => Either::Left(tasks.begin_request(admitted.respond(request))),
                 Err(_) => Either::Right(ready(handler.overloaded()).boxed()),
             };
@@ -483,6 +492,12 @@ impl<A: Handler> Admitted<A> {
             track_body_activity(admitted.handler.handle(request).await, admitted.activity)
         });
         Box::into_pin(future)
+    }
+
+    fn respond_early(self, request: Request<Body>, tasks: &Tasks) -> ResponseFuture {
+        let activity = self.activity.clone();
+        let response = first_response(request, |request| tasks.begin_request(self.respond(request)));
+        response.map(|response| track_body_activity(response, activity)).boxed()
     }
 
     /// Serves a health check, or any request once the connection fits the limits. Until then, eviction cancels it.

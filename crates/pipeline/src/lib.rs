@@ -17,6 +17,7 @@ mod memory;
 mod mount;
 mod parameters;
 mod pipeline;
+pub mod progress;
 pub mod query;
 mod quota;
 pub mod respond;

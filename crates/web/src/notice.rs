@@ -55,7 +55,6 @@ notice_kinds! {
     Promoted "promoted" "promoted",
     Removed "removed" "removed",
     SteppedDown "handed-over" "is transferring leadership",
-    Rewrapped "rewrapped" "rewrapped",
     Resumed "resumed" "resumed",
 }
 

@@ -21,7 +21,7 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 /// Backoff between rounds if no node sent `Retry-After`.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(2));
 
-/// Selects the timeout for a request.
+/// Selects the timeout for a request. It starts again whenever the server reports progress.
 #[derive(Clone, Copy)]
 pub(super) enum TimeoutClass {
     Read,

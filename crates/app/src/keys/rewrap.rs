@@ -22,10 +22,11 @@ use tokio_util::sync::CancellationToken;
 use crate::error::AppError;
 use crate::keys::guard::explained;
 use crate::keys::master_move::KeyMove;
+use crate::operations::progress::{self, WaitLimit};
 use crate::ports::{ProposeError, View};
 use crate::state::replica::{ChangeError, Replica};
 
-/// How long a request waits for its pass to finish.
+/// How long a request waits for its pass to finish, or for progress if the caller follows it.
 const PASS_WAIT_MAX: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a request waits for a rotation of the master key to finish.
@@ -83,7 +84,13 @@ impl RewrapPasses {
     /// # Errors
     /// [`AppError::Conflict`] if a pass is running, or a member is too old or cannot use the new master key.
     /// [`AppError::Unavailable`] if the KMS is unreachable or the wait times out.
-    pub async fn force(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
+    pub async fn force(&self, permit: AdminPermit, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
+        let number = self.begin(permit, audit).await?;
+        self.wait_for_pass(number, audit).await
+    }
+
+    /// Like [`RewrapPasses::force`], but returns the number of the pass as soon as it has started.
+    pub async fn begin(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<u64, AppError> {
         self.replica.wait_for_level(REWRAP_SINCE).await?;
         // Check first to avoid an unnecessary KMS call.
         self.replica.check_state(may_begin).await?;
@@ -100,7 +107,7 @@ impl RewrapPasses {
         };
         let target = WrapEpoch { kms_key_id: current.key_id, rotation_at };
         match self.replica.change(Command::BeginRewrap(BeginRewrap { target }), audit).await {
-            Ok(Effect::RewrapBegun { number }) => self.wait_for_pass(number, audit).await,
+            Ok(Effect::RewrapBegun { number }) => Ok(number),
             Ok(_) => Err(AppError::internal("unexpected result from rewrap command")),
             Err(ChangeError::Refused(refusal @ Refusal::RotationPassed)) => Err(AppError::unavailable(
                 "the KMS does not report the latest key rotation yet; try again",
@@ -120,6 +127,7 @@ impl RewrapPasses {
                     "stopped waiting for the rotation",
                 ));
             }
+            progress::report("waiting for the KMS to rotate the master key", 0, None);
             sleep(ROTATION_POLL_INTERVAL).await;
         }
         Ok(())
@@ -127,10 +135,14 @@ impl RewrapPasses {
 
     /// Polls the local state until the pass finishes, so leader changes do not affect the wait.
     async fn wait_for_pass(&self, number: u64, audit: &mut AuditContext) -> Result<EndedPass, AppError> {
-        let until = Instant::now() + PASS_WAIT_MAX;
+        let mut limit = WaitLimit::start(PASS_WAIT_MAX);
+        let pending = rewrap::pending(&*self.replica.view())?.count();
         loop {
-            let last = rewrap::get(&*self.replica.view())?.and_then(|rewrap| rewrap.last);
-            match last {
+            let state = rewrap::get(&*self.replica.view())?;
+            if let Some(pass) = state.as_ref().and_then(|state| state.pass) {
+                progress::report("rewrapping keys", pass.scanned, Some(pending.max(pass.scanned)));
+            }
+            match state.and_then(|state| state.last) {
                 Some(ended) if ended.pass.number == number => return Ok(ended),
                 Some(later) if later.pass.number > number => {
                     return Err(AppError::unavailable(
@@ -138,7 +150,7 @@ impl RewrapPasses {
                         "overtaken",
                     ));
                 }
-                _ if self.stop.is_cancelled() || Instant::now() >= until => {
+                _ if self.stop.is_cancelled() || limit.is_exceeded() => {
                     audit.detail("rewrap pass still running");
                     return Err(AppError::unavailable(STILL_RUNNING, "stopped waiting for the rewrap pass"));
                 }

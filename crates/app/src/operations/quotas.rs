@@ -17,6 +17,7 @@ use hyperion_vault_core::usage::{Owner, Resource, UsageError};
 
 use crate::engines::Engines;
 use crate::error::AppError;
+use crate::operations::progress;
 use crate::state::replica::Replica;
 
 /// Maximum number of owners reported for each resource.
@@ -137,7 +138,11 @@ pub(crate) async fn remove(
         audit.continue_change();
         let command = Command::Usage(UsageCommand::Free(batch.to_vec()));
         match replica.change(command, audit).await.map_err(AppError::from) {
-            Ok(Effect::Swept(count)) => (items, removed) = (rest, removed + count),
+            Ok(Effect::Swept(count)) => {
+                progress::advance("removing records", batch.len());
+                items = rest;
+                removed += count;
+            }
             Ok(_) => return Err(AppError::internal("unexpected result from usage command")),
             Err(error) if error.is_disk_full() && size > 1 => size /= 2,
             Err(error) => return Err(error),

@@ -21,6 +21,7 @@ use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
 use super::move_copy::{CHUNK_VERSIONS_MAX, RESEAL_TIMEOUT, STAGING_TTL};
 use super::{SecretMap, Secrets};
 use crate::error::AppError;
+use crate::operations::progress;
 use crate::ports::View;
 use crate::state::replica::ChangeError;
 
@@ -152,6 +153,7 @@ impl Secrets {
             self.check_mount_lifetime(&view, name, &import)?;
         }
         let job = ImportJob { name, id: self.envelopes.new_id(), replaced };
+        progress::report("encrypting versions", 0, None);
         let sealed = KeyTimeout::within(RESEAL_TIMEOUT).of(self.seal_all(&job, &view, &import)).await?;
         drop(view);
         let command = job.finish(Import {

@@ -8,6 +8,7 @@ mod check;
 mod faults;
 mod local;
 mod outage;
+mod progress;
 mod recovery_key;
 mod restore;
 mod rotation;

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use hyperion_vault_app::operations::backup::{BackupStore, SpooledBackup, StoreError, StoredFile};
+use hyperion_vault_app::operations::progress;
 use hyperion_vault_telemetry::root_cause::root_cause;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
@@ -29,6 +30,7 @@ const PARTS_MAX: usize = 2;
 const READ_BYTES: usize = 1024 * 1024;
 /// Maximum number of unverified uploads to track. Each failed backup can add one.
 const UNVERIFIED_MAX: usize = 1_000;
+const DOWNLOADING: &str = "downloading the backup (bytes)";
 
 /// `s3://bucket/prefix`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -215,7 +217,9 @@ impl BackupStore for S3Backups {
         let path = &self.path(name);
         let get = |store: Arc<Store>| async move { store.s3.get(path).await.map_err(StoreError::of) };
         let object = self.bucket().await?.run(get).await?;
-        let received = SpooledBackup::receive(spool_dir, object.into_stream()).await;
+        progress::report(DOWNLOADING, 0, Some(object.meta.size));
+        let chunks = object.into_stream().inspect_ok(|chunk| progress::advance(DOWNLOADING, chunk.len()));
+        let received = SpooledBackup::receive(spool_dir, chunks).await;
         received.map_err(|error| {
             StoreError(format!("download failed: {}", error.detail().unwrap_or("it was interrupted")))
         })

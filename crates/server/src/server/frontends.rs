@@ -37,7 +37,7 @@ use hyperion_vault_core::mount::NATIVE_ROOTS;
 use hyperion_vault_http::serve::{ConnectionLimits, Handler, close_after};
 use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_native::NativeApi;
-use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError, Stopping};
+use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError, Stopping, progress};
 use hyperion_vault_web::{FailureCount, WebUi};
 use tokio_util::sync::CancellationToken;
 
@@ -140,7 +140,10 @@ impl Handler for Frontends {
             request.extensions_mut().insert(Stopping);
         }
         let version = request.version();
-        let mut response = self.dispatch(request).await;
+        let mut response = match request.extensions_mut().remove() {
+            Some(responder) => progress::report(responder, request, |request| self.dispatch(request)).await,
+            None => self.dispatch(request).await,
+        };
         if self.drain.should_reconnect(response.status().is_server_error()) {
             close_after(&mut response, version);
         }
@@ -153,6 +156,10 @@ impl Handler for Frontends {
 
     fn too_many_connections(&self) -> http::Response<Body> {
         self.pipeline.too_many_connections(&*self.native)
+    }
+
+    fn may_respond_early(&self, request: &http::Request<Body>) -> bool {
+        progress::is_requested(request)
     }
 
     fn is_health_check(&self, request: &http::Request<Body>) -> bool {

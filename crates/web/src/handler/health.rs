@@ -104,8 +104,8 @@ async fn act(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> Result<No
         Notice::new(NoticeKind::SteppedDown, &format!("node {node}"))
     } else if form.button("rewrap").is_some() {
         call.audit.set_action(AuditAction::KmsRewrap, SEE_OTHER);
-        ui.rewrap_passes.force(user.admin()?, &mut call.audit).await?;
-        Notice::new(NoticeKind::Rewrapped, "the data keys")
+        ui.rewrap_passes.begin(user.admin()?, &mut call.audit).await?;
+        Notice::new(NoticeKind::Resumed, "Rewrapping")
     } else if form.button("resume").is_some() {
         call.audit.set_action(AuditAction::LeaseResume, SEE_OTHER);
         ui.engines.resume(&user.principal, &mut call.audit).await?;

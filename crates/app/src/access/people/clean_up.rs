@@ -7,7 +7,6 @@ use hyperion_vault_audit::{Action, AuditContext, Outcome};
 use hyperion_vault_core::policy::{Operation, Principal};
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_engine::Verb;
-use tokio::time::Instant;
 
 use super::People;
 use super::evidence::CLEAN_UP_DETAIL;
@@ -15,10 +14,11 @@ use super::exposure::{Exposure, Item, Place, Step};
 use crate::access::review::Subject;
 use crate::engines::EngineCall;
 use crate::error::AppError;
+use crate::operations::progress::{self, WaitLimit};
 use crate::secrets::mounts::audit_secret;
 use crate::state::replica::ChangeError;
 
-/// After this time, a request starts no further step.
+/// After this time, a request starts no further step, unless its caller follows the progress.
 const WORK_MAX: Duration = Duration::from_secs(45);
 
 pub struct CleanUp<'a> {
@@ -80,12 +80,16 @@ impl People {
         planned.sort_by_key(|item| {
             (!matches!(item.step, Step::Revoke(_) | Step::EndInvitation(..)), item.sources.len())
         });
-        let started = Instant::now();
+        let mut limit = WaitLimit::start(WORK_MAX);
+        let total = planned.len() as u64;
         let mut steps = Vec::new();
         for item in planned {
-            let result = match started.elapsed() < WORK_MAX {
-                true => Box::pin(self.perform(caller, client, &item, audit.for_step(action_of(&item)))).await,
-                false => Err(AppError::unavailable(
+            progress::report("revoking and rotating", steps.len() as u64, Some(total));
+            let result = match limit.is_exceeded() {
+                false => {
+                    Box::pin(self.perform(caller, client, &item, audit.for_step(action_of(&item)))).await
+                }
+                true => Err(AppError::unavailable(
                     "not attempted, because the request ran out of time; run it again",
                     "timeout",
                 )),

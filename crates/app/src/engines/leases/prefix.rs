@@ -8,16 +8,16 @@ use hyperion_vault_core::policy::{Capability, Principal, Requirement};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::{engine_rows, leases};
 use hyperion_vault_engine::{Disclosure, Effect, Route};
-use tokio::time::Instant;
 
 use super::queue::{Attempt, queued_error};
 use super::{LeaseRef, Revocation, Revoked};
 use crate::access::token_selection::TokenSelection;
 use crate::engines::{EngineMount, Engines};
 use crate::error::AppError;
+use crate::operations::progress::{self, WaitLimit};
 
 const BATCH_LEASES: usize = 64;
-/// After this time, a request leaves the remaining leases to the worker.
+/// After this time, a request leaves the remaining leases to the worker, unless its caller follows the progress.
 const WAIT_MAX: Duration = Duration::from_secs(45);
 
 impl Engines {
@@ -58,7 +58,7 @@ impl Engines {
         mut mode: Revocation,
         audit: &mut AuditContext,
     ) -> Result<Revoked, AppError> {
-        let started = Instant::now();
+        let mut limit = WaitLimit::start(WAIT_MAX);
         let mut total = Revoked::default();
         let mut outcome = Ok(());
         let mounts = leases::mounts(&*self.replica.view())?;
@@ -89,7 +89,8 @@ impl Engines {
                     tokio::task::yield_now().await;
                     continue;
                 }
-                if mode != Revocation::Queued && started.elapsed() > WAIT_MAX {
+                progress::advance("revoking leases", ids.len());
+                if mode != Revocation::Queued && limit.is_exceeded() {
                     let message = "too many leases for one request; the rest are revoked in the background";
                     (mode, outcome) = (Revocation::Queued, Err(AppError::unavailable(message, "timeout")));
                 }

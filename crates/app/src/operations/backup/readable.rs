@@ -16,6 +16,7 @@ use super::format::{BackupReader, FormatError, Header, KmsKeyUse};
 use super::{Backups, RestoreRequest, SpooledBackup};
 use crate::error::AppError;
 use crate::keys::stored::StoredKey;
+use crate::operations::progress;
 
 const CONCURRENT_CALLS: usize = 16;
 
@@ -51,6 +52,7 @@ impl Backups {
             selected.map(|selected| self.test_key(selected, &keys)).buffer_unordered(CONCURRENT_CALLS);
         let mut found = Readability { branch_keys, ..Readability::default() };
         while let Some((key, result)) = results.next().await {
+            progress::advance("testing keys", 1);
             found.branch_keys.note_use(&key.wrapped.key_id);
             let master_key_id = header.master_key_id(&key.wrapped.key_id);
             let failure = found.failures.entry(master_key_id.to_owned()).or_default();

@@ -30,10 +30,12 @@ use crate::access::logins::mfa::LiveFactors;
 use crate::access::roles::assignment::check_own_admin_role;
 use crate::error::AppError;
 use crate::failpoint::reached;
+use crate::operations::progress;
 
 /// How long to retry each step while the cluster is unavailable.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const STAGING: &str = "restoring records";
 /// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
 /// Number of displaced mounts staged by one command.
@@ -105,6 +107,7 @@ impl Backups {
         let rotations = checked.rotations;
         let is_own = self.is_own(&checked.verified)?;
         let pauses_engines = self.pauses_engines(&checked)?;
+        progress::report("comparing the backup with the current data", 0, None);
         let changes =
             plan(checked, kms_keys, self.dependencies.clone(), request.clone(), caller.clone()).await?;
         Ok(Preview { changes, rotations, is_own, pauses_engines })
@@ -117,6 +120,7 @@ impl Backups {
         request: &RestoreRequest,
     ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
         let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
+        progress::report("verifying the backup", 0, None);
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
         let needs = checked.readability.required(&checked.verified.trailer.kms_keys);
@@ -252,6 +256,7 @@ impl Backups {
         let CheckedBackup { file, verified, keys, readability, retention, .. } = checked;
         let own_keys = self.dependencies.grants.keys_for(&*self.dependencies.replica.view())?;
         let mut mount_keys = MountKeys::new(&self.dependencies, request, &readability.branch_keys);
+        progress::report(STAGING, 0, request.prefix.is_none().then_some(verified.trailer.records));
         let revives = request.revive_tokens;
         let (sender, mut chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
         let request = request.clone();
@@ -259,6 +264,7 @@ impl Backups {
         let mut count = 0;
         let mut factors = LiveFactors::default();
         while let Some(chunk) = chunks.recv().await {
+            progress::advance(STAGING, chunk.len());
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
             let records = chunk.into_iter().map(|record| rescheduled(readability.with_live_key(record), now));
             let records = records.map(|record| adopt(record, &keys, &own_keys));
