@@ -21,6 +21,7 @@ mod history;
 mod idempotency;
 mod locate;
 mod login;
+mod lookup;
 mod mfa;
 mod migration;
 mod path;
@@ -390,6 +391,7 @@ impl Client {
 
     /// Retries across nodes until one responds or the deadline passes.
     async fn send(&self, call: &RetryableRequest<'_>) -> Result<Response, ClientError> {
+        self.look_up(self.last_address()).await;
         let mut retries = self.retry_policy.begin();
         let mut last_error = None;
         let mut freshness = Freshness::Seen;
@@ -441,6 +443,7 @@ impl Client {
         for turn in 0..addresses.len() {
             let at = (first + turn) % addresses.len();
             let Some(address) = addresses.get(at) else { continue };
+            self.look_up(address).await;
             if call.keyed.is_some_and(KeyedWrite::is_expired) {
                 return Err(ClientError::Unreachable(failed.unreached));
             }

@@ -22,6 +22,11 @@ impl Transport {
         Transport(Client::new(Settings { route: Route::EnvironmentIfEncrypted, ..settings }))
     }
 
+    /// Waits for the first lookup of the endpoint's name, for a caller with a deadline of its own.
+    pub async fn look_up_host(&self, request: &Request) {
+        self.0.look_up(&request.url).await;
+    }
+
     pub async fn send(&self, request: &Request) -> Result<Reply, CallError> {
         let method = Method::from_bytes(request.method.as_bytes()).map_err(unavailable)?;
         let mut builder = self.0.request(method, &request.url).map_err(unavailable)?;

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::address::is_local;
 use crate::reply::cause;
+use crate::resolver::Resolver;
 use crate::{Error, Reply, Route, Settings, Trusted, proxy};
 
 /// Web application firewalls block requests without one.
@@ -60,11 +61,19 @@ impl Client {
         Ok(self.pool(&url)?.request(method, url))
     }
 
+    /// Waits for the first lookup of the server's name, or of its proxy's. Every request does this before its timeouts start,
+    /// so only a caller with a deadline of its own needs to. A failure is left for the request to report.
+    pub async fn look_up(&self, url: &str) {
+        if let Ok(url) = parse(url) {
+            self.look_up_first_hop(&url).await;
+        }
+    }
+
     /// Returns the whole response, whatever its status.
     pub async fn fetch(&self, request: RequestBuilder, bytes_max: usize) -> Result<Reply, Error> {
         let (http, request) = request.build_split();
         let request = request?;
-        let watch = self.watch(request.url());
+        let watch = self.begin(request.url()).await;
         watch.over(async { Reply::read(http.execute(request).await?, bytes_max).await }).await
     }
 
@@ -72,7 +81,7 @@ impl Client {
     pub async fn send(&self, request: RequestBuilder) -> reqwest::Result<Response> {
         let (http, request) = request.build_split();
         let request = request?;
-        let watch = self.watch(request.url());
+        let watch = self.begin(request.url()).await;
         watch.over(http.execute(request)).await
     }
 
@@ -87,7 +96,8 @@ impl Client {
     {
         let url = parse(url)?;
         let http = self.pool(&url)?;
-        Ok(self.watch(&url).over(call(http)).await)
+        let watch = self.begin(&url).await;
+        Ok(watch.over(call(http)).await)
     }
 
     /// Returns the configuration for the server of `url`, for a library that needs a blocking client.
@@ -102,6 +112,7 @@ impl Client {
         let mut builder = reqwest::Client::builder()
             .user_agent(USER_AGENT)
             .redirect(Policy::none())
+            .dns_resolver(Resolver::within(settings.connect_timeout))
             .connect_timeout(settings.connect_timeout);
         if let Some(timeout) = settings.timeout {
             builder = builder.timeout(timeout);
@@ -161,7 +172,24 @@ impl Client {
         self.0.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn watch(&self, url: &Url) -> SilenceWatch<'_> {
+    async fn look_up_first_hop(&self, url: &Url) {
+        let proxy = match &self.0.settings.route {
+            Route::Addresses(_) => return,
+            _ if is_local(url) => Ok(None),
+            Route::EnvironmentIfEncrypted if url.scheme() != "https" => Ok(None),
+            Route::Environment | Route::EnvironmentIfEncrypted => proxy::in_environment(url),
+            // Only the library knows whether this proxy applies. A retry finds the lookup finished.
+            Route::Proxy(_) => return,
+        };
+        if let Ok(proxy) = proxy
+            && let Some(name) = proxy.as_ref().unwrap_or(url).domain()
+        {
+            hyperion_vault_dns::prepare(name).await;
+        }
+    }
+
+    async fn begin(&self, url: &Url) -> SilenceWatch<'_> {
+        self.look_up_first_hop(url).await;
         SilenceWatch { client: self, origin: origin(url), began_at: Instant::now(), is_answered: false }
     }
 }

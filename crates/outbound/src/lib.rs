@@ -8,6 +8,7 @@ mod address;
 mod client;
 mod proxy;
 mod reply;
+mod resolver;
 mod settings;
 
 pub use address::is_loopback;

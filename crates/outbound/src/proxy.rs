@@ -28,6 +28,11 @@ pub(crate) fn from_environment(builder: ClientBuilder, url: &Url) -> Result<Clie
     Ok(builder.proxy(Proxy::all(proxy)?).connector_layer(MapErrLayer::new(name)))
 }
 
+/// Returns the proxy that [`from_environment`] uses.
+pub(crate) fn in_environment(url: &Url) -> Result<Option<Url>, Error> {
+    select(url, variable)
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "programs that embed the Rust client configure proxies this way"

@@ -12,7 +12,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Settings {
     /// Covers a whole request, including its response body. Without it, the caller must set its own deadline.
     pub timeout: Option<Duration>,
-    /// Includes the TLS handshake.
+    /// Includes the TLS handshake. Neither timeout includes the first lookup of a host name.
     pub connect_timeout: Duration,
     pub trusted: Trusted,
     pub identity: Option<Identity>,

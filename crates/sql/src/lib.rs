@@ -1,7 +1,9 @@
 //! Database adapters: password rotation for secrets with a target, and accounts for the database secrets engine.
 
+use std::net::SocketAddr;
+
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_core::target::DatabaseIdentifier;
+use hyperion_vault_core::target::{DatabaseHost, DatabaseIdentifier};
 use hyperion_vault_crypto::Plaintext;
 
 pub mod accounts;
@@ -16,6 +18,12 @@ pub use authorities::CaFileError;
 const CONNECT_SECONDS_MAX: u64 = 3;
 /// Server-side statement timeout.
 const STATEMENT_SECONDS_MAX: u64 = 5;
+
+/// Call this before the connect timeout starts. Returns `None` if the host has no known address.
+async fn resolve(host: &DatabaseHost) -> Option<Vec<SocketAddr>> {
+    let found = hyperion_vault_dns::resolve_current(host.host(), host.port()).await;
+    found.inspect_err(|error| tracing::debug!(%host, %error, "cannot resolve a database host")).ok()
+}
 
 /// The account that logs in to change a role's password.
 pub struct Login {

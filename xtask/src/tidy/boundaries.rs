@@ -41,6 +41,11 @@ const BOUNDARIES: &[Boundary] = &[
         advice: "only `outbound` may build an HTTP client: use its `Client`",
     },
     Boundary {
+        matches: |path| path.starts_with(&["std", "net", "ToSocketAddrs"]) || path.contains("lookup_host"),
+        allowed_in: &["crates/dns/"],
+        advice: "only `dns` may look up a host name: use its `resolve`",
+    },
+    Boundary {
         matches: |path| path.starts_with(&["openraft"]),
         allowed_in: &["crates/raft/"],
         advice: "only `raft` may use openraft: use its `Node`",

@@ -80,6 +80,7 @@ impl Client {
                 timeout_class: TimeoutClass::Read,
                 body: &|| None,
             };
+            self.look_up(self.last_address()).await;
             // Without a key, the write could not be retried after a gateway error, so wait here.
             let mut retries = self.retry_policy.begin();
             while let Round::Failed(failed) =

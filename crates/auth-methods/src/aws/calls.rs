@@ -25,6 +25,9 @@ const CACHED_ARNS_MAX: usize = 4_096;
 /// The port through which the method reaches AWS.
 #[async_trait]
 pub trait AwsApi: Send + Sync + 'static {
+    /// Waits for the first lookup of the endpoint's name, so that `send` need not.
+    async fn look_up_host(&self, _request: &Request) {}
+
     /// Must follow no redirect, and limit the size of the response.
     async fn send(&self, request: &Request) -> Result<Reply, CallError>;
 
@@ -257,6 +260,7 @@ impl Calls {
     }
 
     async fn send(&self, request: &Request) -> Result<Reply, CallError> {
+        self.api.look_up_host(request).await;
         let slots = self.slots_of(authority(&request.url));
         let call = async {
             let _slot = slots.acquire().await;

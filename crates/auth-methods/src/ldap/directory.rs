@@ -15,6 +15,9 @@ pub trait Directory: Send + Sync {
     /// Counts a refusal of the vault's own service account, for the alert.
     fn count_refusal(&self) {}
 
+    /// Waits a few seconds at most for the lookup of the server's name, so that `connect` need not.
+    async fn look_up(&self, _url: &str) {}
+
     async fn connect(&self, url: &str, tls: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError>;
 }
 

@@ -17,6 +17,8 @@ use super::session::{Goal, Outcome, Query, Session, Stop};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// For the searches at all servers together, and again for those that follow a password.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Slow lookups of the servers' names extend the total by up to this much.
+const LOOKUPS_ALLOWANCE: Duration = Duration::from_secs(6);
 /// The directory may wait for the user to confirm a push message. Load balancers usually give up after a minute.
 const PASSWORD_TIMEOUT: Duration = Duration::from_secs(50);
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -41,14 +43,18 @@ impl Servers {
         query: Query<'_>,
     ) -> Result<Outcome, AuthError> {
         let slots = self.slots(mount);
-        let deadline = Instant::now() + TOTAL_TIMEOUT;
+        let mut deadline = Instant::now() + TOTAL_TIMEOUT;
         let Ok(_slot) = timeout(QUEUE_TIMEOUT, slots.acquire()).await else {
             return Err(AuthError::unavailable(outage_message("too many logins are waiting for it"), mount));
         };
         let mut causes = Vec::new();
         let mut details = Vec::new();
         let mut is_interrupted = false;
+        let deadline_max = deadline + LOOKUPS_ALLOWANCE;
         for url in self.by_preference(mount, query.config.settings.urls()) {
+            let started = Instant::now();
+            directory.look_up(url).await;
+            deadline = deadline_max.min(deadline + started.elapsed());
             let cause = match attempt(directory, url, query, deadline).await {
                 Ok(account) => return Ok(Ok(account)),
                 Err(Stop::Refused(reason)) => return Ok(Err(reason)),

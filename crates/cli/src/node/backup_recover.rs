@@ -7,6 +7,8 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyperion_vault_app::operations::backup::{RecoveryReport, Unrecoverable, recover, verify_recoverable};
 use hyperion_vault_core::text_file;
+use hyperion_vault_crypto::EncryptionContext;
+use hyperion_vault_dns::repeat_after_slow_lookup;
 use hyperion_vault_kms::{Identities, PRIVATE_KEY_PREFIX};
 use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::recovery::back_up_node;
@@ -82,8 +84,12 @@ pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
         }
         None => open(source)?,
     };
-    let report =
-        block_on(async { Ok(recover(input, &identities, &*kms, BufWriter::new(partial.as_file())).await?) });
+    let report = block_on(async {
+        // The input can be read only once, so a probe waits for the name servers. The recovery reports any failure.
+        let probe = EncryptionContext::for_probe();
+        let _ = repeat_after_slow_lookup(|| kms.generate_data_key(&probe)).await;
+        Ok(recover(input, &identities, &*kms, BufWriter::new(partial.as_file())).await?)
+    });
     progress.finish_and_clear();
     let report = report.with_context(|| source.display().to_string())?;
     let versions = report.verified.header.counts.versions;

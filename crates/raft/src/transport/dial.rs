@@ -1,7 +1,9 @@
 //! Maintains one shared HTTP/2 connection per peer and traffic class, established on demand.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, Shared};
 use hyper::body::Incoming;
@@ -19,6 +21,9 @@ use super::limits::{
 };
 use crate::network::TrafficClass;
 use crate::tls::{NodeTls, TransportSecurity};
+
+/// How long a slow name server may delay a connection to a known peer, and with it an election.
+const LOOKUP_PATIENCE: Duration = Duration::from_millis(100);
 
 /// An open connection.
 pub(super) type Link = SendRequest<Body>;
@@ -105,7 +110,8 @@ async fn dial(
     security: TransportSecurity,
     class: TrafficClass,
 ) -> io::Result<Link> {
-    let stream = with_timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await?;
+    let addresses = resolve(&address).await?;
+    let stream = with_timeout(CONNECT_TIMEOUT, TcpStream::connect(addresses.as_slice())).await?;
     // Requests are small, so Nagle's algorithm would only delay them.
     stream.set_nodelay(true)?;
     #[cfg(target_os = "linux")]
@@ -120,10 +126,13 @@ async fn dial(
     }
 }
 
-async fn with_timeout<T>(
-    limit: std::time::Duration,
-    work: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
+async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = parts.ok_or_else(|| io::Error::other("the address must have the form host:port"))?;
+    Ok(hyperion_vault_dns::resolve(host.trim_matches(['[', ']']), port, LOOKUP_PATIENCE).await?)
+}
+
+async fn with_timeout<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(limit, work).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 

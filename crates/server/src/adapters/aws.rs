@@ -35,6 +35,12 @@ impl HttpsAwsApi {
 
 #[async_trait]
 impl AwsApi for HttpsAwsApi {
+    async fn look_up_host(&self, request: &Request) {
+        if let Ok((_, transport)) = self.loaded().await {
+            transport.look_up_host(request).await;
+        }
+    }
+
     async fn send(&self, request: &Request) -> Result<Reply, CallError> {
         let (_, transport) = self.loaded().await.map_err(unavailable)?;
         transport.send(request).await

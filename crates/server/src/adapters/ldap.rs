@@ -18,6 +18,7 @@ use ldap3::{
     StdStream,
 };
 use prometheus_client::metrics::counter::Counter;
+use reqwest::Url;
 use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
 use tokio::net::UnixStream;
@@ -76,6 +77,13 @@ impl Directory for LdapDirectory {
 
     fn count_refusal(&self) {
         self.refusals.inc();
+    }
+
+    async fn look_up(&self, url: &str) {
+        if let Ok(url) = Url::parse(url) {
+            // `connect` reports a failure.
+            let _ = transport::resolve(&url).await;
+        }
     }
 
     async fn connect(&self, url: &str, tls: Tls<'_>) -> Result<Box<dyn Connection>, DirectoryError> {

@@ -18,6 +18,7 @@ use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_dns::repeat_after_slow_lookup;
 use hyperion_vault_kms::{
     AwsProvider, Backend, CacheConfig, CachingKeyProvider, EncryptionContext, KeyProvider, KeyRing,
     KmsObserver, KmsRetryConfig, LocalProvider, Pkcs11Provider, ProviderCheck, RetryingKeyProvider,
@@ -196,7 +197,8 @@ pub fn current_provider(mut keys: config::Keys) -> Arc<dyn Backend> {
 /// Fails if the state or integrity key cannot be opened, or the recovery file cannot be written.
 pub async fn recover_admin(mut settings: Settings) -> Result<Zeroizing<String>, RecoveryError> {
     let keys = key_ring(&mut settings.keys, &os_entropy(), None);
-    request_admin_recovery(&settings.storage.state_file, &keys, &OsEntropy).await
+    let request = || request_admin_recovery(&settings.storage.state_file, &keys, &OsEntropy);
+    repeat_after_slow_lookup(request).await
 }
 
 async fn renew_credentials(ring: &KeyRing) {

@@ -1,5 +1,6 @@
 //! Primary discovery and password verification across a server's hosts. The primary is the host without `read_only`.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -129,6 +130,9 @@ impl<'a> Server<'a> {
 
     /// With `prefer`, retries without TLS if the server lacks it or the handshake fails.
     async fn open(self, host: &DatabaseHost, options: &OptsBuilder) -> Result<Session, MySqlError> {
+        let addresses = crate::resolve(host).await.ok_or_else(|| MySqlError::unreachable(host))?;
+        let options =
+            options.clone().resolved_ips(Some(Vec::from_iter(addresses.iter().map(SocketAddr::ip))));
         let open = async {
             match Session::open(host, options.clone().ssl_opts(self.tls()), self.deadline).await {
                 Err(error)

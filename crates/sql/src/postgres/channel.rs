@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::future::{self, Ready};
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
@@ -50,13 +51,14 @@ impl Channel {
     /// Connects to `host`. `exchange` restricts the authentication methods unless the server certificate is verified.
     pub(super) async fn open(
         host: &DatabaseHost,
+        addresses: &[SocketAddr],
         mode: SslMode,
         ca_certificates: &[CertificateDer<'static>],
         exchange: PasswordExchange,
     ) -> Result<Channel, PostgresError> {
         let config = config_for(mode, ca_certificates)?;
         let unreachable = |_| PostgresError::Unreachable { host: host.clone() };
-        let tcp = TcpStream::connect((host.host(), host.port())).await.map_err(unreachable)?;
+        let tcp = TcpStream::connect(addresses).await.map_err(unreachable)?;
         tcp.set_nodelay(true).map_err(unreachable)?;
         let stream = match config {
             None => Stream::Plain(tcp),

@@ -1,5 +1,6 @@
 //! Primary discovery and password verification across a target's hosts.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -32,11 +33,11 @@ pub(super) async fn probe_hosts(
     endpoint: Endpoint<'_>,
 ) -> Vec<ProbeResult> {
     join_all(target.hosts.iter().map(|host| async move {
+        let unreachable = || SessionError::PostgresError(PostgresError::Unreachable { host: host.clone() });
+        let addresses = crate::resolve(host).await.ok_or_else(unreachable)?;
         let limit = Duration::from_secs(CONNECT_SECONDS_MAX);
-        let result = timeout(limit, probe(host, target, account, endpoint)).await;
-        result.unwrap_or_else(|_| {
-            Err(SessionError::PostgresError(PostgresError::Unreachable { host: host.clone() }))
-        })
+        let result = timeout(limit, probe(host, &addresses, target, account, endpoint)).await;
+        result.unwrap_or_else(|_| Err(unreachable()))
     }))
     .await
 }
@@ -44,11 +45,12 @@ pub(super) async fn probe_hosts(
 /// Queries a host's recovery status. The transaction stays open, so that the primary can use it for the change.
 async fn probe(
     host: &DatabaseHost,
+    addresses: &[SocketAddr],
     target: &Target,
     account: Account<'_>,
     endpoint: Endpoint<'_>,
 ) -> ProbeResult {
-    let mut session = Session::open(host, target, account, endpoint).await?;
+    let mut session = Session::open(host, addresses, target, account, endpoint).await?;
     let fields = session.begin(STATUS_QUERY).await.map_err(SessionError::after_login)?;
     let [Some(in_recovery), Some(started_at)] = fields.as_slice() else {
         return Err(SessionError::AfterLogin(PostgresError::Protocol { host: host.clone() }));

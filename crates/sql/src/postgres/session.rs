@@ -4,6 +4,7 @@
 //! settings are therefore transaction-local, and no statement runs outside a transaction.
 
 use std::future::{Future, poll_fn};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::task::{Poll, ready};
 use std::time::Duration;
@@ -88,16 +89,18 @@ impl Session {
     /// rejects the connection.
     pub(super) async fn open(
         host: &DatabaseHost,
+        addresses: &[SocketAddr],
         target: &Target,
         account: Account<'_>,
         endpoint: Endpoint<'_>,
     ) -> Result<Session, SessionError> {
-        let opened = Session::open_with_mode(target.ssl_mode, host, target, account, endpoint).await;
+        let opened =
+            Session::open_with_mode(target.ssl_mode, host, addresses, target, account, endpoint).await;
         match opened {
             Err(SessionError::PostgresError(
                 PostgresError::Tls { .. } | PostgresError::NoHbaEntry { .. },
             )) if target.ssl_mode == SslMode::Prefer => {
-                Session::open_with_mode(SslMode::Disable, host, target, account, endpoint).await
+                Session::open_with_mode(SslMode::Disable, host, addresses, target, account, endpoint).await
             }
             opened => opened,
         }
@@ -106,11 +109,12 @@ impl Session {
     async fn open_with_mode(
         mode: SslMode,
         host: &DatabaseHost,
+        addresses: &[SocketAddr],
         target: &Target,
         account: Account<'_>,
         endpoint: Endpoint<'_>,
     ) -> Result<Session, SessionError> {
-        let channel = Channel::open(host, mode, endpoint.ca_certificates, account.exchange)
+        let channel = Channel::open(host, addresses, mode, endpoint.ca_certificates, account.exchange)
             .await
             .map_err(SessionError::PostgresError)?;
         let progress = channel.login_handle();

@@ -1,7 +1,7 @@
 //! `hyperion-vault setup pki`: creates two CAs, a role and a policy, and prints the root certificate.
 
 use std::io::{self, IsTerminal};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -123,8 +123,9 @@ pub(super) fn run(args: &PkiSetupArgs, remote: &Remote) -> anyhow::Result<()> {
 async fn find_listener(admin: &Admin, setup: &PkiSetup<'_>) -> anyhow::Result<Option<String>> {
     let Some(port) = admin.ca_listener_port().await? else { return Ok(None) };
     let address = format!("{}:{port}", host_of(setup.vault_url));
-    let mut resolved = address.to_socket_addrs().into_iter().flatten();
-    if resolved.any(|socket| TcpStream::connect_timeout(&socket, CONNECT_TIMEOUT).is_ok()) {
+    let host = host_of(setup.vault_url).trim_matches(['[', ']']);
+    let resolved = hyperion_vault_dns::resolve(host, port, CONNECT_TIMEOUT).await;
+    if resolved.iter().flatten().any(|socket| TcpStream::connect_timeout(socket, CONNECT_TIMEOUT).is_ok()) {
         return Ok(Some(format!("http://{address}")));
     }
     ensure!(

@@ -1,6 +1,7 @@
 //! Opens the connection to an LDAP server, and passes only checked messages on to `ldap3`.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -29,13 +30,11 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// With `tls`, an `ldap://` URL uses StartTLS.
 pub(super) async fn open(url: &str, tls: Option<ClientConfig>) -> io::Result<Box<dyn Stream>> {
     let url = Url::parse(url).map_err(io::Error::other)?;
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let is_ldaps = url.scheme() == "ldaps";
-    let port = url.port().unwrap_or(if is_ldaps { 636 } else { 389 });
-    let mut stream = TcpStream::connect((host, port)).await?;
+    let addresses = resolve(&url).await?;
+    let mut stream = TcpStream::connect(addresses.as_slice()).await?;
     stream.set_nodelay(true)?;
     let Some(tls) = tls else { return Ok(Box::new(stream)) };
-    if !is_ldaps {
+    if url.scheme() != "ldaps" {
         stream.write_all(START_TLS).await?;
         // Any plaintext after the response is dropped with the buffer.
         let response = next_message(&mut stream, &mut BytesMut::new()).await?;
@@ -43,8 +42,17 @@ pub(super) async fn open(url: &str, tls: Option<ClientConfig>) -> io::Result<Box
             return Err(io::Error::other("the server refused StartTLS"));
         }
     }
-    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    let name = ServerName::try_from(host(&url).to_owned()).map_err(io::Error::other)?;
     Ok(Box::new(TlsConnector::from(Arc::new(tls)).connect(name, stream).await?))
+}
+
+pub(super) async fn resolve(url: &Url) -> io::Result<Vec<SocketAddr>> {
+    let port = url.port().unwrap_or(if url.scheme() == "ldaps" { 636 } else { 389 });
+    Ok(hyperion_vault_dns::resolve_current(host(url), port).await?)
+}
+
+fn host(url: &Url) -> &str {
+    url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }
 
 fn extended_result(message: &[u8]) -> Option<Vec<u8>> {
