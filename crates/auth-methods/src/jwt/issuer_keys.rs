@@ -1,13 +1,13 @@
-//! Caches issuers' signing keys. They are refetched when they expire or fail to verify a token. The last good keys
-//! remain in use while an issuer is unavailable.
+//! Caches issuers' signing keys. A background task refetches them when they are used late in their TTL, or fail to verify a
+//! token. The last good keys remain in use while an issuer is unavailable.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_core::auth::{JwtConfig, JwtKeys};
 use tokio::sync::Mutex as AsyncMutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::claims::Claims;
 use super::discovery::ProviderMetadata;
@@ -16,6 +16,12 @@ use crate::identity_provider::{IdentityProvider, ProviderError, checked_url};
 
 /// Bounds how long a withdrawn key is accepted while the issuer is reachable.
 const CACHE_TTL: Duration = Duration::from_secs(600);
+/// Keys in regular use are replaced before their TTL ends, so no login waits for them.
+const REFRESH_AGE: Duration = Duration::from_secs(300);
+/// How long a login waits to replace keys that are beyond their TTL. A slower issuer counts as unavailable.
+const STALE_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a failed fetch stands for an ongoing outage, during which no login waits to replace its keys.
+const OUTAGE_EVIDENCE_TTL: Duration = Duration::from_secs(60);
 /// Limits the fetch rate that invalid tokens can cause.
 const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Maximum cached issuers.
@@ -59,8 +65,10 @@ pub(super) struct IssuerKeys {
 #[derive(Default)]
 struct Issuer {
     published: Mutex<Option<Arc<CachedKeys>>>,
-    /// The time and error of the last fetch. Locked while a fetch is in progress.
-    fetches: AsyncMutex<Option<(Instant, Option<ProviderError>)>>,
+    /// The time and error of the last fetch.
+    last_fetch: Mutex<Option<(Instant, Option<ProviderError>)>>,
+    /// Locked while a fetch is in progress.
+    fetching: Arc<AsyncMutex<()>>,
 }
 
 /// An issuer's keys and metadata, with the time they were fetched.
@@ -87,33 +95,22 @@ impl IssuerKeys {
             let issuer = published.issuer.as_ref().map(|issuer| issuer.issuer.clone());
             published.keys.verify(presented).map(|claims| (claims, issuer))
         };
-        let cached = issuer.published();
-        if let Some(cached) = &cached {
-            let is_fresh = cached.at.elapsed() < CACHE_TTL;
-            match verified(cached) {
-                // Some issuers reuse a key ID for a new key, so a bad signature also triggers a refresh.
-                Err(KeyError::UnknownKey | KeyError::Signature) => {}
-                result if is_fresh => return result.map_err(VerifyError::Key),
-                // Another request is already refreshing the keys.
-                result if issuer.fetches.try_lock().is_err() => return result.map_err(VerifyError::Key),
-                _ => {}
-            }
+        match self.held(source, &issuer).await.map(|held| verified(&held)) {
+            // Some issuers reuse a key ID for a new key, so a bad signature also triggers a refresh.
+            None | Some(Err(KeyError::UnknownKey | KeyError::Signature)) => {}
+            Some(result) => return result.map_err(VerifyError::Key),
         }
-        match (self.refresh(source, &issuer).await, cached) {
-            (Ok(now), _) => verified(&now).map_err(VerifyError::Key),
-            // Fall back to the cached keys during an outage.
-            (Err(_), Some(cached)) => verified(&cached).map_err(VerifyError::Key),
-            (Err(error), None) => Err(VerifyError::Provider(error)),
-        }
+        // Without the current keys, a valid token cannot be told from a forged one.
+        let current = self.refresh(source, &issuer).await.map_err(VerifyError::Provider)?;
+        verified(&current).map_err(VerifyError::Key)
     }
 
     /// Returns the discovery document, falling back to a stale copy during an outage.
     pub(super) async fn discovered(&self, source: &Source) -> Result<ProviderMetadata, ProviderError> {
         let issuer = self.issuer(source);
-        let cached = issuer.published();
-        let published = match cached {
-            Some(cached) if cached.at.elapsed() < CACHE_TTL => cached,
-            cached => self.refresh(source, &issuer).await.or_else(|error| cached.ok_or(error))?,
+        let published = match self.held(source, &issuer).await {
+            Some(held) => held,
+            None => self.refresh(source, &issuer).await?,
         };
         let none = || ProviderError::Unavailable("OIDC discovery is not configured".to_owned());
         published.issuer.clone().ok_or_else(none)
@@ -122,59 +119,49 @@ impl IssuerKeys {
     /// Fetches the keys, bypassing the rate limit. Only for authorized configuration changes.
     pub(super) async fn force_refresh(&self, source: &Source) -> Result<(), ProviderError> {
         let issuer = self.issuer(source);
-        let mut fetches = issuer.fetches.lock().await;
-        let published = self.published(source).await;
-        *fetches = Some((Instant::now(), published.as_ref().err().cloned()));
-        issuer.store(Arc::new(published?));
-        Ok(())
+        let _fetching = issuer.fetching.lock().await;
+        issuer.record(fetch(&*self.provider, source).await)
+    }
+
+    /// Returns the cached keys, and refreshes them if they are due.
+    async fn held(&self, source: &Source, issuer: &Arc<Issuer>) -> Option<Arc<CachedKeys>> {
+        let age = issuer.published()?.at.elapsed();
+        if age >= CACHE_TTL && !issuer.is_in_outage() {
+            // The task stores the keys or logs the failure.
+            let _ = timeout(STALE_WAIT_MAX, self.refresh(source, issuer)).await;
+        } else if age >= REFRESH_AGE {
+            self.start_refresh(source, issuer);
+        }
+        issuer.published()
     }
 
     /// Fetches the keys, or returns the previous result if the last fetch was too recent.
-    async fn refresh(&self, source: &Source, issuer: &Issuer) -> Result<Arc<CachedKeys>, ProviderError> {
-        let mut fetches = issuer.fetches.lock().await;
-        if let Some((at, failed)) = &*fetches
-            && at.elapsed() < REFRESH_INTERVAL_MIN
-        {
-            let unknown = || ProviderError::Unavailable("key refresh is rate limited".to_owned());
-            return failed.clone().map_or_else(|| issuer.published().ok_or_else(unknown), Err);
-        }
-        let published = self.published(source).await;
-        *fetches = Some((Instant::now(), published.as_ref().err().cloned()));
-        if let Err(error) = &published {
-            tracing::warn!(issuer = source.url, %error, "failed to refresh the issuer's keys; any cached keys remain in use");
-        }
-        let published = Arc::new(published?);
-        issuer.store(Arc::clone(&published));
-        Ok(published)
+    async fn refresh(&self, source: &Source, issuer: &Arc<Issuer>) -> Result<Arc<CachedKeys>, ProviderError> {
+        self.start_refresh(source, issuer);
+        drop(issuer.fetching.lock().await);
+        let failure = lock(&issuer.last_fetch).clone().and_then(|(_, failure)| failure);
+        let interrupted = || ProviderError::Unavailable("fetching the keys was interrupted".to_owned());
+        failure.map_or_else(|| issuer.published().ok_or_else(interrupted), Err)
     }
 
-    async fn published(&self, source: &Source) -> Result<CachedKeys, ProviderError> {
-        let unusable = |reason: &str| ProviderError::Unavailable(reason.to_owned());
-        let ca_pem = source.ca_pem.as_deref();
-        let (url, issuer) = if source.is_issuer {
-            let own = source.url.strip_suffix('/').unwrap_or(&source.url);
-            let document = self.provider.document(&format!("{own}{DISCOVERY_PATH}"), ca_pem).await?;
-            let found: ProviderMetadata = serde_json::from_slice(&document)
-                .map_err(|_| unusable("the discovery document is malformed or lacks issuer or jwks_uri"))?;
-            // Prevents one issuer from impersonating another (OpenID Connect Discovery 1.0, section 4.3).
-            if found.issuer.strip_suffix('/').unwrap_or(&found.issuer) != own {
-                return Err(unusable(
-                    "the issuer in the discovery document does not match the configured URL",
-                ));
+    fn start_refresh(&self, source: &Source, issuer: &Arc<Issuer>) {
+        let Ok(fetching) = Arc::clone(&issuer.fetching).try_lock_owned() else { return };
+        if lock(&issuer.last_fetch).as_ref().is_some_and(|(at, _)| at.elapsed() < REFRESH_INTERVAL_MIN) {
+            return;
+        }
+        let provider = Arc::clone(&self.provider);
+        let source = source.clone();
+        let issuer = Arc::clone(issuer);
+        tokio::spawn(async move {
+            if let Err(error) = issuer.record(fetch(&*provider, &source).await) {
+                tracing::warn!(issuer = source.url, %error, "failed to refresh the issuer's keys; any cached keys remain in use");
             }
-            let url = checked_url("jwks_uri", &found.jwks_uri);
-            (url.map_err(|error| ProviderError::Unavailable(error.to_string()))?, Some(found))
-        } else {
-            (source.url.clone(), None)
-        };
-        let document = self.provider.document(&url, ca_pem).await?;
-        let keys = KeySet::from_jwks(&document).filter(|keys| !keys.is_empty());
-        let keys = keys.ok_or_else(|| unusable("the JWKS contains no supported signing key"))?;
-        Ok(CachedKeys { keys, issuer, at: Instant::now() })
+            drop(fetching);
+        });
     }
 
     fn issuer(&self, source: &Source) -> Arc<Issuer> {
-        let mut issuers = self.issuers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut issuers = lock(&self.issuers);
         if issuers.len() >= ISSUERS_MAX && !issuers.contains_key(source) {
             let read_at = |issuer: &Issuer| issuer.published().map(|published| published.at);
             let oldest =
@@ -187,12 +174,45 @@ impl IssuerKeys {
 
 impl Issuer {
     fn published(&self) -> Option<Arc<CachedKeys>> {
-        self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.published).clone()
     }
 
-    fn store(&self, published: Arc<CachedKeys>) {
-        *self.published.lock().unwrap_or_else(PoisonError::into_inner) = Some(published);
+    fn is_in_outage(&self) -> bool {
+        matches!(&*lock(&self.last_fetch), Some((at, Some(_))) if at.elapsed() < OUTAGE_EVIDENCE_TTL)
     }
+
+    fn record(&self, fetched: Result<CachedKeys, ProviderError>) -> Result<(), ProviderError> {
+        *lock(&self.last_fetch) = Some((Instant::now(), fetched.as_ref().err().cloned()));
+        *lock(&self.published) = Some(Arc::new(fetched?));
+        Ok(())
+    }
+}
+
+async fn fetch(provider: &dyn IdentityProvider, source: &Source) -> Result<CachedKeys, ProviderError> {
+    let unusable = |reason: &str| ProviderError::Unavailable(reason.to_owned());
+    let ca_pem = source.ca_pem.as_deref();
+    let (url, issuer) = if source.is_issuer {
+        let own = source.url.strip_suffix('/').unwrap_or(&source.url);
+        let document = provider.document(&format!("{own}{DISCOVERY_PATH}"), ca_pem).await?;
+        let found: ProviderMetadata = serde_json::from_slice(&document)
+            .map_err(|_| unusable("the discovery document is malformed or lacks issuer or jwks_uri"))?;
+        // Prevents one issuer from impersonating another (OpenID Connect Discovery 1.0, section 4.3).
+        if found.issuer.strip_suffix('/').unwrap_or(&found.issuer) != own {
+            return Err(unusable("the issuer in the discovery document does not match the configured URL"));
+        }
+        let url = checked_url("jwks_uri", &found.jwks_uri);
+        (url.map_err(|error| ProviderError::Unavailable(error.to_string()))?, Some(found))
+    } else {
+        (source.url.clone(), None)
+    };
+    let document = provider.document(&url, ca_pem).await?;
+    let keys = KeySet::from_jwks(&document).filter(|keys| !keys.is_empty());
+    let keys = keys.ok_or_else(|| unusable("the JWKS contains no supported signing key"))?;
+    Ok(CachedKeys { keys, issuer, at: Instant::now() })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -202,6 +222,7 @@ mod tests {
 
     use async_trait::async_trait;
     use serde_json::json;
+    use tokio::time::sleep;
     use zeroize::Zeroizing;
 
     use super::super::algorithm::ALGORITHMS;
@@ -214,12 +235,14 @@ mod tests {
     struct MockIssuer {
         key_id: Mutex<Option<String>>,
         fetches: AtomicUsize,
+        latency: Duration,
     }
 
     #[async_trait]
     impl IdentityProvider for MockIssuer {
         async fn document(&self, url: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
             self.fetches.fetch_add(1, Ordering::Relaxed);
+            sleep(self.latency).await;
             let key_id = self.key_id.lock().unwrap().clone();
             let key_id = key_id.ok_or_else(|| ProviderError::Unavailable("away".to_owned()))?;
             if url.ends_with(DISCOVERY_PATH) {
@@ -322,5 +345,55 @@ mod tests {
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
         assert!(keys.force_refresh(&source("https://a.example/", true)).await.is_ok());
         assert!(keys.force_refresh(&source("https://b.example", true)).await.is_err());
+    }
+
+    /// Returns a cache that holds the key `1`.
+    async fn primed(latency: Duration) -> (Arc<MockIssuer>, IssuerKeys) {
+        let publisher = Arc::new(MockIssuer { latency, ..MockIssuer::default() });
+        publisher.publish(Some("1"));
+        let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
+        assert!(is_accepted(&keys, "1").await);
+        (publisher, keys)
+    }
+
+    /// Regression test: while an issuer hung, a login waited for its timeout every few seconds.
+    #[tokio::test(start_paused = true)]
+    async fn keys_and_discovery_in_regular_use_delay_no_login() {
+        let (publisher, keys) = primed(Duration::from_secs(10)).await;
+        let discovery = source("https://a.example", true);
+        keys.discovered(&discovery).await.unwrap();
+        for key_id in [Some("1"), None] {
+            publisher.publish(key_id);
+            for _ in 0..30 {
+                sleep(CACHE_TTL / 20).await;
+                let started = Instant::now();
+                assert!(is_accepted(&keys, "1").await);
+                keys.discovered(&discovery).await.unwrap();
+                assert_eq!(started.elapsed(), Duration::ZERO);
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_withdrawn_key_is_refused_after_an_idle_ttl() {
+        let (publisher, keys) = primed(STALE_WAIT_MAX / 2).await;
+        publisher.publish(Some("2"));
+        sleep(CACHE_TTL).await;
+        assert_eq!(tokio::join!(is_accepted(&keys, "1"), is_accepted(&keys, "1")), (false, false));
+    }
+
+    /// Regression test: the client was told that its token was invalid.
+    #[tokio::test(start_paused = true)]
+    async fn a_new_key_that_cannot_be_fetched_is_an_outage() {
+        let (publisher, keys) = primed(Duration::ZERO).await;
+        publisher.publish(None);
+        sleep(REFRESH_INTERVAL_MIN).await;
+        let token = signed(Some("2"), &json!({"sub": "a"}));
+        let presented = UnverifiedJwt::parse(&token, &ALGORITHMS).unwrap();
+        // The second attempt falls within the rate limit.
+        for _ in 0..2 {
+            let result = keys.verify(&source("https://a.example/keys", false), &presented).await;
+            assert!(matches!(result, Err(VerifyError::Provider(_))));
+        }
     }
 }
