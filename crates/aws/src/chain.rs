@@ -1,6 +1,6 @@
 //! Runs the SDK's default chain of credential providers, and classifies its failures.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use aws_config::default_provider::credentials::DefaultCredentialsChain;
 use aws_config::default_provider::use_dual_stack::use_dual_stack_provider;
@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use tracing::Dispatch;
 use tracing::instrument::WithSubscriber;
 
+use crate::held::Held;
 use crate::sdk_client::{LastExchange, with_record};
 use crate::{CallError, describe, profiles};
 
@@ -26,10 +27,6 @@ const ATTEMPTS_MAX: u32 = 4;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// No attempt begins later than this after the first.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(3);
-/// Credentials are replaced this long before they expire, or halfway there if that is later.
-const EXPIRY_MARGIN: Duration = Duration::from_secs(5 * 60);
-/// How long credentials without an expiry are used.
-const LIFETIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
 const ADVICE: &str =
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set AWS_PROFILE, or attach an IAM role to the instance";
 
@@ -66,8 +63,7 @@ pub(crate) struct Chain {
 struct Loaded {
     profiles: Option<ProfileSet>,
     providers: DefaultCredentialsChain,
-    /// With the time at which to replace them.
-    credentials: Option<(Credentials, SystemTime)>,
+    credentials: Option<Held>,
 }
 
 impl Chain {
@@ -76,8 +72,9 @@ impl Chain {
         Chain { http, region, metadata_timeout, last_exchange: LastExchange::default(), loaded: None }
     }
 
-    /// Asks the providers only if the credentials are about to expire, or the profile has changed.
-    pub(crate) async fn credentials(&mut self) -> Result<Credentials, CredentialError> {
+    /// Asks the providers only if the credentials are about to expire, or the profile has changed. In the first case,
+    /// `offer` gets the old ones, for use in the meantime.
+    pub(crate) async fn credentials(&mut self, offer: impl FnOnce(Held)) -> Result<Held, CredentialError> {
         // The SDK would warn about a missing file at every read.
         let profiles = profiles::read().with_subscriber(Dispatch::none()).await;
         let loaded = match self.loaded.take() {
@@ -90,24 +87,23 @@ impl Chain {
             },
         };
         let loaded = self.loaded.insert(loaded);
-        if let Some((credentials, _)) = loaded.credentials.as_ref().filter(|(_, until)| now() < *until) {
-            return Ok(credentials.clone());
+        match &loaded.credentials {
+            Some(held) if !held.is_due() => return Ok(held.clone()),
+            Some(held) => offer(held.clone()),
+            None => {}
         }
-        let result = fetch(&loaded.providers, &self.last_exchange).await;
-        match &result {
-            Ok(credentials) => {
-                loaded.credentials = Some((credentials.clone(), now() + reuse_time(time_left(credentials))));
-            }
-            Err(CredentialError::Unavailable(cause) | CredentialError::NoMetadataService(cause)) => {
-                if let Some((last, _)) = &loaded.credentials {
-                    return during_outage(last, cause);
-                }
-            }
-            // The SDK reports the cause only once.
-            Err(CredentialError::Invalid(_)) => self.loaded = None,
-            Err(_) => {}
+        let error = match fetch(&loaded.providers, &self.last_exchange).await {
+            Ok(credentials) => return Ok(loaded.credentials.insert(Held::new(credentials)).clone()),
+            Err(error) => error,
+        };
+        if let Some(held) = &mut loaded.credentials {
+            return held.after_failed_refresh(error);
         }
-        result
+        // The SDK reports the cause only once.
+        if matches!(error, CredentialError::Invalid(_)) {
+            self.loaded = None;
+        }
+        Err(error)
     }
 
     async fn providers(&self) -> DefaultCredentialsChain {
@@ -132,22 +128,6 @@ impl Loaded {
             && profiles != self.profiles.as_ref()
             && (profiles::have_credentials(profiles) || !had_credentials)
     }
-}
-
-/// A source that has worked before is configured, so even a silent metadata service is an outage.
-fn during_outage(last: &Credentials, cause: &str) -> Result<Credentials, CredentialError> {
-    match time_left(last) {
-        Some(left) if !left.is_zero() => Ok(last.clone()),
-        _ => Err(CredentialError::Unavailable(cause.to_owned())),
-    }
-}
-
-fn time_left(credentials: &Credentials) -> Option<Duration> {
-    credentials.expiry().map(|expiry| expiry.duration_since(now()).unwrap_or_default())
-}
-
-fn reuse_time(left: Option<Duration>) -> Duration {
-    left.map_or(LIFETIME_DEFAULT, |left| left.saturating_sub(EXPIRY_MARGIN).max(left / 2))
 }
 
 /// The SDK's own limits would stall a machine outside EC2 for 30 seconds.
@@ -188,30 +168,5 @@ fn classify(error: &CredentialsError, exchange: Option<(String, CallError)>) -> 
         }
         (_, Some((host, outage))) => CredentialError::Unavailable(format!("{host}: {outage}")),
         (_, None) => CredentialError::Failed(cause()),
-    }
-}
-
-#[expect(clippy::disallowed_methods, reason = "the SDK states expiry in system time")]
-fn now() -> SystemTime {
-    SystemTime::now()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Regression test: credentials were replaced in their last 30 s, so a short outage of their source failed every call.
-    #[test]
-    fn credentials_are_replaced_well_before_they_expire() {
-        let reuse_secs = |left| reuse_time(Some(Duration::from_secs(left))).as_secs();
-        assert_eq!([3_600, 400, 0].map(reuse_secs), [3_300, 200, 0]);
-    }
-
-    #[test]
-    fn credentials_outlast_an_outage_until_they_expire() {
-        let expiring =
-            |at| during_outage(&Credentials::new("a", "b", None, Some(at), "test"), "silent").map(drop);
-        assert_eq!(expiring(now() + LIFETIME_DEFAULT), Ok(()));
-        assert_eq!(expiring(now()), Err(CredentialError::Unavailable("silent".to_owned())));
     }
 }

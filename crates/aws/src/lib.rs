@@ -7,6 +7,7 @@ mod ambient;
 mod chain;
 mod endpoint;
 mod environment;
+mod held;
 pub mod login;
 mod profiles;
 mod region;
