@@ -123,9 +123,26 @@ impl Environment {
         Some(endpoint.trim_end_matches('/').to_owned()).filter(|endpoint| !endpoint.is_empty())
     }
 
-    /// Returns the endpoint for a request that is signed for `region`.
-    pub fn endpoint(&self, service: Service, region: &Region) -> Result<String, RequestError> {
-        let configured = self.configured_endpoint(service);
+    /// Whether `service` has a configured endpoint only because one is set for all services.
+    #[must_use]
+    pub fn inherits_endpoint(&self, service: Service) -> bool {
+        let general = self.config.endpoint_url().map(|url| url.trim_end_matches('/'));
+        profiles::variable(&format!("AWS_ENDPOINT_URL_{}", service.id())).is_none()
+            && self.configured_endpoint(service).is_some_and(|url| Some(url.as_str()) == general)
+    }
+
+    /// Whether the endpoint for all services is that of the backup store, or is named after S3 or KMS.
+    #[must_use]
+    pub fn is_general_endpoint_taken(&self, uses_s3: bool) -> bool {
+        (uses_s3 && self.inherits_endpoint(Service::S3))
+            || self.config.endpoint_url().is_some_and(names_storage_or_kms)
+    }
+
+    /// Returns the endpoint of STS or IAM for a request that is signed for `region`. Another service must not get such a
+    /// request: it could replay a login, or vouch for any identity.
+    pub fn endpoint(&self, service: Service, region: &Region, uses_s3: bool) -> Result<String, RequestError> {
+        let is_foreign = self.inherits_endpoint(service) && self.is_general_endpoint_taken(uses_s3);
+        let configured = self.configured_endpoint(service).filter(|_| !is_foreign);
         match configured.filter(|url| service != Service::Sts || accepts_signatures_for(url, region)) {
             Some(endpoint) => Ok(endpoint),
             None => service.endpoint(region.as_str(), self.variant()),
@@ -170,6 +187,10 @@ fn accepts_signatures_for(url: &str, region: &Region) -> bool {
     authority(url).split('.').find_map(Region::parse).is_none_or(|named| named == *region)
 }
 
+fn names_storage_or_kms(url: &str) -> bool {
+    authority(url).split(['.', ':']).any(|label| matches!(label.trim_end_matches("-fips"), "s3" | "kms"))
+}
+
 /// The Rust SDK ignores this setting.
 fn trusted(profiles: Option<&ProfileSet>) -> Result<Trusted, ConfigError> {
     let of_profile = || Some(("the AWS profile's ca_bundle", profiles?.get("ca_bundle")?.to_owned()));
@@ -194,5 +215,11 @@ mod tests {
         let accepts = |url| accepts_signatures_for(url, &Region::default());
         assert!(accepts("https://vpce-1.sts.us-east-1.vpce.amazonaws.com") && accepts("https://sts.example"));
         assert!(!accepts("https://vpce-1.sts.eu-west-1.vpce.amazonaws.com"));
+    }
+
+    #[test]
+    fn recognizes_the_endpoints_of_other_services() {
+        let urls = ["https://s3.example", "https://vpce-1.kms-fips.example", "http://emulator:4566/s3"];
+        assert_eq!(urls.map(names_storage_or_kms), [true, true, false]);
     }
 }

@@ -37,6 +37,11 @@ pub trait AwsApi: Send + Sync + 'static {
         standard.map_err(|error| CallError::Unavailable(error.to_string()))
     }
 
+    /// Says which setting to change, if the server's AWS configuration may have selected the wrong endpoint.
+    fn endpoint_advice(&self, _service: Service) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the server's ambient credentials.
     async fn own_credentials(&self) -> Result<Credentials, CredentialError>;
 
@@ -92,12 +97,13 @@ impl Calls {
         }
         let reply = self.send(signed.request()).await;
         let result = reply.and_then(|reply| reply.result("GetCallerIdentity", ["Arn", "UserId", "Account"]));
+        let advice = self.advice(Service::Sts, config.sts_policy().endpoint);
         let [arn, user_id, account] = result.map_err(|error| match error {
             CallError::Refused(code) => AuthError::not_admitted(
                 "refused by AWS STS",
-                format!("AWS STS refused the signed request with {code}; check the client's credentials, clock and region"),
+                format!("AWS STS refused the signed request with {code}; check the client's credentials, clock and region{advice}"),
             ),
-            CallError::Unavailable(cause) => outage("STS", signed.request(), &cause),
+            CallError::Unavailable(cause) => outage("STS", signed.request(), &(cause + &advice)),
         })?;
         // One partition cannot vouch for the principals of another.
         let principal = Principal::of_caller(&arn)
@@ -191,7 +197,8 @@ impl Calls {
         .signed(&credentials, ("iam", principal.home()), host.now()?)
         .map_err(unsigned)?;
         let result = self.send(&request).await.and_then(|reply| reply.result(action, paths));
-        let [arn, id] = result.map_err(|error| failure("IAM", &request, error))?;
+        let advice = self.advice(Service::Iam, config.iam_endpoint());
+        let [arn, id] = result.map_err(|error| failure("IAM", &request, error, &advice))?;
         // IAM looks in the account of the credentials, which may have a principal of the same name.
         if !Principal::parse(&arn).is_some_and(|found| found.is_same(principal)) {
             let account = principal.account();
@@ -237,7 +244,8 @@ impl Calls {
             .signed(&credentials, ("sts", &region), host.now()?)
             .map_err(unsigned)?;
         let result = self.send(&request).await.and_then(|reply| reply.credentials("AssumeRole"));
-        result.map_err(|error| failure("STS", &request, error))
+        let advice = self.advice(Service::Sts, config.sts_policy().endpoint);
+        result.map_err(|error| failure("STS", &request, error, &advice))
     }
 
     async fn credentials(&self, config: &ClientConfig) -> Result<Credentials, LookupError> {
@@ -271,6 +279,12 @@ impl Calls {
             .unwrap_or_else(|_| Err(CallError::Unavailable("the request timed out".to_owned())))
     }
 
+    /// Returns a suffix for an error message. It is empty if the mount has an endpoint of its own.
+    fn advice(&self, service: Service, of_mount: Option<&str>) -> String {
+        let advice = self.api.endpoint_advice(service).filter(|_| of_mount.is_none());
+        advice.map(|advice| format!("; {advice}")).unwrap_or_default()
+    }
+
     fn slots_of(&self, endpoint: &str) -> Arc<Semaphore> {
         let mut all = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, slots| Arc::strong_count(slots) > 1);
@@ -281,13 +295,13 @@ impl Calls {
 }
 
 /// Classifies the failure of a request that the server has signed.
-fn failure(service: &str, request: &Request, error: CallError) -> LookupError {
+fn failure(service: &str, request: &Request, error: CallError, advice: &str) -> LookupError {
     match error {
         CallError::Refused(code) => {
-            let cause = format!("AWS {service} responded with {code}");
+            let cause = format!("AWS {service} responded with {code}{advice}");
             if code == "NoSuchEntity" { LookupError::Unknown(cause) } else { LookupError::NoAccess(cause) }
         }
-        CallError::Unavailable(cause) => outage(service, request, &cause).into(),
+        CallError::Unavailable(cause) => outage(service, request, &(cause + advice)).into(),
     }
 }
 

@@ -35,7 +35,8 @@ async fn serve(respond: impl Fn(&str) -> (u16, String) + Clone + Send + Sync + '
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let service = service_fn(move |request: hyper::Request<Incoming>| {
-        let (status, body) = respond(request.headers()["authorization"].to_str().unwrap());
+        let (status, body) =
+            respond(request.headers().get("authorization").map_or("", |value| value.to_str().unwrap()));
         async move {
             request.into_body().collect().await.unwrap();
             Ok::<_, Infallible>(
@@ -173,13 +174,16 @@ async fn run_ends_its_login_however_it_exits() {
 
 /// Returns a vault that finds STS and IAM by the standard variables, with a role for this ARN.
 async fn with_aws(sts: &str, iam: &str, arn: &str) -> Vault {
-    let vault = Vault::start(&[
-        ("AWS_ENDPOINT_URL_STS", sts),
-        ("AWS_ENDPOINT_URL_IAM", iam),
+    with_aws_settings(&[("AWS_ENDPOINT_URL_STS", sts), ("AWS_ENDPOINT_URL_IAM", iam)], arn).await
+}
+
+async fn with_aws_settings(settings: &[(&str, &str)], arn: &str) -> Vault {
+    let keys = [
         ("AWS_ACCESS_KEY_ID", "SERVER"),
         ("AWS_SECRET_ACCESS_KEY", "secret"),
         ("AWS_EC2_METADATA_DISABLED", "true"),
-    ]);
+    ];
+    let vault = Vault::start(&[settings, &keys].concat());
     post(&vault, "sys/auth/aws", json!({"type": "aws"})).await;
     post(
         &vault,
@@ -190,6 +194,33 @@ async fn with_aws(sts: &str, iam: &str, arn: &str) -> Vault {
     vault
 }
 
+fn signed_login() -> Value {
+    let keys = Credentials {
+        access_key: "KEY".to_owned(),
+        secret_key: "secret".to_owned().into(),
+        session_token: None,
+    };
+    serde_json::from_slice(&IamLogin::default().body(&keys, Timestamp::EPOCH).unwrap()).unwrap()
+}
+
+/// Regression test: signed logins went to the S3-compatible store in `AWS_ENDPOINT_URL`.
+#[tokio::test]
+async fn the_backup_store_verifies_logins_only_on_request() {
+    let store = serve(|_| (200, CALLER.to_owned())).await;
+    // Keeps the request for the standard endpoint on this machine.
+    let proxy = serve(|_| (403, String::new())).await;
+    let backups = ("VAULT_BACKUP_S3_URL", "s3://bucket");
+    for (added, status) in
+        [(vec![backups], 503), (vec![backups, ("AWS_ENDPOINT_URL_STS", store.as_str())], 200), (vec![], 200)]
+    {
+        let settings =
+            [added, vec![("AWS_ENDPOINT_URL", store.as_str()), ("HTTPS_PROXY", proxy.as_str())]].concat();
+        let vault = with_aws_settings(&settings, "arn:aws:iam::123456789012:role/shop").await;
+        let response = log_in(&vault, "aws", &signed_login(), status).await;
+        assert_eq!(response.contains("set AWS_ENDPOINT_URL_STS"), status == 503, "{response}");
+    }
+}
+
 #[tokio::test]
 async fn a_refused_iam_lookup_is_an_outage() {
     let sts = serve(|_| (200, CALLER.to_owned())).await;
@@ -198,13 +229,7 @@ async fn a_refused_iam_lookup_is_an_outage() {
     })
     .await;
     let vault = with_aws(&sts, &iam, "arn:aws:iam::123456789012:role/team/*").await;
-    let keys = Credentials {
-        access_key: "KEY".to_owned(),
-        secret_key: "secret".to_owned().into(),
-        session_token: None,
-    };
-    let login = serde_json::from_slice(&IamLogin::default().body(&keys, Timestamp::EPOCH).unwrap()).unwrap();
-    let error = log_in(&vault, "aws", &login, 503).await;
+    let error = log_in(&vault, "aws", &signed_login(), 503).await;
     assert!(error.contains("no access to IAM") && error.contains("AccessDenied"), "{error}");
     metrics_with(&vault, &refusals("aws", 1)).await;
 }

@@ -9,18 +9,24 @@ use hyperion_vault_aws::{
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::OnceCell;
 
+const GENERAL_ENDPOINT_SKIPPED: &str = "the server uses its AWS_ENDPOINT_URL only for S3 and KMS, so set \
+    AWS_ENDPOINT_URL_STS and AWS_ENDPOINT_URL_IAM if that address should verify logins too";
+const GENERAL_ENDPOINT_USED: &str = "the server asked its AWS_ENDPOINT_URL, so rename that to AWS_ENDPOINT_URL_S3 or \
+    AWS_ENDPOINT_URL_KMS if it is meant for only that service";
+
 pub struct HttpsAwsApi {
     loaded: OnceCell<(Environment, Transport)>,
     /// The same identity as for KMS and backups. Loaded on first use, because that may contact the metadata service.
     ambient: OnceCell<Ambient>,
     refusals: Counter,
+    uses_s3: bool,
 }
 
 impl HttpsAwsApi {
-    /// `refusals` counts those of the vault's own credentials.
+    /// `refusals` counts those of the vault's own credentials. `uses_s3` is whether backups are in S3.
     #[must_use]
-    pub fn new(refusals: Counter) -> HttpsAwsApi {
-        HttpsAwsApi { loaded: OnceCell::new(), ambient: OnceCell::new(), refusals }
+    pub fn new(refusals: Counter, uses_s3: bool) -> HttpsAwsApi {
+        HttpsAwsApi { loaded: OnceCell::new(), ambient: OnceCell::new(), refusals, uses_s3 }
     }
 
     async fn loaded(&self) -> Result<&(Environment, Transport), ConfigError> {
@@ -48,7 +54,16 @@ impl AwsApi for HttpsAwsApi {
 
     async fn endpoint(&self, service: Service, region: &Region) -> Result<String, CallError> {
         let (environment, _) = self.loaded().await.map_err(unavailable)?;
-        environment.endpoint(service, region).map_err(unavailable)
+        environment.endpoint(service, region, self.uses_s3).map_err(unavailable)
+    }
+
+    fn endpoint_advice(&self, service: Service) -> Option<&'static str> {
+        let (environment, _) = self.loaded.get()?;
+        let advice = match environment.is_general_endpoint_taken(self.uses_s3) {
+            true => GENERAL_ENDPOINT_SKIPPED,
+            false => GENERAL_ENDPOINT_USED,
+        };
+        environment.inherits_endpoint(service).then_some(advice)
     }
 
     async fn own_credentials(&self) -> Result<Credentials, CredentialError> {

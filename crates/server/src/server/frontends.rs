@@ -186,7 +186,7 @@ impl Components {
         let clock = Arc::new(SteadyClock::starting_at(self.clock.now()));
         let lockouts = Arc::new(LockoutGuard::new(settings.access.lockout, clock, Arc::clone(&self.metrics)));
         // All frontends share the issuer cache and the concurrency limit for password hashing.
-        let logins = Arc::new(self.logins());
+        let logins = Arc::new(self.logins(&settings));
         let use_cases =
             || self.native_api(&settings, Arc::clone(&lockouts), Arc::clone(&logins), watches, stop);
         let native = use_cases();
@@ -241,7 +241,7 @@ impl Components {
         Cluster::new(Arc::clone(&self.replica), Arc::new(RaftMembership(Arc::clone(&self.node))))
     }
 
-    fn logins(&self) -> Logins {
+    fn logins(&self, settings: &Settings) -> Logins {
         let refusals = |service| self.metrics.credential_refusals(service);
         Logins::new(
             Arc::clone(&self.replica),
@@ -249,7 +249,7 @@ impl Components {
             self.auth_settings(),
             Arc::clone(&self.envelopes),
             Arc::clone(&self.entropy),
-            crate::auth_methods::counting_refusals(refusals),
+            crate::auth_methods::counting_refusals(refusals, settings.backup.s3.is_some()),
         )
         .with_engines(Arc::clone(&self.engines))
         .with_migration_source(Arc::new(HttpsMigrationSource::new(refusals("migration_source"))))

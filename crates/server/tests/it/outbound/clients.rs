@@ -139,7 +139,7 @@ impl Subject {
             transit: TransitProvider::new(transit, Arc::new(OsEntropy)),
             s3: OnceCell::new(),
             environment: OnceCell::new(),
-            aws: HttpsAwsApi::new(Counter::default()),
+            aws: HttpsAwsApi::new(Counter::default(), false),
             identity: HttpsIdentityProvider::new(Counter::default()),
             source: HttpsMigrationSource::new(source_refusals.clone()),
             source_refusals,
