@@ -5,13 +5,18 @@ use std::time::Duration;
 use aws_config::default_provider::credentials::DefaultCredentialsChain;
 use aws_config::default_provider::use_dual_stack::use_dual_stack_provider;
 use aws_config::default_provider::use_fips::use_fips_provider;
+use aws_config::ecs::EcsCredentialsProvider;
+use aws_config::environment::EnvironmentVariableCredentialsProvider;
 use aws_config::imds;
+use aws_config::imds::credentials::ImdsCredentialsProvider;
+use aws_config::meta::credentials::CredentialsProviderChain;
 use aws_config::profile::ProfileSet;
 use aws_config::provider_config::ProviderConfig;
 use aws_config::retry::RetryConfig;
+use aws_config::web_identity_token::WebIdentityTokenCredentialsProvider;
 use aws_credential_types::Credentials;
-use aws_credential_types::provider::ProvideCredentials;
 use aws_credential_types::provider::error::CredentialsError;
+use aws_credential_types::provider::{ProvideCredentials, SharedCredentialsProvider};
 use aws_types::region::Region;
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_outbound::Client;
@@ -57,26 +62,41 @@ pub(crate) struct Chain {
     metadata_timeout: Duration,
     last_exchange: LastExchange,
     loaded: Option<Loaded>,
+    reads_profiles: bool,
 }
 
 /// The SDK reads the profile once for each chain.
 struct Loaded {
     profiles: Option<ProfileSet>,
-    providers: DefaultCredentialsChain,
+    providers: SharedCredentialsProvider,
     credentials: Option<Held>,
 }
 
 impl Chain {
     pub(crate) fn new(http: Client, region: &str, metadata_timeout: Duration) -> Chain {
         let region = Region::new(region.to_owned());
-        Chain { http, region, metadata_timeout, last_exchange: LastExchange::default(), loaded: None }
+        Chain {
+            http,
+            region,
+            metadata_timeout,
+            last_exchange: LastExchange::default(),
+            loaded: None,
+            reads_profiles: true,
+        }
+    }
+
+    pub(crate) fn without_profiles(self) -> Chain {
+        Chain { reads_profiles: false, ..self }
     }
 
     /// Asks the providers only if the credentials are about to expire, or the profile has changed. In the first case,
     /// `offer` gets the old ones, for use in the meantime.
     pub(crate) async fn credentials(&mut self, offer: impl FnOnce(Held)) -> Result<Held, CredentialError> {
         // The SDK would warn about a missing file at every read.
-        let profiles = profiles::read().with_subscriber(Dispatch::none()).await;
+        let profiles = match self.reads_profiles {
+            true => profiles::read().with_subscriber(Dispatch::none()).await,
+            false => Ok(ProfileSet::default()),
+        };
         let loaded = match self.loaded.take() {
             Some(loaded) if !loaded.is_replaced_by(profiles.as_ref().ok()) => loaded,
             _ => match profiles::skipped_source(profiles.as_ref()) {
@@ -106,17 +126,39 @@ impl Chain {
         Err(error)
     }
 
-    async fn providers(&self) -> DefaultCredentialsChain {
+    async fn providers(&self) -> SharedCredentialsProvider {
         let config = ProviderConfig::without_region()
             .with_http_client(with_record(self.http.clone(), Some(self.last_exchange.clone())))
             .with_retry_config(RetryConfig::disabled());
+        if !self.reads_profiles {
+            return self.providers_without_profile(config);
+        }
         // These also load the profile, in which the providers then find their endpoints.
         let is_fips = use_fips_provider(&config).await;
         let is_dual_stack = use_dual_stack_provider(&config).await;
         let config = config.with_use_fips(is_fips).with_use_dual_stack(is_dual_stack);
         let chain =
             DefaultCredentialsChain::builder().imds_client(metadata_client(&config, self.metadata_timeout));
-        chain.configure(config).region(self.region.clone()).build().await
+        SharedCredentialsProvider::new(chain.configure(config).region(self.region.clone()).build().await)
+    }
+
+    /// The rest of the default chain, in its order.
+    fn providers_without_profile(&self, config: ProviderConfig) -> SharedCredentialsProvider {
+        let flag = |name| profiles::variable(name).map(|value| value.eq_ignore_ascii_case("true"));
+        let config = config
+            .with_region(Some(self.region.clone()))
+            .with_use_fips(flag("AWS_USE_FIPS_ENDPOINT"))
+            .with_use_dual_stack(flag("AWS_USE_DUALSTACK_ENDPOINT"));
+        let web_identity = WebIdentityTokenCredentialsProvider::builder().configure(&config);
+        let instance = ImdsCredentialsProvider::builder()
+            .configure(&config)
+            .imds_client(metadata_client(&config, self.metadata_timeout));
+        let chain =
+            CredentialsProviderChain::first_try("Environment", EnvironmentVariableCredentialsProvider::new())
+                .or_else("WebIdentityToken", web_identity.build())
+                .or_else("EcsContainer", EcsCredentialsProvider::builder().configure(&config).build())
+                .or_else("Ec2InstanceMetadata", instance.build());
+        SharedCredentialsProvider::new(chain)
     }
 }
 
@@ -136,7 +178,7 @@ pub(crate) fn metadata_client(config: &ProviderConfig, timeout: Duration) -> imd
 }
 
 async fn fetch(
-    providers: &DefaultCredentialsChain,
+    providers: &SharedCredentialsProvider,
     last: &LastExchange,
 ) -> Result<Credentials, CredentialError> {
     let deadline = Instant::now() + RETRY_TIME_MAX;

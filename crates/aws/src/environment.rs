@@ -19,7 +19,7 @@ use hyperion_vault_outbound::{Client, Route, Settings, Trusted};
 use hyperion_vault_trust::parse_certificates;
 
 use crate::chain::{Chain, metadata_client};
-use crate::{Ambient, Region, RequestError, Service, Variant, authority, profiles, sdk_client};
+use crate::{Ambient, FETCH_MAX, Region, RequestError, Service, Variant, authority, profiles, sdk_client};
 
 /// For a caller that needs some region. S3-compatible stores without regions accept this one.
 pub const REGION_DEFAULT: &str = "us-east-1";
@@ -50,11 +50,7 @@ impl Environment {
     /// Reads variables and files, and makes no request.
     pub async fn load() -> Result<Environment, ConfigError> {
         let trusted = trusted(profiles::read().await.as_ref().ok())?;
-        let http = Client::new(Settings {
-            trusted: trusted.clone(),
-            route: Route::EnvironmentIfEncrypted,
-            ..Settings::new(Some(REQUEST_TIMEOUT))
-        });
+        let http = credentials_client(trusted.clone());
         let regions = RegionProviderChain::first_try(EnvironmentVariableRegionProvider::new())
             .or_else(ProfileFileRegionProvider::new());
         let region = regions.region().await.map(|region| region.to_string()).filter(|name| !name.is_empty());
@@ -162,6 +158,20 @@ impl Environment {
     pub fn adds_checksums(&self) -> bool {
         self.config.request_checksum_calculation() != Some(RequestChecksumCalculation::WhenRequired)
     }
+}
+
+/// Returns the credentials that the process would have without the shared config and credentials files.
+pub fn credentials_without_profile(region: &Region) -> Result<Ambient, ConfigError> {
+    let chain = Chain::new(credentials_client(trusted(None)?), region.as_str(), METADATA_TIMEOUT);
+    Ok(Ambient::of_chain(chain.without_profiles(), FETCH_MAX))
+}
+
+fn credentials_client(trusted: Trusted) -> Client {
+    Client::new(Settings {
+        trusted,
+        route: Route::EnvironmentIfEncrypted,
+        ..Settings::new(Some(REQUEST_TIMEOUT))
+    })
 }
 
 /// Whether the SDK would take an empty value of this variable for a profile, a file, a role or an address.

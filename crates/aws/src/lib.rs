@@ -19,7 +19,10 @@ mod transport;
 pub use ambient::{Ambient, FETCH_MAX};
 pub use chain::CredentialError;
 pub use endpoint::{Service, Variant};
-pub use environment::{ConfigError, Environment, REGION_DEFAULT, must_not_be_empty};
+pub use environment::{
+    ConfigError, Environment, REGION_DEFAULT, credentials_without_profile, must_not_be_empty,
+};
+pub use profiles::has_implicit_profile;
 pub use region::{GLOBAL_STS_HOST, Region};
 pub use reply::{CallError, Reply, is_throttling};
 pub use request::{ALGORITHM, Credentials, FORM_TYPE, Request, RequestError, STS_VERSION, authority, form};

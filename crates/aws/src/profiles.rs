@@ -17,6 +17,12 @@ pub(crate) async fn read() -> Result<ProfileSet, String> {
     loaded.map_err(|error| describe(&error))
 }
 
+/// Whether a `default` profile or a malformed file takes effect although `AWS_PROFILE` asks for none.
+pub async fn has_implicit_profile() -> bool {
+    variable("AWS_PROFILE").is_none()
+        && !read().await.is_ok_and(|profiles| profiles.get_profile("default").is_none())
+}
+
 pub(crate) fn have_credentials(profiles: Option<&ProfileSet>) -> bool {
     profiles.is_some_and(|profiles| CREDENTIAL_KEYS.iter().any(|key| profiles.get(key).is_some()))
 }

@@ -1,6 +1,7 @@
 //! `hyperion-vault login`: obtains and saves a token.
 
 mod automatic;
+mod aws;
 mod browser;
 mod method;
 mod remembered;

@@ -3,18 +3,11 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, bail};
-use futures::future::BoxFuture;
-use hyperion_vault_api::client::{
-    Client, ClientError, Credentials, GivenToken, Login, LoginSource, LoginStep,
-};
-use hyperion_vault_aws::login::IamLogin;
-use hyperion_vault_aws::{Ambient, CredentialError, Environment, FETCH_MAX, Region};
-use hyperion_vault_core::ports::Clock;
-use hyperion_vault_platform::SystemClock;
-use tokio::sync::OnceCell;
+use hyperion_vault_api::client::{Client, Credentials, GivenToken, Login, LoginSource, LoginStep};
+use hyperion_vault_aws::Region;
 
+use super::aws::AwsLogin;
 use crate::failure::with_login_hint;
-use crate::http_status::UNAVAILABLE;
 use crate::input::{env_text, variable};
 use crate::remote::read_token_file;
 
@@ -67,13 +60,7 @@ impl AutomaticLogin {
             )
         });
         let server_id = server_id.or_else(|| text("VAULT_LOGIN_AWS_SERVER_ID"));
-        let source = AwsLogin {
-            mount: mount.clone(),
-            role,
-            server_id,
-            region: region.transpose()?,
-            signer: OnceCell::new(),
-        };
+        let source = AwsLogin::new(mount.clone(), role, server_id, region.transpose()?);
         Ok(AutomaticLogin { mount, source: Box::new(source) })
     }
 
@@ -85,54 +72,6 @@ impl AutomaticLogin {
     pub(super) async fn begin(&self, client: &Client) -> anyhow::Result<LoginStep> {
         let result = self.source.log_in(client).await.map_err(anyhow::Error::msg)?;
         result.map_err(|error| with_login_hint(error, &self.mount))
-    }
-}
-
-struct AwsLogin {
-    mount: String,
-    role: Option<String>,
-    server_id: Option<String>,
-    /// From a variable, which takes precedence over the profile.
-    region: Option<Region>,
-    signer: OnceCell<(IamLogin, Ambient)>,
-}
-
-impl AwsLogin {
-    async fn load_signer(&self) -> Result<(IamLogin, Ambient), String> {
-        let environment = Environment::load().await.map_err(|error| error.to_string())?;
-        let region = match (&self.region, environment.configured_region()) {
-            (Some(region), _) => region.clone(),
-            (None, Some(name)) => {
-                Region::parse(name).ok_or("the region of the AWS profile must be one such as eu-west-1")?
-            }
-            (None, None) => Region::default(),
-        };
-        let ambient = environment.credentials(region.as_str(), FETCH_MAX);
-        Ok((IamLogin { role: self.role.clone(), server_id: self.server_id.clone(), region }, ambient))
-    }
-}
-
-impl LoginSource for AwsLogin {
-    fn log_in<'a>(
-        &'a self,
-        client: &'a Client,
-    ) -> BoxFuture<'a, Result<Result<LoginStep, ClientError>, String>> {
-        Box::pin(async move {
-            let (login, ambient) = self.signer.get_or_try_init(|| self.load_signer()).await?;
-            let credentials = match ambient.get().await {
-                // Unlike a refusal, this lets `run` use its cache.
-                Err(error @ (CredentialError::Unavailable(_) | CredentialError::NoMetadataService(_))) => {
-                    return Ok(Err(ClientError::Refused {
-                        status: UNAVAILABLE,
-                        message: error.to_string(),
-                        request_id: None,
-                    }));
-                }
-                result => result.map_err(|error| error.to_string())?,
-            };
-            let body = login.body(&credentials, SystemClock.now()).map_err(|error| error.to_string())?;
-            Ok(client.log_in_with_body(&self.mount, body).await)
-        })
     }
 }
 

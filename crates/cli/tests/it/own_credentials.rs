@@ -260,3 +260,42 @@ async fn the_cli_signs_with_the_keys_and_region_of_the_default_profile() {
     let output = output(whoami).await;
     assert!(String::from_utf8_lossy(&output.stdout).contains("role/shop"), "{output:?}");
 }
+
+/// Regression test: a profile that a workload kept for another purpose displaced its role.
+#[tokio::test]
+async fn the_cli_uses_the_workloads_role_if_the_default_profile_cannot_log_in() {
+    let sts = serve(|header| match header.contains("Credential=MAILER/") {
+        true => (200, CALLER.replace("shop", "mailer")),
+        false if header.contains("Credential=TASK/") => (200, CALLER.replace("AROA1", "AROATASK")),
+        false => (200, CALLER.to_owned()),
+    })
+    .await;
+    let task = json!({"AccessKeyId": "TASK", "SecretAccessKey": "a", "Token": "b", "Expiration": "2099-01-01T00:00:00Z"});
+    let agent = serve(move |_| (200, task.to_string())).await;
+    let vault = with_aws(&sts, &sts, "arn:aws:iam::123456789012:role/shop").await;
+    let mailer = "aws_access_key_id = MAILER\naws_secret_access_key = a";
+    for (profile, selected, expected) in [
+        (mailer, None, "AROATASK"),
+        ("region = auto", None, "AROATASK"),
+        ("ca_bundle = missing", None, "AROATASK"),
+        ("credential_process = false", None, "AROATASK"),
+        ("malformed", None, "AROATASK"),
+        ("aws_access_key_id = ADMITTED\naws_secret_access_key = a", None, "AROA1"),
+        (mailer, Some(("AWS_PROFILE", "default")), "role/mailer is not in"),
+    ] {
+        fs::write(vault.home().join("profile"), format!("[default]\n{profile}\n")).unwrap();
+        let mut whoami = command(&vault, &["whoami", "--json"]);
+        whoami.env_remove("VAULT_TOKEN").env("HOME", vault.home()).envs(selected);
+        whoami.envs([
+            ("VAULT_LOGIN_METHOD", "aws"),
+            ("VAULT_LOGIN_ROLE", "shop"),
+            ("AWS_CONFIG_FILE", "profile"),
+            ("AWS_EC2_METADATA_DISABLED", "true"),
+            ("AWS_ENDPOINT_URL", &sts),
+            ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &agent),
+        ]);
+        let Output { stdout, stderr, .. } = output(whoami).await;
+        let printed = String::from_utf8([stdout, stderr].concat()).unwrap();
+        assert!(printed.contains(expected), "{profile}: {printed}");
+    }
+}
