@@ -287,9 +287,9 @@ impl Client {
     }
 
     /// Returns the `Authorization` header, logging in if necessary.
-    async fn authorization(&self) -> Result<Option<HeaderValue>, ClientError> {
+    async fn authorization(&self, path: &Path) -> Result<Option<HeaderValue>, ClientError> {
         match &self.session {
-            Some(session) => session.authorization(self).await.map(Some),
+            Some(session) => session.authorization(self, path.is_vault_api()).await.map(Some),
             None => Ok(self.authorization.clone()),
         }
     }
@@ -395,7 +395,7 @@ impl Client {
         let mut retries = self.retry_policy.begin();
         let mut last_error = None;
         let mut freshness = Freshness::Seen;
-        let mut authorization = self.authorization().await?;
+        let mut authorization = self.authorization(&call.path).await?;
         let mut is_renewed = false;
         loop {
             let failed = match self.round(call, freshness, &retries, authorization.as_ref()).await? {
@@ -409,7 +409,7 @@ impl Client {
                     if call.keyed.is_some_and(KeyedWrite::may_be_applied) {
                         return check_status(response).await;
                     }
-                    (authorization, is_renewed) = (self.authorization().await?, true);
+                    (authorization, is_renewed) = (self.authorization(&call.path).await?, true);
                     continue;
                 }
                 Round::Response(response) => return check_status(response).await,

@@ -159,7 +159,7 @@ impl Client {
     /// Reads a path of the Vault API, which rejects a token with 403. Logs in again as [`Client::send`] does after a 401.
     async fn read_logged_in(&self, path: &str) -> Result<Response, ClientError> {
         let path = Path::vault(path)?;
-        let used = self.authorization().await?;
+        let used = self.authorization(&path).await?;
         let result = self.execute(ApiRequest::get(path.clone())).await;
         let is_rejected = result.as_ref().is_err_and(|error| error.has_code(ErrorCode::InvalidToken));
         let (true, Some(session), Some(used)) = (is_rejected, &self.session, used) else { return result };

@@ -1,4 +1,4 @@
-//! Automatic login and token refresh.
+//! Automatic login and token refresh. Requests use a valid token while a background task replaces it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,12 +7,18 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use reqwest::header::HeaderValue;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Client, ClientError, Credentials, GivenToken, LoginStep, PathVerb, config, path};
 
 /// The share of the TTL after which the client logs in again.
 const RENEW_AT_PERCENT: u64 = 66;
+/// A token with less time left could expire before its request arrives, so the request waits for the login.
+const TIME_LEFT_MIN: Duration = Duration::from_secs(2);
+/// Minimum interval between the starts of background logins.
+const REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// A lease ends with its token, so a request that may create one waits until a background login has run this long.
+const LEASE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Ten years: a token with unknown expiry is used until it is rejected.
 const UNKNOWN_TTL: Duration = Duration::from_secs(315_576_000);
@@ -61,6 +67,13 @@ impl Client {
     /// Returns the first failure, after trying every token.
     pub async fn log_out(&self) -> Result<(), ClientError> {
         let Some(session) = &self.session else { return Ok(()) };
+        let revoked = self.revoke_obtained(session).await;
+        // A login in progress yields one more token.
+        let _logging_in = session.logging_in.lock().await;
+        revoked.and(self.revoke_obtained(session).await)
+    }
+
+    async fn revoke_obtained(&self, session: &Session) -> Result<(), ClientError> {
         let obtained = std::mem::take(&mut *session.obtained.lock().await);
         let mut result = Ok(());
         for token in obtained.into_iter().rev().filter(CachedToken::is_live) {
@@ -76,6 +89,9 @@ impl Client {
 /// Caches the token from the latest login.
 pub(super) struct Session {
     login: Box<dyn LoginSource>,
+    /// Locked during a login.
+    logging_in: Arc<Mutex<()>>,
+    refresh_started_at: Mutex<Option<Instant>>,
     current: Mutex<Option<CachedToken>>,
     /// The unexpired tokens from logins. One outlives its replacement by a third of its TTL.
     obtained: Mutex<Vec<CachedToken>>,
@@ -94,37 +110,76 @@ impl Session {
         let expiry = Instant::now() + UNKNOWN_TTL;
         let current =
             given.map(|authorization| CachedToken { authorization, renew_at: expiry, expires_at: expiry });
-        Session { login, current: Mutex::new(current), obtained: Mutex::default() }
+        Session {
+            login,
+            logging_in: Arc::default(),
+            refresh_started_at: Mutex::default(),
+            current: Mutex::new(current),
+            obtained: Mutex::default(),
+        }
     }
 
-    /// Returns the token, logging in if it is due for refresh. Boxed because logging in recurses into the request path.
+    /// Returns the token, logging in if there is no valid one. Boxed because logging in recurses into the request path.
     pub(super) fn authorization<'a>(
-        &'a self,
+        self: &'a Arc<Self>,
         client: &'a Client,
+        may_lease: bool,
     ) -> BoxFuture<'a, Result<HeaderValue, ClientError>> {
         async move {
-            let mut current = self.current.lock().await;
-            if let Some(current) = current.as_ref().filter(|current| Instant::now() < current.renew_at) {
-                return Ok(current.authorization.clone());
-            }
-            let given = self.login.log_in(&client.without_token()).await;
-            let given = given
-                .unwrap_or_else(|message| Err(path::invalid("failed to read login credentials:", message)));
-            match (given.and_then(|step| CachedToken::new(&step.into_token()?)), current.as_ref()) {
-                (Ok(new), _) => {
-                    let authorization = new.authorization.clone();
-                    let mut obtained = self.obtained.lock().await;
-                    obtained.retain(CachedToken::is_live);
-                    obtained.push(new.clone());
-                    *current = Some(new);
-                    Ok(authorization)
+            if self.token_if(|token| token.is_due() && token.is_usable()).await.is_some() {
+                let started_at = self.start_refresh(client).await;
+                if let Some(started_at) = started_at.filter(|_| may_lease) {
+                    let patience = LEASE_WAIT_MAX.saturating_sub(started_at.elapsed());
+                    drop(timeout(patience, self.logging_in.lock()).await);
                 }
-                // The old token is still valid, and the next request retries the login.
-                (Err(_), Some(old)) if old.is_live() => Ok(old.authorization.clone()),
-                (Err(error), _) => Err(error),
+            }
+            if let Some(authorization) = self.token_if(CachedToken::is_usable).await {
+                return Ok(authorization);
+            }
+            let _logging_in = self.logging_in.lock().await;
+            match self.log_in_if_due(client).await {
+                Ok(authorization) => Ok(authorization),
+                Err(error) => self.token_if(CachedToken::is_live).await.ok_or(error),
             }
         }
         .boxed()
+    }
+
+    /// Returns when the latest background login started.
+    async fn start_refresh(self: &Arc<Self>, client: &Client) -> Option<Instant> {
+        let mut started_at = self.refresh_started_at.lock().await;
+        if started_at.is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL_MIN)
+            && let Ok(logging_in) = Arc::clone(&self.logging_in).try_lock_owned()
+        {
+            *started_at = Some(Instant::now());
+            let session = Arc::clone(self);
+            let client = client.clone();
+            tokio::spawn(async move {
+                // A later request tries again, and reports the failure once the token has expired.
+                let _ = session.log_in_if_due(&client).await;
+                drop(logging_in);
+            });
+        }
+        *started_at
+    }
+
+    /// The caller holds `logging_in`.
+    async fn log_in_if_due(&self, client: &Client) -> Result<HeaderValue, ClientError> {
+        if let Some(authorization) = self.token_if(|token| !token.is_due()).await {
+            return Ok(authorization);
+        }
+        let given = self.login.log_in(&client.without_token()).await;
+        let step = given.map_err(|message| path::invalid("failed to read login credentials:", message))??;
+        let new = CachedToken::new(&step.into_token()?)?;
+        let mut obtained = self.obtained.lock().await;
+        obtained.retain(CachedToken::is_live);
+        obtained.push(new.clone());
+        Ok(self.current.lock().await.insert(new).authorization.clone())
+    }
+
+    async fn token_if(&self, is_wanted: fn(&CachedToken) -> bool) -> Option<HeaderValue> {
+        let current = self.current.lock().await;
+        current.as_ref().filter(|token| is_wanted(token)).map(|token| token.authorization.clone())
     }
 
     /// Forgets a token that a node refused.
@@ -146,6 +201,14 @@ impl CachedToken {
         Ok(CachedToken { authorization, renew_at: now + renewed, expires_at: now + life })
     }
 
+    fn is_due(&self) -> bool {
+        Instant::now() >= self.renew_at
+    }
+
+    fn is_usable(&self) -> bool {
+        !self.is_due() || Instant::now() + TIME_LEFT_MIN < self.expires_at
+    }
+
     fn is_live(&self) -> bool {
         Instant::now() < self.expires_at
     }
@@ -154,9 +217,13 @@ impl CachedToken {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use tokio::time::sleep;
     use zeroize::Zeroizing;
 
     use super::*;
+    use crate::client::ClientConfig;
     use crate::text::SecretText;
 
     #[test]
@@ -166,5 +233,81 @@ mod tests {
         let current = CachedToken::new(&given).unwrap();
         assert_eq!(current.expires_at - current.renew_at, Duration::from_secs(3_600 * 34 / 100));
         assert_eq!(current.authorization, "Bearer hvt_x");
+    }
+
+    const TTL: Duration = Duration::from_secs(300);
+
+    /// Issues the tokens `0` and `1`, and then fails.
+    struct TwoLogins {
+        latency: Duration,
+        count: AtomicUsize,
+    }
+
+    impl LoginSource for TwoLogins {
+        fn log_in<'a>(
+            &'a self,
+            _: &'a Client,
+        ) -> BoxFuture<'a, Result<Result<LoginStep, ClientError>, String>> {
+            let number = self.count.fetch_add(1, Ordering::Relaxed);
+            let token = SecretText::new(Zeroizing::new(number.to_string()));
+            let given =
+                GivenToken { token, accessor: String::new(), policies: Vec::new(), ttl_secs: TTL.as_secs() };
+            let result = if number < 2 {
+                Ok(LoginStep::Token(given))
+            } else {
+                Err(ClientError::Unreachable(Vec::new()))
+            };
+            sleep(self.latency).map(|()| Ok(result)).boxed()
+        }
+    }
+
+    /// Returns a client whose first token is due. It sends nothing.
+    async fn with_due_token(latency: Duration) -> Client {
+        let config = ClientConfig {
+            addresses: vec!["http://vault.invalid".to_owned()],
+            token: None,
+            authorities: None,
+            identity: None,
+            try_for: Duration::ZERO,
+        };
+        let client = Client::new(config)
+            .unwrap()
+            .logging_in_with(Box::new(TwoLogins { latency, count: AtomicUsize::new(0) }));
+        assert_eq!(token_and_wait(&client, false).await, (Some(0), latency));
+        sleep(TTL * 2 / 3).await;
+        client
+    }
+
+    async fn token_and_wait(client: &Client, may_lease: bool) -> (Option<u8>, Duration) {
+        let started = Instant::now();
+        let header = client.session.as_ref().unwrap().authorization(client, may_lease).await.ok();
+        let number =
+            header.map(|header| header.to_str().unwrap().trim_start_matches("Bearer ").parse().unwrap());
+        (number, started.elapsed())
+    }
+
+    /// Regression test: while logins were slow or failing, every request waited for one although it had a valid token.
+    #[tokio::test(start_paused = true)]
+    async fn a_valid_token_waits_for_no_login() {
+        let latency = Duration::from_secs(10);
+        let client = with_due_token(latency).await;
+        for _ in 0..3 {
+            assert_eq!(token_and_wait(&client, false).await, (Some(0), Duration::ZERO));
+        }
+        for _ in 0..9 {
+            sleep(TTL / 10).await;
+            assert_eq!(token_and_wait(&client, false).await, (Some(1), Duration::ZERO));
+        }
+        sleep(TTL).await;
+        assert_eq!(token_and_wait(&client, false).await, (None, latency));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_gets_the_new_token_unless_the_login_is_slow() {
+        for (latency, token) in [(LEASE_WAIT_MAX / 2, 1), (LEASE_WAIT_MAX * 10, 0)] {
+            let client = with_due_token(latency).await;
+            assert_eq!(token_and_wait(&client, true).await, (Some(token), latency.min(LEASE_WAIT_MAX)));
+            assert_eq!(token_and_wait(&client, true).await, (Some(token), Duration::ZERO));
+        }
     }
 }
