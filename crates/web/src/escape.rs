@@ -4,6 +4,8 @@ use std::fmt::{self, Write};
 
 use askama::filters::{self, Escaper};
 
+use crate::line_joiner::ESCAPED_NEWLINE;
+
 /// The default template escaper (see `askama.toml`). It escapes HTML and prints invisible characters as code points, so
 /// that a right-to-left override cannot disguise a name.
 #[derive(Debug, Clone, Copy)]
@@ -14,7 +16,7 @@ impl Escaper for Html {
         for piece in text.split_inclusive(is_invisible) {
             let last = piece.chars().next_back().filter(|char| is_invisible(*char));
             let visible = last.and_then(|invisible| piece.strip_suffix(invisible)).unwrap_or(piece);
-            filters::Html.write_escaped_str(&mut dest, visible)?;
+            escape_markup(&mut dest, visible)?;
             if let Some(invisible) = last {
                 write!(dest, "[U+{:04X}]", u32::from(invisible))?;
             }
@@ -33,13 +35,24 @@ impl Escaper for Exact {
         for piece in text.split_inclusive(needs_reference) {
             let last = piece.chars().next_back().filter(|char| needs_reference(*char));
             let plain = last.and_then(|char| piece.strip_suffix(char)).unwrap_or(piece);
-            filters::Html.write_escaped_str(&mut dest, plain)?;
+            escape_markup(&mut dest, plain)?;
             if let Some(char) = last {
                 write!(dest, "&#{};", u32::from(char))?;
             }
         }
         Ok(())
     }
+}
+
+/// Escapes the special characters of HTML, and newlines.
+fn escape_markup(mut dest: impl Write, text: &str) -> fmt::Result {
+    for (index, line) in text.split('\n').enumerate() {
+        if index > 0 {
+            dest.write_str(ESCAPED_NEWLINE)?;
+        }
+        filters::Html.write_escaped_str(&mut dest, line)?;
+    }
+    Ok(())
 }
 
 /// Browsers normalize a literal CR to LF, so it needs a character reference. C1 controls must stay literal because
@@ -80,12 +93,12 @@ mod tests {
         );
         assert_eq!(
             escaped(Html, "a\u{202e}b\u{7}\n\tc\u{200d}ü\r"),
-            "a[U+202E]b[U+0007]\n\tc\u{200d}ü[U+000D]"
+            "a[U+202E]b[U+0007]&#10;\tc\u{200d}ü[U+000D]"
         );
     }
 
     #[test]
     fn exact_escaping_is_lossless() {
-        assert_eq!(escaped(Exact, "\"a\r\n\u{202e}b\u{85}"), "&#34;a&#13;\n&#8238;b\u{85}");
+        assert_eq!(escaped(Exact, "\"a\r\n\u{202e}b\u{85}"), "&#34;a&#13;&#10;&#8238;b\u{85}");
     }
 }

@@ -7,6 +7,7 @@ use askama::filters::Escaper;
 use zeroize::Zeroizing;
 
 use crate::escape;
+use crate::line_joiner::LineJoiner;
 
 /// A view that can be rendered as an HTML response.
 pub trait View {
@@ -62,9 +63,9 @@ pub(crate) fn render_with_title(title: &str, part: &impl Template) -> Result<Htm
 /// Renders twice, first to measure the length. Growing the buffer would leave plaintext in freed memory.
 fn render_presized(write: impl Fn(&mut dyn fmt::Write) -> askama::Result<()>) -> Result<Html, RenderError> {
     let mut length = Length(0);
-    write(&mut length)?;
+    write(&mut LineJoiner::new(&mut length))?;
     let mut text = FixedBuffer(Zeroizing::new(String::with_capacity(length.0)));
-    write(&mut text)?;
+    write(&mut LineJoiner::new(&mut text))?;
     Ok(Html(text.0))
 }
 
