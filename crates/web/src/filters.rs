@@ -36,6 +36,19 @@ pub(crate) fn grouped<T: fmt::Display>(number: T, _: &dyn Values) -> askama::Res
     Ok(display::grouped(&number.to_string()))
 }
 
+/// Like `grouped`, followed by the singular or plural form of a phrase.
+#[askama::filter_fn]
+pub(crate) fn counted<T: fmt::Display>(
+    number: T,
+    _: &dyn Values,
+    singular: &str,
+    plural: &str,
+) -> askama::Result<String> {
+    let number = display::grouped(&number.to_string());
+    let phrase = if number == "1" { singular } else { plural };
+    Ok(format!("{number} {phrase}"))
+}
+
 pub(crate) struct Wrapped<T>(T);
 
 impl<T: AsRef<str>> fmt::Display for Wrapped<T> {

@@ -67,6 +67,16 @@ pub struct Reason {
     pub text: String,
 }
 
+impl Reason {
+    fn class(&self) -> Option<&'static str> {
+        match self.icon {
+            "cross" => Some("no"),
+            "" => Some("soft idle"),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
     People,

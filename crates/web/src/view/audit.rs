@@ -177,6 +177,10 @@ impl Audit {
             .first()
             .map_or_else(|| "today".to_owned(), |first| display::day_name(first.at, self.frame.now))
     }
+
+    fn offers_download(&self) -> bool {
+        !self.records.is_empty() && self.unreachable.is_empty()
+    }
 }
 
 impl Framed for Audit {

@@ -297,6 +297,20 @@ impl Compare {
     pub(crate) fn is_start(&self) -> bool {
         self.sides.iter().all(|side| side.value.is_empty())
     }
+
+    fn shows_project(&self) -> bool {
+        !self.project.is_empty() && self.comparison.is_some()
+    }
+
+    fn shows_editor(&self) -> bool {
+        self.comparison.is_some() || self.is_unsaved()
+    }
+
+    fn found_no_differences(&self, comparison: &Comparison) -> bool {
+        self.shown == ComparisonFilter::Unequal
+            && self.search.is_empty()
+            && comparison.count(ComparisonFilter::Unequal) == 0
+    }
 }
 
 impl Framed for Compare {

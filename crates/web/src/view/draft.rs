@@ -182,4 +182,33 @@ impl Draft {
             Draft { original: original.parse().ok(), ..Draft::new(intent, seen, String::new().into()) };
         Some((Place::parse(place)?, draft))
     }
+
+    pub(super) fn verb(&self) -> &'static str {
+        match self.intent {
+            Intent::Remove => "remove",
+            _ if self.seen.is_empty() => "add",
+            _ => "replace",
+        }
+    }
+
+    pub(super) fn badge_class(&self) -> &'static str {
+        match self.intent {
+            Intent::Remove => "badge warn",
+            _ if self.seen.is_empty() => "badge on",
+            _ => "badge",
+        }
+    }
+
+    /// Says what someone else did to the cell, whose tag is now `current`.
+    pub(super) fn conflict_verb(&self, current: &str) -> &'static str {
+        match (self.seen.as_str(), current) {
+            (_, "") => "removed",
+            ("", _) => "added",
+            _ => "changed",
+        }
+    }
+
+    pub(super) fn placeholder(&self) -> &'static str {
+        if self.seen.is_empty() && !self.is_change() { "new value" } else { "empty" }
+    }
 }

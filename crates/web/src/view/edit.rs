@@ -152,6 +152,10 @@ impl Pair {
     fn value_label(&self) -> String {
         if self.key.value.is_empty() { "Value".to_owned() } else { format!("Value of {}", self.key.value) }
     }
+
+    fn type_code(&self) -> &'static str {
+        if self.is_json { "json" } else { "text" }
+    }
 }
 
 /// A row of the import preview.
@@ -183,6 +187,12 @@ pub struct Generator {
 pub struct Generated {
     pub value: Plaintext,
     pub entropy_bits: u64,
+}
+
+impl Generated {
+    fn is_strong(&self) -> bool {
+        self.entropy_bits >= 80
+    }
 }
 
 /// The character set of a generated value.
@@ -273,6 +283,14 @@ impl Edit {
 
     fn intervals(&self) -> Vec<Period> {
         periods::choice(periods::INTERVALS, self.interval, "never")
+    }
+
+    fn offers_generator(&self) -> bool {
+        self.may.values && !self.has_target()
+    }
+
+    fn offers_settings(&self) -> bool {
+        self.may.settings || self.may.versions_max
     }
 }
 

@@ -144,6 +144,10 @@ impl RouteForm {
     fn is_unfolded(&self) -> bool {
         self.advanced.iter().any(|control| !control.has(&control.seen))
     }
+
+    fn button_class(&self) -> &'static str {
+        if self.is_destructive { "danger" } else { "go" }
+    }
 }
 
 impl Framed for EnginePage {

@@ -52,6 +52,10 @@ impl FolderChange {
     fn unlisted(&self) -> u64 {
         self.total.saturating_sub(self.names.len() as u64)
     }
+
+    fn button_class(&self) -> &'static str {
+        if self.to.is_some() { "go" } else { "danger" }
+    }
 }
 
 impl Framed for FolderChange {

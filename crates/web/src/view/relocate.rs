@@ -41,13 +41,17 @@ impl Relocate {
     fn base_name(&self) -> &str {
         display::folder_and_name(&self.name).1
     }
+
+    fn verb(&self) -> &'static str {
+        if self.is_move() { "Move" } else { "Copy" }
+    }
 }
 
 impl Framed for Relocate {
     const SECTION: Section = Section::Secrets;
 
     fn title(&self) -> Cow<'_, str> {
-        format!("{} {}", if self.is_move() { "Move" } else { "Copy" }, self.base_name()).into()
+        format!("{} {}", self.verb(), self.base_name()).into()
     }
 }
 

@@ -62,6 +62,12 @@ pub struct Rule {
     pub path: Field,
 }
 
+impl Rule {
+    fn action_label(&self) -> &'static str {
+        ACTIONS.iter().find(|(name, _)| *name == self.action).map_or("", |(_, label)| label)
+    }
+}
+
 /// Rule actions and their labels.
 const ACTIONS: [(&str, &str); 6] = [
     ("read", "read"),

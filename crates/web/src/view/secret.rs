@@ -230,6 +230,18 @@ impl Secret {
     fn can_be_rotated(&self) -> bool {
         self.may.rotate && self.is_automatic() && self.is_readable
     }
+
+    fn can_be_shared(&self) -> bool {
+        self.frame.sections.share && self.can_be_revealed()
+    }
+
+    fn can_be_rolled_back(&self) -> bool {
+        self.may.update && !self.has_target
+    }
+
+    fn has_aside(&self) -> bool {
+        self.readers.is_some() || self.reads != Lazy::Hidden
+    }
 }
 
 impl Framed for Secret {

@@ -196,6 +196,10 @@ impl Folder {
     fn name(&self) -> &str {
         display::folder_and_name(&self.path).1
     }
+
+    fn shows_next_rotation(&self) -> bool {
+        self.failing == 0 && self.next_rotation_at.is_some()
+    }
 }
 
 struct Tab {
@@ -279,6 +283,10 @@ impl Secrets {
         });
         let parameters = [("q", self.query()), ("show", show.unwrap_or("")), ("after", after)];
         super::audit::query_string(&parameters)
+    }
+
+    fn is_flat_list(&self) -> bool {
+        self.is_everything() && self.tree.is_empty() && !self.secrets.is_empty()
     }
 }
 

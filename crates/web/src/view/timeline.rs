@@ -93,6 +93,11 @@ impl Timeline {
     pub(crate) fn now_text_x(&self) -> u64 {
         self.now_x.clamp(4, 96)
     }
+
+    /// Returns the offset in pixels of the current version's bar, which is below that of the previous version.
+    pub(crate) fn current_y(&self) -> i32 {
+        if self.before.is_some() { 28 } else { 0 }
+    }
 }
 
 fn summary(

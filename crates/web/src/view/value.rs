@@ -33,6 +33,15 @@ impl Plaintext {
     pub(crate) fn as_input(&self) -> &str {
         std::str::from_utf8(&self.0).unwrap_or_default()
     }
+
+    /// Returns the CSS classes of the element that shows the value.
+    pub(super) fn class(&self) -> &'static str {
+        match self.text() {
+            None => "open base64",
+            Some("") => "open blank",
+            Some(_) => "open",
+        }
+    }
 }
 
 impl From<String> for Plaintext {
