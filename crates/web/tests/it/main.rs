@@ -11,3 +11,4 @@ mod escaping;
 mod markup;
 #[path = "../samples/mod.rs"]
 mod samples;
+mod whitespace;

@@ -55,6 +55,16 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             },
         ),
         sample(
+            "06-role-policy-read-only",
+            Role {
+                grants: Grants::Policy(Field::new(text(
+                    "path \"sys/health\" {\n  capabilities = [\"read\"]\n}\n",
+                ))),
+                may_change: false,
+                ..role(text)
+            },
+        ),
+        sample(
             "06-role-admin",
             Role { grants: Grants::Everything, may_change: false, frame: readers_frame(text), ..role(text) },
         ),
