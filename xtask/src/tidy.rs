@@ -19,6 +19,7 @@ mod purity;
 mod secrecy;
 mod secret_json;
 mod skips;
+mod templates;
 mod tree;
 
 use std::path::Path;
@@ -45,6 +46,7 @@ const RULES: &[Rule] = &[
     forbidden::check,
     links::check,
     skips::check,
+    templates::check,
 ];
 
 /// Checks the files under `root` and prints the findings. Returns `true` if there are none.
