@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::Extension;
 use axum::http::{Request, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{get, post};
 use futures::{Stream, StreamExt, stream};
 use hyperion_vault_fixtures::socket::{TIMEOUT, read_until};
 use hyperion_vault_http::listen::{Listen, bind};
@@ -104,6 +104,7 @@ fn router(release: Arc<Notify>, held: Arc<Notify>, completed: Arc<Notify>) -> Ro
         .route("/peer", get(|Extension(Peer(peer)): Extension<Peer>| async move { peer.to_string() }))
         .route("/certificates", get(|request: Request<Body>| async move { certificate_count(&request) }))
         .route("/health", get(|| async { "healthy" }))
+        .route("/echo", post(|body: String| async { body }))
         .route("/big", get(|| async { vec![b'x'; 64 << 20] }))
         .route("/stream", get(|| async { Body::from_stream(slow_stream()) }))
         .route("/held", get(hold))

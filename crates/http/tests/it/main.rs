@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
 mod connection_slots;
+mod empty_frames;
 mod harness;
 mod limits;
 mod listen;
