@@ -101,12 +101,10 @@ impl From<ChangeError> for AttemptError {
 impl From<AppError> for AttemptError {
     fn from(error: AppError) -> AttemptError {
         let fault = match error {
-            AppError::Unavailable {
-                cause: Unavailability::Quorum | Unavailability::DiskFull | Unavailability::AuditDiskFull,
-                ..
+            AppError::Unavailable { cause: Unavailability::Kms, .. } | AppError::Misconfigured { .. } => {
+                RotationFault::KeyManagement
             }
-            | AppError::Unconfirmed { .. } => RotationFault::Cluster,
-            AppError::Unavailable { .. } | AppError::Misconfigured { .. } => RotationFault::KeyManagement,
+            AppError::Unavailable { .. } | AppError::Unconfirmed { .. } => RotationFault::Cluster,
             _ => RotationFault::Internal,
         };
         AttemptError::of(fault, error.cause())
@@ -354,11 +352,13 @@ mod tests {
     use super::*;
     use crate::ports::ProposeError;
 
-    /// Regression test: a lost quorum was reported as an outage of the KMS.
+    /// Regression test: a lost quorum and a hung audit log were reported as an outage of the KMS.
     #[test]
     fn blames_the_cluster_for_a_write_that_it_cannot_commit() {
         for error in [ProposeError::NoLeader, ProposeError::NoQuorum, ProposeError::DiskFull] {
             assert_eq!(AttemptError::from(AppError::from(error)).fault(), RotationFault::Cluster);
         }
+        let stalled = AppError::from(hyperion_vault_audit::AuditError::Stalled);
+        assert_eq!(AttemptError::from(stalled).fault(), RotationFault::Cluster);
     }
 }
