@@ -333,7 +333,11 @@ impl AuditContext {
     async fn record(&mut self, end: Completion) -> Result<(), AuditError> {
         let event = Event { status: end.status, outcome: end.outcome, ..self.event.clone() };
         let floor_bytes = self.claim.floor_bytes(&event, self.recorded.is_some());
-        self.log.append_above(event, floor_bytes).await?;
+        if event.action == Action::MetricsRead {
+            self.log.append_scrape(event, floor_bytes).await?;
+        } else {
+            self.log.append_above(event, floor_bytes).await?;
+        }
         self.recorded = Some((end, self.event.version));
         self.has_new_certificate = false;
         Ok(())

@@ -230,6 +230,39 @@ async fn batch_mode_append_does_not_wait_for_sync() {
     log.close().await.unwrap();
 }
 
+#[tokio::test]
+async fn unsynced_writes_are_no_progress() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::failing(0..0);
+    let log = open(&disk, config(directory.path(), AuditSync::Batch));
+    assert_eq!(log.pending_write(), None);
+    let _busy = disk.busy.lock().await;
+    log.append(event("first".to_owned())).await.unwrap();
+    hyperion_vault_fixtures::wait::until("the sync runs", async || {
+        log.pending_write().filter(|syncs| *syncs == 0)
+    })
+    .await;
+    log.append(event("second".to_owned())).await.unwrap();
+    assert_eq!(log.pending_write(), Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrapes_of_a_hung_node_are_recorded_later() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::failing(0..0);
+    let config = AuditConfig { segment_bytes_max: 1 << 30, ..config(directory.path(), AuditSync::Always) };
+    let log = open(&disk, config);
+    let busy = disk.busy.lock().await;
+    for _ in 0..4_100 {
+        log.append_scrape(event("scrape".to_owned()), 0).await.unwrap();
+    }
+    drop(busy);
+    log.close().await.unwrap();
+    let text = std::fs::read_to_string(log.path()).unwrap();
+    assert_eq!(text.lines().count(), 4_097, "a full queue, and one count");
+    assert!(text.lines().last().unwrap().contains(r#""count":4,"#));
+}
+
 /// Linux reports a failed write-back once and may then drop the pages: syncing again proves nothing.
 #[tokio::test]
 async fn rewrites_records_after_failed_background_sync() {

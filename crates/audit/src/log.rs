@@ -31,6 +31,8 @@ use super::writer::Writer;
 const QUEUE_RECORDS_MAX: usize = 4_096;
 /// Append timeout, after which the request is rejected.
 pub(super) const APPEND_WAIT_MS_MAX: u64 = 5_000;
+/// How long a scrape of the metrics waits for its record.
+const SCRAPE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Confirms that a record was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -167,6 +169,25 @@ impl AuditLog {
         submitted.unwrap_or(Err(AuditError::Stalled))
     }
 
+    /// Like [`append_above`](Self::append_above), but succeeds if the disk hangs, because the metrics must report that.
+    /// The record then stays queued, or is counted if the queue is full.
+    pub(super) async fn append_scrape(&self, event: Event, floor_bytes: u64) -> Result<(), AuditError> {
+        #[cfg(feature = "simulation")]
+        if self.discards {
+            return Ok(());
+        }
+        let Ok(queue_slot) = Arc::clone(&self.queue_slot).try_acquire_owned() else {
+            self.shared.refusals().count_by_action(&event, self.clock.now());
+            return Ok(());
+        };
+        let (reply, receiver) = oneshot::channel();
+        drop(self.queue.put(Job::Append(PendingRecord { event, floor_bytes, reply, queue_slot }))?);
+        match tokio::time::timeout(SCRAPE_WAIT_MAX, receiver).await {
+            Ok(written) => written.map_err(|_| AuditError::Closed)?.map(drop),
+            Err(_) => Ok(()),
+        }
+    }
+
     async fn submit(&self, event: Event, floor_bytes: u64) -> Result<Appended, AuditError> {
         let closed = || AuditError::Closed;
         // Try the synchronous path first, because tokio's cooperative scheduling could yield and reorder callers. It
@@ -197,6 +218,12 @@ impl AuditLog {
     /// recovers without further requests.
     pub fn health(&self) -> Result<(), AuditError> {
         self.shared.health(self.clock.now())
+    }
+
+    /// While a write or sync is running or keeps failing, returns a number that changes with any progress.
+    #[must_use]
+    pub fn pending_write(&self) -> Option<u64> {
+        self.shared.pending_write(self.queued() > 0)
     }
 
     /// Returns the sequence number and hash of the last record.

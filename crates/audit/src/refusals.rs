@@ -96,9 +96,13 @@ impl Refusals {
             self.window.fetches += weight(event);
             return false;
         }
+        self.count_by_action(event, now);
+        true
+    }
+
+    pub(super) fn count_by_action(&mut self, event: &Event, now: Timestamp) {
         let cause = Some((event.action, event.detail));
         self.add(Kind { source: None, cause, status: event.status, outcome: event.outcome }, event, now);
-        true
     }
 
     fn add(&mut self, kind: Kind, event: &Event, now: Timestamp) {

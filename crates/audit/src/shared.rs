@@ -41,6 +41,7 @@ pub(super) struct Shared {
 pub(super) struct Syncs {
     count: AtomicU64,
     nanoseconds: AtomicU64,
+    is_running: AtomicBool,
 }
 
 impl Syncs {
@@ -48,7 +49,12 @@ impl Syncs {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub(super) fn begin(&self) {
+        self.is_running.store(true, Ordering::Relaxed);
+    }
+
     pub(super) fn took(&self, time: Duration) {
+        self.is_running.store(false, Ordering::Relaxed);
         self.nanoseconds.fetch_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 }
@@ -118,6 +124,19 @@ impl Shared {
             return Err(AuditError::Stalled);
         }
         Ok(())
+    }
+
+    pub(super) fn pending_write(&self, has_queue: bool) -> Option<u64> {
+        if lock(&self.failure).is_some() || self.is_reserved.load(Ordering::Relaxed) {
+            return Some(u64::MAX);
+        }
+        let syncs = self.syncs.count.load(Ordering::Relaxed);
+        // Writes to the page cache go on during a hung sync, and are no progress.
+        if self.syncs.is_running.load(Ordering::Relaxed) {
+            return Some(syncs);
+        }
+        let is_writing = has_queue || self.busy_since_ms.load(Ordering::Relaxed) != IDLE;
+        is_writing.then(|| syncs.wrapping_add(self.groups.load(Ordering::Relaxed)))
     }
 
     pub(super) fn record_anchor_mismatch(&self) {

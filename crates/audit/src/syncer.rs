@@ -116,6 +116,7 @@ impl Shared {
     fn work(&self, disk: &dyn Disk, syncs: &Syncs) {
         while let Some((file, written)) = self.wait_for_work() {
             let started = Instant::now();
+            syncs.begin();
             let result = disk.sync(&file);
             syncs.took(started.elapsed());
             self.finish(&file, written, result, syncs);
