@@ -36,6 +36,13 @@ groups:
         annotations:
           summary: Writes through a node are not being committed
           action: Run `hyperion-vault cluster status`, and check the disks and links. See docs/operations/three-regions.md.
+      - alert: VaultDiskStalled
+        expr: hyperion_vault_disk_write_stall_ms > 10000
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: A node's writes to its disk hang or keep failing
+          action: Check the volumes of its data directory and audit log. See docs/concepts/clustering.md.
       - alert: VaultSlowLink
         expr: hyperion_vault_member_round_trip_ms > 300
         for: 5m

@@ -150,6 +150,19 @@ tests:
         alertname: VaultWithoutLeader
         exp_alerts:
           - {exp_labels: {severity: critical, job: hyperion-vault}, exp_annotations: *without_leader}
+  - name: reports a hung disk, but not a slow one
+    interval: 1m
+    input_series:
+      - {series: 'hyperion_vault_disk_write_stall_ms', values: '2000x9 60000+60000x5'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: VaultDiskStalled, exp_alerts: []}
+      - eval_time: 12m
+        alertname: VaultDiskStalled
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: A node's writes to its disk hang or keep failing
+              action: Check the volumes of its data directory and audit log. See docs/concepts/clustering.md.
   - name: reports failing commits, and only the slow and lagging member
     interval: 1m
     input_series:

@@ -20,11 +20,28 @@ pub struct ClusterHealth {
     /// How far cluster time is ahead of the members' clocks, or 0 if it needs no rewind. Older releases don't report it.
     #[serde(default)]
     pub time_ahead_ms: u64,
+    /// The reachable members that are unfit for another reason than the KMS, disk space or lag. Older releases don't
+    /// report it.
+    #[serde(default)]
+    pub impaired_nodes: Vec<ImpairedNode>,
+}
+
+/// A member that reports that it is unfit to lead or serve.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ImpairedNode {
+    /// The member's ID.
+    pub id: u64,
+    /// `audit_log`, `disk_hung`, `unreachable`, `leaving` or `replaced`. Later releases may add others.
+    pub code: String,
+    /// A sentence for operators.
+    pub message: String,
 }
 
 impl From<ClusterReport> for ClusterHealth {
     fn from(report: ClusterReport) -> ClusterHealth {
-        ClusterHealth { report, nodes_without_kms: Vec::new(), time_ahead_ms: 0 }
+        ClusterHealth { report, nodes_without_kms: Vec::new(), time_ahead_ms: 0, impaired_nodes: Vec::new() }
     }
 }
 

@@ -91,8 +91,8 @@ pub trait Consensus: Send + Sync + 'static {
         CompactionStatus::default()
     }
 
-    /// Fails if low disk space means that clients should use another node.
-    fn check_disk_space(&self) -> Result<(), String> {
+    /// Fails if this node is worse off than another voter, which clients should use instead.
+    fn check_standing(&self) -> Result<(), String> {
         Ok(())
     }
 
@@ -107,11 +107,6 @@ pub trait Consensus: Send + Sync + 'static {
     /// Whether this node or a reachable member can't use the KMS.
     fn is_any_node_without_kms(&self) -> bool {
         false
-    }
-
-    /// Fails if this node can't use the KMS, while another node has shown that it can.
-    fn check_kms_access(&self) -> Result<(), String> {
-        Ok(())
     }
 }
 

@@ -136,7 +136,8 @@ fn warnings(health: &ClusterHealth) -> Vec<String> {
             health.time_ahead_ms / 1_000
         )
     });
-    full.chain(without_kms).chain(time_ahead).chain(lost_voters(&health.report)).collect()
+    let impaired = health.impaired_nodes.iter().map(|node| format!("\nwarning: {}", node.message));
+    impaired.chain(full).chain(without_kms).chain(time_ahead).chain(lost_voters(&health.report)).collect()
 }
 
 fn lost_voters(cluster: &ClusterReport) -> Option<String> {

@@ -2,12 +2,14 @@
 //!
 //! They have their own crate so that neither of those depends on the other.
 
+mod fitness;
 mod kms;
 mod lineage;
 mod membership;
 mod proposal;
 mod status;
 
+pub use fitness::{Impairment, Standing};
 pub use kms::KmsFinding;
 pub use lineage::LineageId;
 pub use membership::{MemberChange, MembershipError, node_list};

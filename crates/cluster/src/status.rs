@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::LineageId;
+use crate::{Impairment, LineageId};
 
 /// The status of the cluster and its members.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,6 +53,8 @@ pub struct MemberStatus {
     pub disk_nearly_full: Option<bool>,
     /// Whether it can use the KMS. Older releases don't report it.
     pub kms_usable: Option<bool>,
+    /// Its most severe impairment. `None` if it is healthy or unreachable.
+    pub impairment: Option<Impairment>,
     /// The highest supported feature level.
     pub feature_level: Option<u32>,
     /// The release version.
@@ -60,6 +62,12 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
+    /// Its impairment, unless that is its access to the KMS, its disk space or its lag, which have their own fields.
+    #[must_use]
+    pub fn severe_impairment(&self) -> Option<Impairment> {
+        self.impairment.filter(|impairment| *impairment > Impairment::Behind)
+    }
+
     /// Whether the member currently reports that it can't use the KMS.
     #[must_use]
     pub fn lacks_kms(&self) -> bool {

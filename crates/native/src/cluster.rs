@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::cluster::{
-    AddNodeRequest, ClusterHealth, ClusterReport, MemberAnswer, NodeReport, NodeRole, StepDownAnswer,
-    TOKENLESS_READS_HEADER, TimeRewind, WARNING_HEADER,
+    AddNodeRequest, ClusterHealth, ClusterReport, ImpairedNode, MemberAnswer, NodeReport, NodeRole,
+    StepDownAnswer, TOKENLESS_READS_HEADER, TimeRewind, WARNING_HEADER,
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::tokenless_reads;
@@ -115,6 +115,7 @@ fn info(overview: ClusterOverview) -> ClusterHealth {
     let status = overview.status;
     let without_kms = status.members.iter().filter(|member| member.lacks_kms());
     let nodes_without_kms = without_kms.map(|member| member.node_id).collect();
+    let impaired_nodes = status.members.iter().filter_map(impaired_node).collect();
     let mut health = ClusterHealth::from(ClusterReport {
         cluster_id: status.lineage_id.map(|lineage| lineage.to_string()),
         leader: status.leader,
@@ -125,8 +126,18 @@ fn info(overview: ClusterOverview) -> ClusterHealth {
         nodes: status.members.into_iter().map(node_info).collect(),
     });
     health.nodes_without_kms = nodes_without_kms;
+    health.impaired_nodes = impaired_nodes;
     health.time_ahead_ms = overview.time_ahead_ms;
     health
+}
+
+fn impaired_node(member: &MemberStatus) -> Option<ImpairedNode> {
+    let impairment = member.severe_impairment()?;
+    let mut node = ImpairedNode::default();
+    node.id = member.node_id;
+    node.code = impairment.code().to_owned();
+    node.message = format!("node {} {}", member.node_id, impairment.description());
+    Some(node)
 }
 
 fn node_info(member: MemberStatus) -> NodeReport {

@@ -256,7 +256,7 @@ impl EndpointDoc {
             Endpoint::ViewFile => new("Get a Swagger UI asset", Public).text_response("*/*"),
             Endpoint::Metrics => new("Get metrics in OpenMetrics format", Readers).text_response(METRICS),
             Endpoint::Health => new("Check liveness", Public).text_response(TEXT),
-            Endpoint::Serving => new("Check readiness, except for the KMS", Public).text_response(TEXT),
+            Endpoint::Serving => new("Check readiness, except for the KMS; with `?consistency=local`, only for local reads", Public).text_response(TEXT),
             _ => new("Check readiness", Public).text_response(TEXT),
         }
     }

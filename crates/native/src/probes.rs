@@ -9,6 +9,9 @@ use hyperion_vault_telemetry::metrics::Metrics;
 
 use crate::HandlerResult;
 
+/// The query with which `/servingz` checks only that the node can serve reads from its own state.
+pub const LOCAL_READS_QUERY: &str = "consistency=local";
+
 /// The liveness probe.
 pub(crate) async fn health(_: &mut Call) -> HandlerResult {
     Ok(respond::text(StatusCode::OK, "ok"))
@@ -21,7 +24,12 @@ pub(crate) async fn ready(readiness: &Readiness, call: &mut Call) -> HandlerResu
 
 /// The probe for load balancers. Like [`ready`], but it keeps passing during a KMS outage.
 pub(crate) async fn serving(readiness: &Readiness, call: &mut Call) -> HandlerResult {
-    probe_response(check_running(call).and(readiness.check_serving()), "serving")
+    let checked = if call.raw_query() == LOCAL_READS_QUERY {
+        readiness.check_local_reads()
+    } else {
+        readiness.check_serving()
+    };
+    probe_response(check_running(call).and(checked), "serving")
 }
 
 fn check_running(call: &Call) -> Result<(), String> {

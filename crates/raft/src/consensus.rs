@@ -5,12 +5,13 @@ mod progress;
 use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::RaftServerMetrics;
+use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use tokio::sync::watch;
 
 use self::progress::Progress;
 use crate::executor::TaskSet;
 use crate::fault::{Fault, FaultLatch};
+use crate::message::{Role, role_of};
 use crate::state::StateMachine;
 use crate::types::{StoredMembership, TypeConfig};
 
@@ -46,6 +47,8 @@ pub(crate) struct Consensus {
     pub(crate) progress: Arc<Progress>,
     /// Closed when consensus ends.
     leadership: watch::Receiver<Leadership>,
+    /// See [`Consensus::set_reported_leadership`].
+    reported: watch::Sender<Option<Leadership>>,
     latch: Arc<FaultLatch>,
 }
 
@@ -54,13 +57,39 @@ impl Consensus {
     pub(crate) fn new(raft: Raft, latch: Arc<FaultLatch>, tasks: &mut TaskSet) -> Consensus {
         let mut metrics = raft.server_metrics();
         let (sender, leadership) = watch::channel(Leadership::from_metrics(&metrics.borrow_watched()));
+        let (reported, mut reports) = watch::channel(None::<Leadership>);
         tasks.spawn(async move {
-            while metrics.changed().await.is_ok() {
-                let current = Leadership::from_metrics(&metrics.borrow_and_update());
+            loop {
+                let is_open = tokio::select! {
+                    biased;
+                    changed = metrics.changed() => changed.is_ok(),
+                    changed = reports.changed() => changed.is_ok(),
+                };
+                if !is_open {
+                    return;
+                }
+                let own = Leadership::from_metrics(&metrics.borrow_and_update());
+                let current =
+                    reports.borrow_and_update().filter(|later| later.term > own.term).unwrap_or(own);
                 sender.send_if_modified(|known| std::mem::replace(known, current) != current);
             }
         });
-        Consensus { raft, progress: Arc::default(), leadership, latch }
+        Consensus { raft, progress: Arc::default(), leadership, reported, latch }
+    }
+
+    /// Sets the leader that peers report, which counts while its term is later than Raft's own. Raft stores a vote
+    /// before it acts on it, so a former leader with a hung disk would otherwise go on believing that it leads.
+    pub(crate) fn set_reported_leadership(&self, leadership: Option<Leadership>) {
+        self.reported.send_if_modified(|known| std::mem::replace(known, leadership) != leadership);
+    }
+
+    /// Returns this node's role and its leader.
+    pub(crate) fn position(&self, metrics: &RaftMetrics<TypeConfig>) -> (Role, Option<u64>) {
+        let later = self.reported.borrow().filter(|later| later.term > metrics.current_term);
+        match (role_of(metrics.state), later) {
+            (Role::Leader, Some(later)) => (Role::Follower, later.leader),
+            (role, later) => (role, later.map_or(metrics.current_leader, |later| later.leader)),
+        }
     }
 
     pub(crate) fn node_id(&self) -> u64 {

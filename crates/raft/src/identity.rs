@@ -42,6 +42,18 @@ mod tests {
     const FIRST: Boot = Boot { disk_id: [1; 16], count: 4, nonce: 77 };
 
     #[test]
+    fn only_a_later_recovery_replaces_a_lineage() {
+        for formed in [0, 0x7f, 0xff].map(|byte| LineageId([byte; 16])) {
+            let recovered = formed.successor([1; 16]);
+            let sibling = formed.successor([2; 16]);
+            assert!(recovered.replaces(formed) && recovered.successor([3; 16]).replaces(formed));
+            assert!(!formed.replaces(recovered) && !formed.replaces(formed));
+            assert!(sibling != recovered && !sibling.replaces(recovered));
+            assert!(!LineageId([5; 16]).successor([1; 16]).replaces(formed), "an unrelated cluster");
+        }
+    }
+
+    #[test]
     fn only_restart_continues_boot() {
         assert!(FIRST.continues_as(&FIRST));
         assert!(FIRST.continues_as(&Boot { count: 5, nonce: 3, ..FIRST }));

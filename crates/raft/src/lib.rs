@@ -63,13 +63,13 @@ pub use disk::{
 };
 pub use executor::{Executor, with_executor};
 pub use fault::{Fault, OnFault};
-pub use hyperion_vault_cluster::KmsFinding;
+pub use hyperion_vault_cluster::{Impairment, KmsFinding, Standing};
 pub use identity::{Boot, LineageId};
 pub use limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
 pub use message::{MemberChange, MembershipError, Role};
 pub use network::{CallHandler, CallNetwork, Frames, TrafficClass};
 pub use node::{CatchUpStatus, Node, NodeStatus, NotReadyError, PeerRequestHandler, StartError};
-pub use peers::{ClusterStatus, MemberStatus};
+pub use peers::{ClusterStatus, Host, MemberStatus};
 pub use proposal::ProposeError;
 pub use state::{Applied, StateView};
 pub use stats::{Counter, StorageStats};

@@ -11,11 +11,11 @@ mod status;
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod tests;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use hyperion_vault_cluster::KmsFinding;
+use hyperion_vault_cluster::{KmsFinding, Standing};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
@@ -36,7 +36,8 @@ use crate::limits::PROPOSE_TIMEOUT;
 use crate::log_store::LogWriter;
 use crate::membership::MembershipChanger;
 use crate::message::{AppRequest, MemberChange, MembershipError};
-use crate::peers::{ClusterClock, ClusterStatus};
+use crate::peers::replacement::REPLACED;
+use crate::peers::{ClusterClock, ClusterStatus, Host};
 use crate::proposal::{ProposeError, Proposer, ReadIndex};
 use crate::snapshot::SnapshotDir;
 use crate::state::{Applied, StateHandle, StateView, StateWriter};
@@ -148,7 +149,9 @@ impl Node {
     /// # Errors
     /// A message for operators.
     pub fn check_progress(&self) -> Result<(), &'static str> {
-        self.consensus.progress.check_disk()?;
+        if self.proposer.fitness.is_log_hanging() {
+            return Err("the disk is not completing writes to the Raft log");
+        }
         if self.peer_service.peers.is_unreachable_by_quorum() {
             return Err("a majority of the members can't connect to this node: check its Raft port");
         }
@@ -290,7 +293,7 @@ impl Node {
     /// Whether this node believes that it is the leader. Does not contact a quorum.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.consensus.is_leader()
+        self.consensus.is_leader() && !self.peer_service.peers.is_replaced()
     }
 
     /// Subscribes to leadership changes, for tasks that run only on the leader.
@@ -299,9 +302,12 @@ impl Node {
         self.consensus.leadership()
     }
 
-    /// Returns this node's progress in catching up after startup.
+    /// Returns this node's progress in catching up after startup. A replaced node waits for good.
     #[must_use]
     pub fn catch_up_status(&self) -> CatchUpStatus {
+        if self.peer_service.peers.is_replaced() {
+            return CatchUpStatus::Waiting(REPLACED.to_owned());
+        }
         self.catch_up.borrow().clone()
     }
 
@@ -309,7 +315,7 @@ impl Node {
     #[must_use]
     pub fn is_ready(&self) -> bool {
         let leader_known = self.consensus.known_leadership().leader.is_some();
-        self.consensus.is_running() && leader_known && *self.catch_up.borrow() == CatchUpStatus::Ready
+        self.consensus.is_running() && leader_known && self.catch_up_status() == CatchUpStatus::Ready
     }
 
     /// The free space on this node's disk, or `u64::MAX` if it is unknown.
@@ -324,10 +330,21 @@ impl Node {
         self.proposer.free_space.is_full()
     }
 
-    /// Whether this node's disk is nearly full while another voter has free space.
+    /// Compares this node with the other voters.
     #[must_use]
-    pub fn is_full_while_peer_has_space(&self) -> bool {
-        self.proposer.successor_with_free_space().is_some()
+    pub fn standing(&self) -> Standing {
+        self.proposer.fitness.standing()
+    }
+
+    /// Registers the server that runs this node. Only the first call has an effect.
+    pub fn set_host(&self, host: Weak<dyn Host>) {
+        let _ = self.proposer.fitness.host.set(host);
+    }
+
+    /// How long a write to the Raft log, the state file or the audit log has been without progress.
+    #[must_use]
+    pub fn write_stall(&self) -> Duration {
+        self.proposer.fitness.write_stall()
     }
 
     /// Records the result of a probe of the KMS, which heartbeats then report.
@@ -347,14 +364,6 @@ impl Node {
         let peers = self.peer_service.peers.reachable();
         !self.can_use_kms()
             || peers.values().any(|peer| peer.identity.is_verified() && peer.heartbeat.lacks_kms())
-    }
-
-    /// Whether this node can't use the KMS, while another voter has shown that it can.
-    #[must_use]
-    pub fn lacks_kms_while_peer_has_it(&self) -> bool {
-        let peers = &self.peer_service.peers;
-        !self.can_use_kms()
-            && peers.best_successor(|peer| peers.has_better_kms_access(peer, self.is_full())).is_some()
     }
 
     /// How far the last committed timestamp is ahead of the cluster clock. Cluster time stalls until the clock

@@ -1,7 +1,7 @@
 //! Storage statistics for metrics and tests.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_cluster::CompactionStatus;
@@ -58,6 +58,35 @@ impl Gauge {
     }
 }
 
+/// The blocking writes to one file, which may be nested.
+#[derive(Debug, Default)]
+pub(crate) struct Writes {
+    running: AtomicU64,
+    completed: Counter,
+}
+
+/// Counts as running until it is dropped.
+pub(crate) struct RunningWrite(Arc<Writes>);
+
+impl Writes {
+    pub(crate) fn begin(self: &Arc<Self>) -> RunningWrite {
+        self.running.fetch_add(1, Ordering::Relaxed);
+        RunningWrite(Arc::clone(self))
+    }
+
+    /// While a write is running, returns a number that changes whenever one completes.
+    pub(crate) fn pending(&self) -> Option<u64> {
+        (self.running.load(Ordering::Relaxed) > 0).then(|| self.completed.get())
+    }
+}
+
+impl Drop for RunningWrite {
+    fn drop(&mut self) {
+        self.0.completed.increment();
+        self.0.running.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// Storage activity since the node started.
 #[derive(Debug, Default)]
 pub struct StorageStats {
@@ -89,6 +118,8 @@ pub struct StorageStats {
     pub log_file_bytes: Gauge,
     /// Length of the state file, in bytes.
     pub state_file_bytes: Gauge,
+    pub(crate) log_writes: Arc<Writes>,
+    pub(crate) state_writes: Arc<Writes>,
     compaction: Mutex<CompactionStatus>,
 }
 

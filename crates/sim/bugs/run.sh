@@ -24,12 +24,12 @@ program=$(cargo test --target-dir target --config crates/sim/optimized.toml --pa
 status=0
 for patch in crates/sim/bugs/*.patch; do
     bug=$(basename "$patch" .patch)
-    VAULT_SIM_BUG=$bug "$program" --ignored tests::soak >"$scratch/$bug.log" 2>&1 || true
+    VAULT_SIM_BUG=$bug "$program" --ignored --exact tests::soak >"$scratch/$bug.log" 2>&1 || true
     seed=$(sed -n 's/^seed \([0-9]*\) failed.*/\1/p' "$scratch/$bug.log")
     if [ -z "$seed" ]; then
         echo "$bug: NOT FOUND"
         status=1
-    elif ! VAULT_TEST_SEED=$seed VAULT_TEST_ROUNDS=1 "$program" --ignored tests::soak >/dev/null 2>&1; then
+    elif ! VAULT_TEST_SEED=$seed VAULT_TEST_ROUNDS=1 "$program" --ignored --exact tests::soak >/dev/null 2>&1; then
         echo "$bug: seed $seed also fails without the bug"
         status=1
     else

@@ -1,14 +1,10 @@
 //! Scenarios in which nodes lose the KMS. Leadership and `/servingz` must change only for a node that is worse off than
 //! its peers (ADR 0051).
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
-use crate::cluster::Cluster;
 use crate::run::{lose_the_kms, with_cluster};
+use crate::scenario::{SECOND, Scenario};
 use crate::workload::Workload;
 use crate::world::kms::KmsFault;
 
@@ -17,78 +13,10 @@ const REMOVAL_MAX: Duration = Duration::from_secs(15);
 const QUIET_REMOVAL_MAX: Duration = Duration::from_secs(45);
 const RETURN_MAX: Duration = Duration::from_secs(10);
 const LASTING: Duration = Duration::from_secs(3_600);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-const SECOND: Duration = Duration::from_secs(1);
-
-struct Scenario {
-    cluster: Arc<Cluster>,
-    workload: Arc<Workload>,
-    leader: u64,
-    term: u64,
-}
 
 impl Scenario {
-    fn new(cluster: Arc<Cluster>) -> Scenario {
-        let workload = Workload::new(&cluster);
-        Scenario { leader: cluster.likely_leader().id, term: cluster.term(), workload, cluster }
-    }
-
-    /// Makes the first leader notice a fault long before the others do.
-    fn keep_leader_busy(&self) {
-        let machine = self.cluster.likely_leader();
-        let workload = Arc::clone(&self.workload);
-        machine.process().spawn(async move {
-            loop {
-                workload.write(&machine, "busy").await;
-                sleep(SECOND).await;
-            }
-        });
-    }
-
     fn fail_all(&self, fault: KmsFault, duration: Duration) {
         self.cluster.machines.iter().for_each(|machine| self.cluster.kms.inject(machine.id, fault, duration));
-    }
-
-    async fn removed(&self) -> BTreeSet<u64> {
-        let mut removed = BTreeSet::new();
-        for machine in &self.cluster.machines {
-            removed.extend((!self.workload.passes_health_check(machine).await).then_some(machine.id));
-        }
-        removed
-    }
-
-    fn elections(&self) -> u64 {
-        self.cluster.term() - self.term
-    }
-
-    /// Waits until exactly these nodes are removed, after one election in all.
-    async fn expect_removed(&self, nodes: &[u64], limit: Duration) -> Result<(), String> {
-        let deadline = Instant::now() + limit;
-        loop {
-            let removed = self.removed().await;
-            if removed.iter().eq(nodes) && self.elections() == 1 {
-                return Ok(());
-            }
-            if Instant::now() > deadline {
-                return Err(format!(
-                    "{removed:?} are removed after {} elections, not {nodes:?}",
-                    self.elections()
-                ));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    async fn expect_no_change(&self, duration: Duration) -> Result<(), String> {
-        let until = Instant::now() + duration;
-        while Instant::now() < until {
-            let removed = self.removed().await;
-            if !removed.is_empty() || self.elections() > 0 {
-                return Err(format!("{removed:?} are removed after {} elections", self.elections()));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
     }
 }
 

@@ -6,6 +6,8 @@
 //! failover   scenarios that time elections, or expect none
 //! disk_loss  a scenario in which a follower is readmitted under write load
 //! kms_loss   scenarios in which one node or all of them lose the KMS
+//! sick_node  scenarios in which nodes have a slow or hung disk, are starved, cut off or removed
+//! scenario   what those two observe
 //! slow_links scenarios that time writes and catch-up under lasting latency and limited bandwidth
 //! run        the phases of one run
 //! faults     which faults are injected, and when
@@ -23,6 +25,8 @@ mod failover;
 mod faults;
 mod kms_loss;
 mod run;
+mod scenario;
+mod sick_node;
 mod slow_links;
 mod tests;
 mod workload;

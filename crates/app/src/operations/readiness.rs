@@ -31,14 +31,20 @@ impl Readiness {
     pub async fn check(&self) -> Result<(), String> {
         self.check_without_kms()?;
         self.envelopes.health().await.map_err(|error| error.to_string())?;
-        self.replica.check_kms_access()
+        self.replica.check_standing()
     }
 
     /// Like [`Readiness::check`], but the KMS counts only if another node can use it. When none can, this node still
     /// serves cached keys.
     pub fn check_serving(&self) -> Result<(), String> {
         self.check_without_kms()?;
-        self.replica.check_kms_access()
+        self.replica.check_standing()
+    }
+
+    /// Checks that this node can serve reads from its own state, which needs no quorum.
+    pub fn check_local_reads(&self) -> Result<(), String> {
+        self.replica.check_prepared()?;
+        self.check_components()
     }
 
     fn check_without_kms(&self) -> Result<(), String> {
@@ -47,7 +53,6 @@ impl Readiness {
             return Err(fault);
         }
         self.replica.check_ready()?;
-        self.replica.check_disk_space()?;
         self.check_components()
     }
 

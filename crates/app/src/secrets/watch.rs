@@ -15,7 +15,7 @@ use hyperion_vault_core::policy::Watcher;
 use hyperion_vault_core::state::WATCH_SINCE;
 use hyperion_vault_core::state::table::changes;
 use hyperion_vault_core::watch::{Cursor, CursorGone, Position, StreamId};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::feed::Feed;
@@ -53,6 +53,8 @@ pub struct Watches {
     feed: Feed,
     slots: Arc<Semaphore>,
     keep_alive: Duration,
+    /// Each change ends the open watches.
+    shed: watch::Sender<()>,
     stop: CancellationToken,
 }
 
@@ -61,12 +63,24 @@ impl Watches {
     #[must_use]
     pub fn new(replica: Arc<Replica>, limits: WatchLimits, stop: CancellationToken) -> Watches {
         let slots = Arc::new(Semaphore::new(limits.watches_max));
-        Watches { replica, feed: Feed::default(), slots, keep_alive: limits.keep_alive, stop }
+        Watches {
+            replica,
+            feed: Feed::default(),
+            slots,
+            keep_alive: limits.keep_alive,
+            shed: watch::Sender::new(()),
+            stop,
+        }
     }
 
     /// Follows the change log until shutdown. Idle while no watch is open.
     pub async fn follow(self: Arc<Self>) {
         self.stop.run_until_cancelled(self.feed.follow(&self.replica)).await;
+    }
+
+    /// Ends the open watches, so that their clients resume on another node.
+    pub fn shed(&self) {
+        self.shed.send_replace(());
     }
 
     /// Starts a watch.

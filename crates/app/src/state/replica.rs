@@ -399,9 +399,9 @@ impl Replica {
         self.consensus.check_ready()
     }
 
-    /// See [`Consensus::check_disk_space`].
-    pub fn check_disk_space(&self) -> Result<(), String> {
-        self.consensus.check_disk_space()
+    /// See [`Consensus::check_standing`].
+    pub fn check_standing(&self) -> Result<(), String> {
+        self.consensus.check_standing()
     }
 
     /// See [`Consensus::report_kms`].
@@ -426,11 +426,6 @@ impl Replica {
     /// See [`Consensus::is_any_node_without_kms`].
     pub(crate) fn is_any_node_without_kms(&self) -> bool {
         self.consensus.is_any_node_without_kms()
-    }
-
-    /// See [`Consensus::check_kms_access`].
-    pub(crate) fn check_kms_access(&self) -> Result<(), String> {
-        self.consensus.check_kms_access()
     }
 
     /// Checks that startup initialization can run.

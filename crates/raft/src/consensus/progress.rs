@@ -23,7 +23,6 @@ pub(crate) struct Progress {
 struct Times {
     current_at: Option<Instant>,
     replicated_at: Option<Instant>,
-    sync_pending_since: Option<Instant>,
     commits_blocked_since: Option<Instant>,
 }
 
@@ -47,13 +46,6 @@ impl Progress {
         self.times().replicated_at = Some(Instant::now());
     }
 
-    /// `has_advanced`: whether a log sync completed since the previous call.
-    pub(crate) fn note_sync(&self, is_pending: bool, has_advanced: bool) {
-        let mut times = self.times();
-        let since = times.sync_pending_since.filter(|_| !has_advanced);
-        times.sync_pending_since = is_pending.then(|| since.unwrap_or_else(Instant::now));
-    }
-
     /// `are_blocked`: whether this node leads, and has refused writes or left them uncommitted since the previous call.
     pub(crate) fn note_commits(&self, are_blocked: bool) {
         let mut times = self.times();
@@ -68,13 +60,6 @@ impl Progress {
     /// An upper bound on the age of the oldest change that this node has not applied.
     pub(crate) fn staleness(&self) -> Duration {
         self.times().current_at.map_or(Duration::MAX, |at| at.elapsed())
-    }
-
-    pub(crate) fn check_disk(&self) -> Result<(), &'static str> {
-        if self.times().sync_pending_since.is_some_and(|since| since.elapsed() > STALL_MAX) {
-            return Err("the disk is not completing writes to the Raft log");
-        }
-        Ok(())
     }
 
     pub(crate) fn check_replication(&self) -> Result<(), &'static str> {

@@ -8,7 +8,7 @@ use redb::{BackendError, CompactionError, Database, DatabaseError, StorageBacken
 use tokio::time::Instant;
 
 use super::{DataDirError, DatabaseFile, Disk, WriteThrottle};
-use crate::stats::StorageStats;
+use crate::stats::{RunningWrite, StorageStats};
 
 pub(crate) fn open_storage(
     disk: &dyn Disk,
@@ -50,7 +50,7 @@ pub(crate) fn close_database(mut database: Database, file_bytes: u64) -> Result<
     Ok(database.close()?)
 }
 
-/// Wraps a backend to record sync counts and the file length.
+/// Wraps a backend to record sync counts, running writes and the file length.
 #[derive(Debug)]
 pub(crate) struct CountedBackend {
     inner: Box<dyn StorageBackend>,
@@ -79,6 +79,13 @@ impl CountedBackend {
         Arc::clone(&self.throttle)
     }
 
+    fn begin_write(&self) -> RunningWrite {
+        match self.file {
+            DatabaseFile::Log => self.stats.log_writes.begin(),
+            DatabaseFile::State => self.stats.state_writes.begin(),
+        }
+    }
+
     fn note_length(&self) -> io::Result<()> {
         let length = match self.file {
             DatabaseFile::Log => &self.stats.log_file_bytes,
@@ -99,11 +106,13 @@ impl StorageBackend for CountedBackend {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        let _write = self.begin_write();
         self.inner.set_len(len)?;
         self.note_length()
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        let _write = self.begin_write();
         match self.file {
             DatabaseFile::Log => {
                 self.stats.log_syncs.increment();
@@ -120,7 +129,10 @@ impl StorageBackend for CountedBackend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let write = self.begin_write();
         self.inner.write(offset, data)?;
+        // The throttle pauses on purpose.
+        drop(write);
         match self.file {
             DatabaseFile::Log => Ok(()),
             DatabaseFile::State => self.throttle.record_write(data.len(), || self.sync_data()),

@@ -6,6 +6,7 @@
 //!   vault.raft.log     0600
 //!   vault.raft.mark    0600, how far the log has been synced
 //!   vault.suspect      present if the next start must verify the whole state file
+//!   vault.replaced-ID  present if the cluster with that lineage ID was recovered without this node
 //!   vault.damaged/N/   files that a repair has replaced
 //!   vault.snapshots/   0700, files 0600
 //!   vault.lock         held while a process has the files open
@@ -23,6 +24,7 @@ use redb::{Database, StorageBackend};
 use super::replacement::{ExpectedState, NewStateFile, StateReplacement};
 use super::space::free_bytes;
 use super::{DataDirError, DatabaseFile, Disk, OverlayBackend, PresenceCheck, Quarantine};
+use crate::identity::LineageId;
 
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -111,6 +113,10 @@ impl DataDir {
         })?;
         create_directory(&path)?;
         Ok(path)
+    }
+
+    fn replaced_marker(&self, lineage_id: LineageId) -> PathBuf {
+        self.state_file.with_extension(format!("replaced-{lineage_id}"))
     }
 
     fn file(&self, file: DatabaseFile) -> PathBuf {
@@ -206,6 +212,14 @@ impl Disk for DataDir {
 
     fn is_suspect(&self) -> bool {
         !matches!(self.state_file.with_extension(SUSPECT_EXTENSION).try_exists(), Ok(false))
+    }
+
+    fn set_replaced(&self, lineage_id: LineageId) -> io::Result<()> {
+        if self.is_replaced(lineage_id)? { Ok(()) } else { create_empty(&self.replaced_marker(lineage_id)) }
+    }
+
+    fn is_replaced(&self, lineage_id: LineageId) -> io::Result<bool> {
+        self.replaced_marker(lineage_id).try_exists()
     }
 
     fn directory(&self) -> &Path {

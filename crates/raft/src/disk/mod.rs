@@ -29,6 +29,8 @@ pub(crate) use throttle::{CpuThrottle, ThrottledFile, WriteThrottle};
 
 pub(crate) use backend::{CountedBackend, close_database, open_database, open_storage};
 
+use crate::identity::LineageId;
+
 /// One of the two files of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DatabaseFile {
@@ -127,6 +129,22 @@ pub trait Disk: Send + Sync {
     /// Returns the value last recorded by [`Disk::set_suspect`]; `true` if it is unknown.
     fn is_suspect(&self) -> bool {
         true
+    }
+
+    /// Durably records that the cluster `lineage_id` was recovered without this node.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn set_replaced(&self, _lineage_id: LineageId) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Whether [`Disk::set_replaced`] has recorded this lineage.
+    ///
+    /// # Errors
+    /// The operating system's error.
+    fn is_replaced(&self, _lineage_id: LineageId) -> io::Result<bool> {
+        Ok(false)
     }
 
     /// The data directory, for use in error messages.

@@ -16,19 +16,27 @@ pub(crate) enum Worker {
 
 impl Worker {
     /// Calls `step` with each command until it breaks. It may take further commands from the queue. Once all senders
-    /// are gone it receives `None`, and must break.
-    pub(crate) fn spawn<C: Send + 'static>(
+    /// are gone it receives `None`, and must break. The result of `guard` is held during each step.
+    pub(crate) fn spawn<C: Send + 'static, G: Send + 'static>(
         name: &str,
         mut queue: Receiver<C>,
+        guard: impl Fn() -> G + Send + 'static,
         mut step: impl FnMut(Option<C>, &mut Receiver<C>) -> ControlFlow<()> + Send + 'static,
     ) -> io::Result<Worker> {
         let Some(executor) = current() else {
-            let run = move || while step(queue.blocking_recv(), &mut queue).is_continue() {};
+            let run = move || loop {
+                let command = queue.blocking_recv();
+                let _guard = guard();
+                if step(command, &mut queue).is_break() {
+                    return;
+                }
+            };
             return thread::Builder::new().name(name.to_owned()).spawn(run).map(Worker::Thread);
         };
         Ok(Worker::Task(spawn(async move {
             loop {
                 let command = queue.recv().await;
+                let _guard = guard();
                 executor.before_blocking().await;
                 if step(command, &mut queue).is_break() {
                     return;

@@ -57,7 +57,14 @@ impl LogWriter {
         commands: mpsc::Sender<LogCommand>,
         queue: mpsc::Receiver<LogCommand>,
     ) -> io::Result<LogWriter> {
-        let worker = Worker::spawn("raft-log", queue, move |first, queue| work.step(first, queue))?;
+        // A step also writes the sync mark and checks that the files exist, which can hang too.
+        let writes = Arc::clone(&work.stats.log_writes);
+        let worker = Worker::spawn(
+            "raft-log",
+            queue,
+            move || writes.begin(),
+            move |first, queue| work.step(first, queue),
+        )?;
         Ok(LogWriter { commands, worker })
     }
 

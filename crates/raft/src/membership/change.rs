@@ -35,6 +35,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const PROMOTE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a leadership transfer waits for a new leader.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest wait for the clients of a member that is being removed. It fits into the 30 s that load balancers allow.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(20);
 const PROMOTION_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 enum ChangeError {
@@ -199,8 +201,11 @@ impl MembershipChanger {
             self.transfer(None).await?;
             return Err(ChangeError::NotLeader);
         }
+        self.drain(node_id).await;
         let removed = BTreeSet::from([node_id]);
         if self.peers.is_voter(node_id) {
+            // Another voter may have failed meanwhile.
+            self.check_removal(node_id, force)?;
             // Clear the flag first, so that the reconciler doesn't promote the node again if the removal is
             // interrupted.
             let member = MemberNode { votes: false, ..member };
@@ -208,6 +213,18 @@ impl MembershipChanger {
             return self.commit(ChangeMembers::RemoveVoters(removed), false).await;
         }
         self.commit(ChangeMembers::RemoveNodes(removed), false).await
+    }
+
+    /// Lets a member move its clients to other nodes while it can still serve them. The announcement expires, so an
+    /// interrupted removal leaves the member in service.
+    async fn drain(&self, node_id: u64) {
+        let report = self.peers.reachable().remove(&node_id).and_then(|peer| peer.heartbeat.fitness);
+        let time = Duration::from_millis(report.map_or(0, |report| report.drain_ms)).min(DRAIN_TIME_MAX);
+        if !time.is_zero() {
+            // It lasts until the member has noticed that replication has stopped.
+            self.proposer.fitness.announce_removal(node_id, time + COMMIT_TIMEOUT);
+            sleep(time).await;
+        }
     }
 
     fn check_removal(&self, node_id: u64, force: bool) -> Result<(), MembershipError> {

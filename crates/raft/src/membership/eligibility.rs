@@ -18,7 +18,7 @@ use crate::types::{StoredMembership, Vote};
 /// Enables or disables elections on this node, and returns whether they are enabled.
 pub(crate) fn update_eligibility(consensus: &Consensus, peers: &PeerTable) -> bool {
     let own_vote = consensus.raft.server_metrics().borrow_watched().vote;
-    let eligible = is_eligible(peers, own_vote);
+    let eligible = !peers.is_replaced() && is_eligible(peers, own_vote);
     consensus.raft.runtime_config().elect(eligible);
     eligible
 }

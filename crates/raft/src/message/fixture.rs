@@ -52,6 +52,7 @@ pub(crate) fn heartbeat(node_id: u64) -> HeartbeatResponse {
         has_leader_exited: false,
         has_stalled_commits: false,
         kms: None,
+        fitness: None,
     }
 }
 

@@ -68,6 +68,7 @@ fn heartbeat() -> HeartbeatResponse {
         has_leader_exited: false,
         has_stalled_commits: false,
         kms: None,
+        fitness: None,
     }
 }
 
@@ -123,8 +124,8 @@ fn heartbeat_decoder_skips_later_fields() {
         (0x8f, &[0xf6, 0xf5, 0xf5, 7][..]),
         "15 fields: .., null, true, true, 7"
     );
-    record[0] += 2;
-    record.extend([0xf6, 0xf5]);
+    record[0] += 3;
+    record.extend([0xf6, 0xf6, 0xf5]);
     assert_eq!(HeartbeatResponse::from_record(minicbor::decode(&record).unwrap()), Ok(exited));
 }
 
@@ -145,6 +146,21 @@ fn kms_report_is_skipped_by_older_releases() {
     assert_eq!(decoder.decode::<Released>().unwrap().free_bytes, Some(7));
     assert_eq!(decoder.position(), record.len());
     assert_eq!(HeartbeatResponse::from_record(minicbor::decode(&record).unwrap()), Ok(report));
+}
+
+#[test]
+fn fitness_report_encoding() {
+    use hyperion_vault_cluster::Impairment::*;
+    let impairments = [Kms, DiskFull, Behind, AuditLog, DiskHung, Unreachable, Leaving, Replaced];
+    for (code, impairment) in (0..).zip([None].into_iter().chain(impairments.map(Some))) {
+        let fitness = Some(FitnessReport { impairment, stall_ms: 9, drain_ms: 8, leaving: vec![2] });
+        let report = HeartbeatResponse { fitness, ..heartbeat() };
+        let record = minicbor::to_vec(report.clone().into_record()).unwrap();
+        assert!(record.ends_with(&[0x84, code, 9, 8, 0x81, 2]), "{record:x?}");
+        assert_eq!(HeartbeatResponse::from_record(minicbor::decode(&record).unwrap()), Ok(report));
+    }
+    let later: FitnessReport = minicbor::decode(&[0x84, 23, 0, 0, 0x80]).unwrap();
+    assert_eq!(later.impairment, Some(Behind));
 }
 
 #[test]

@@ -3,11 +3,12 @@
 //! All nodes exchange these, including non-members. They are separate from Raft's heartbeats, which are empty
 //! appends.
 
-use hyperion_vault_cluster::Role;
+use hyperion_vault_cluster::{Impairment, Role};
 use hyperion_vault_core::time::Timestamp;
 use minicbor::{Decode, Encode};
 use openraft::ServerState;
 
+use super::fitness::FitnessReport;
 use super::frame::WireMessage;
 use crate::encoding::{LogIdRecord, Stored, VoteRecord};
 use crate::identity::{Boot, LineageId};
@@ -50,9 +51,20 @@ pub(crate) struct HeartbeatResponse {
     pub(crate) has_stalled_commits: bool,
     /// Absent before the node's first probe of the KMS. Older releases don't report it.
     pub(crate) kms: Option<KmsReport>,
+    /// Older releases don't report it.
+    pub(crate) fitness: Option<FitnessReport>,
 }
 
 impl HeartbeatResponse {
+    /// The node's most severe impairment, as far as its release reports it.
+    pub(crate) fn impairment(&self) -> Option<Impairment> {
+        match &self.fitness {
+            Some(fitness) => fitness.impairment,
+            None if self.is_full => Some(Impairment::DiskFull),
+            None => self.lacks_kms().then_some(Impairment::Kms),
+        }
+    }
+
     pub(crate) fn is_keyless(&self) -> bool {
         self.kms.is_some_and(|kms| kms.is_keyless)
     }
@@ -123,6 +135,8 @@ pub(crate) struct HeartbeatRecord {
     free_bytes: Option<u64>,
     #[n(15)]
     kms: Option<KmsReport>,
+    #[n(16)]
+    fitness: Option<FitnessReport>,
 }
 
 #[derive(Encode, Decode)]
@@ -185,6 +199,7 @@ impl WireMessage for HeartbeatResponse {
             has_leader_exited: self.has_leader_exited.then_some(true),
             has_stalled_commits: self.has_stalled_commits.then_some(true),
             kms: self.kms,
+            fitness: self.fitness,
         }
     }
 
@@ -209,6 +224,7 @@ impl WireMessage for HeartbeatResponse {
             has_leader_exited: record.has_leader_exited == Some(true),
             has_stalled_commits: record.has_stalled_commits == Some(true),
             kms: record.kms,
+            fitness: record.fitness,
         })
     }
 }

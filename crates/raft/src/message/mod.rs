@@ -16,6 +16,7 @@ mod append;
 mod application;
 mod call;
 mod election;
+mod fitness;
 pub(crate) mod frame;
 pub mod fuzzing;
 mod heartbeat;
@@ -30,6 +31,7 @@ mod golden_tests;
 
 pub(crate) use application::{AppRequest, AppResponse};
 pub(crate) use call::{Call, Caller};
+pub(crate) use fitness::FitnessReport;
 pub(crate) use heartbeat::{HeartbeatResponse, KmsReport, PassedTests, role_of};
 pub use hyperion_vault_cluster::{MemberChange, MembershipError, Role};
 pub(crate) use leader::{ForwardedCommand, LeaderResponse};

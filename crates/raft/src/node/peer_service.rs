@@ -17,7 +17,7 @@ use crate::log_store::LineageStore;
 use crate::membership::MembershipChanger;
 use crate::message::{
     AppRequest, AppResponse, Call, Caller, ForwardedCommand, HeartbeatResponse, LeaderResponse, MemberChange,
-    MemberChangeResponse, Rejection, role_of,
+    MemberChangeResponse, Rejection,
 };
 use crate::peers::{ClusterClock, PeerTable};
 use crate::proposal::{ProposeError, Proposer, ReadIndex, WriteResult};
@@ -50,18 +50,20 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
 
 impl LocalPeerService {
     pub(super) fn local_heartbeat(&self) -> HeartbeatResponse {
+        let fitness = Some(self.proposer.fitness.report());
         let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
         let log = self.consensus.raft.data_metrics();
         let last_log_id = log.borrow_watched().last_log;
+        let (role, leader) = self.consensus.position(&metrics);
         let local = &self.peers.local;
         HeartbeatResponse {
             node_id: local.node_id,
             boot: local.boot,
             lineage_id: self.lineage.current(),
             clock: self.clock.local_time(),
-            role: role_of(metrics.state),
-            leader: metrics.current_leader,
+            role,
+            leader,
             vote: metrics.vote,
             last_log_id,
             applied_index: self.state.view().applied_index(),
@@ -70,6 +72,7 @@ impl LocalPeerService {
             is_full: self.free_space.is_full(),
             free_bytes: Some(self.free_space.free_bytes()),
             kms: self.peers.kms.report(),
+            fitness,
             has_stalled_commits: self.consensus.progress.has_stalled_commits(),
             has_leader_exited: metrics.vote.committed
                 && self.peers.has_exited(metrics.vote.leader_id.node_id),
@@ -156,7 +159,12 @@ impl PeerService for LocalPeerService {
 
     async fn begin_snapshot(&self, caller: &Caller) -> Result<IncomingSnapshot, Rejection> {
         self.admit(caller, Call::Snapshot).await?;
-        self.snapshots.incoming().map_err(|error| {
+        // Each of the leader's attempts would leave another thread blocked.
+        if self.proposer.fitness.is_disk_hung() {
+            return Err(Rejection::DiskFull);
+        }
+        let snapshots = Arc::clone(&self.snapshots);
+        blocking(move || snapshots.incoming()).await.flatten().map_err(|error| {
             tracing::error!(%error, "failed to create a file for an incoming snapshot");
             Rejection::Halted
         })

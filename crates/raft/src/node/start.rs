@@ -25,7 +25,7 @@ use crate::executor::TaskSet;
 use crate::fault::{Fault, FaultLatch, OnFault};
 use crate::log_store::{LineageStore, LogStore, LogWriter};
 use crate::membership::{MembershipChanger, failover, form, reconciler, update_eligibility};
-use crate::peers::{ClusterClock, LocalNode, PeerTable, heartbeat};
+use crate::peers::{ClusterClock, Fitness, LocalNode, PeerTable, heartbeat, replacement};
 use crate::proposal::{Proposer, ReadIndex};
 use crate::snapshot::SnapshotDir;
 use crate::state::{FlushPolicy, PendingProposals, StateHandle, StateMachine, StateWriter};
@@ -69,6 +69,7 @@ pub(super) async fn start(
             .spawn(network.serve(call_handler(Arc::clone(&services.peer_service) as Arc<_>, config.node_id)));
     }
     spawn_maintenance(&core, &services, &config, &disk, &mut tasks);
+    tasks.spawn(Arc::clone(&services.proposer.fitness).monitor(Arc::clone(&stats)));
     let catch_up = watch_catch_up(&core, wait_reason, &mut tasks);
     tasks.spawn(guard_consensus(core.consensus.raft.clone(), latch));
     let log = core.log_writer;
@@ -138,6 +139,9 @@ impl Core {
         let clock = Arc::new(ClusterClock::new(config.node_id, clock));
         let local = LocalNode::new(config, storage.boot);
         let peers = PeerTable::new(local, Connector::new(config), lineage.clone(), Arc::clone(&clock));
+        if storage.is_replaced {
+            peers.replaced.cancel();
+        }
         let pending = PendingProposals::new(config.node_id, storage.boot.nonce);
         let snapshots = Arc::clone(&storage.snapshots);
         let waiting = Arc::clone(&pending);
@@ -287,6 +291,7 @@ impl Services {
             clock: Arc::clone(clock),
             peers: Arc::clone(peers),
             free_space: Arc::clone(free_space),
+            fitness: Arc::new(Fitness::new(consensus.clone(), Arc::clone(peers), Arc::clone(free_space))),
         });
         let changer = MembershipChanger::new(consensus.clone(), Arc::clone(peers), Arc::clone(&proposer));
         let changer = Arc::new(changer);
@@ -320,6 +325,7 @@ fn spawn_maintenance(
         tasks.spawn(Arc::clone(tls).renew_when_due());
     }
     tasks.spawn(heartbeat::run(Arc::clone(&core.peers)));
+    tasks.spawn(replacement::record(Arc::clone(&core.peers), Arc::clone(disk)));
     tasks.spawn(failover::run(core.consensus.clone(), Arc::clone(&core.peers)));
     tasks.spawn(reconciler::run(
         core.consensus.clone(),

@@ -4,7 +4,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::consensus::Consensus;
 use crate::fault::Fault;
-use crate::message::{Role, role_of};
+use crate::message::Role;
 use crate::state::StateHandle;
 
 /// A node's Raft status. An index is `None` if no such entry exists yet.
@@ -38,11 +38,12 @@ impl NodeStatus {
     pub(super) fn new(consensus: &Consensus, state: &StateHandle) -> NodeStatus {
         let metrics = consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
+        let (role, leader) = consensus.position(&metrics);
         NodeStatus {
             node_id: metrics.id,
             term: metrics.current_term,
-            role: role_of(metrics.state),
-            leader: metrics.current_leader,
+            role,
+            leader,
             last_log_index: metrics.last_log_index,
             committed_index: metrics.local_committed.map(|id| id.index),
             applied_index: state.view().applied_index(),

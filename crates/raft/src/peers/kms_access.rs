@@ -9,8 +9,6 @@ use std::time::Duration;
 use hyperion_vault_cluster::KmsFinding;
 use tokio::time::Instant;
 
-use super::peer::Observation;
-use super::table::PeerTable;
 use crate::message::{KmsReport, PassedTests};
 
 /// The length of that period. It exceeds the heartbeat timeout, which bounds the error in a peer's reported times.
@@ -100,7 +98,7 @@ impl KmsAccess {
 
     /// Whether the peer that sent `report` passed its tests while this node, which still fails, did not, or has the
     /// integrity key while this node has not.
-    fn is_worse_than(&self, report: Option<KmsReport>, received_at: Instant) -> bool {
+    pub(super) fn is_worse_than(&self, report: Option<KmsReport>, received_at: Instant) -> bool {
         if self.lock().is_keyless {
             return report.is_some_and(|report| !report.is_keyless);
         }
@@ -114,17 +112,6 @@ impl KmsAccess {
 
     fn lock(&self) -> MutexGuard<'_, Record> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl PeerTable {
-    /// Whether `peer` can use the KMS and this node can't. `is_full` says that this node's disk is nearly full.
-    ///
-    /// A peer that is worse off in disk space does not count, or each of the two would defer to the other.
-    pub(crate) fn has_better_kms_access(&self, peer: &Observation, is_full: bool) -> bool {
-        peer.identity.is_verified()
-            && (is_full || !peer.heartbeat.is_full)
-            && self.kms.is_worse_than(peer.heartbeat.kms, peer.received_at)
     }
 }
 

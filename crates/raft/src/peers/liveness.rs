@@ -56,6 +56,10 @@ impl Liveness {
         sorted.get(sorted.len().checked_sub(1)? / 2).copied()
     }
 
+    pub(super) fn refuses_connections(&self) -> bool {
+        matches!(self.last_poll, Some((PollOutcome::Refused, _)))
+    }
+
     pub(super) fn last_append_at(&self) -> Option<Instant> {
         self.last_append.map(|(_, at)| at)
     }

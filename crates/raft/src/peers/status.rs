@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hyperion_vault_cluster::{ClusterStatus, MemberStatus};
+use hyperion_vault_cluster::{ClusterStatus, Impairment, MemberStatus};
 
 use super::peer::REACHABLE_WITHIN;
 use super::table::PeerTable;
@@ -13,7 +13,7 @@ use crate::quorum::{has_quorum, is_voter};
 use crate::types::{MemberNode, Membership};
 
 /// A voter counts towards the quorum if it responded within two heartbeat timeouts.
-const QUORUM_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const QUORUM_WITHIN: Duration = Duration::from_secs(2);
 
 impl PeerTable {
     /// Builds the cluster status. `own` is the local node's current heartbeat response, and `is_cut_off` says that
@@ -28,10 +28,12 @@ impl PeerTable {
         let observed = self.observed_within(Duration::MAX).into_iter();
         let mut heartbeats: BTreeMap<u64, (HeartbeatResponse, Duration)> =
             observed.map(|(id, peer)| (id, (peer.heartbeat, peer.received_at.elapsed()))).collect();
+        let takes_writes = !is_cut_off && can_write(&own);
         heartbeats.insert(self.local.node_id, (own, Duration::ZERO));
         let leader = leadership.leader.and_then(|leader| heartbeats.get(&leader));
         let leader_log_index = leader.and_then(|(heartbeat, _)| last_log_index(heartbeat));
-        let leader_commits = leader.is_some_and(|(heartbeat, _)| !heartbeat.has_stalled_commits);
+        let leader_commits =
+            leader.is_some_and(|(heartbeat, _)| !heartbeat.has_stalled_commits && can_write(heartbeat));
         let quorum = leadership.leader.is_some() && has_quorum(members, &self.verified_within(QUORUM_WITHIN));
         let member_status = |(id, member): (&u64, &MemberNode)| {
             let (heartbeat, last_contact) = heartbeats.remove(id).unzip();
@@ -52,6 +54,7 @@ impl PeerTable {
                 clock_skew_ms: self.clock.skew_ms(*id),
                 disk_nearly_full: heartbeat.map(|heartbeat| heartbeat.is_full),
                 kms_usable: heartbeat.and_then(|heartbeat| heartbeat.kms).map(|kms| kms.is_usable),
+                impairment: heartbeat.filter(|_| reachable).and_then(HeartbeatResponse::impairment),
                 feature_level: heartbeat.map(|heartbeat| heartbeat.feature_level),
                 version: heartbeat.map(|heartbeat| heartbeat.version.clone()),
             }
@@ -61,10 +64,14 @@ impl PeerTable {
             leader: leadership.leader,
             term: leadership.term,
             quorum,
-            committing: quorum && leader_commits && !is_cut_off,
+            committing: quorum && leader_commits && takes_writes,
             members: members.nodes().map(member_status).collect(),
         }
     }
+}
+
+fn can_write(heartbeat: &HeartbeatResponse) -> bool {
+    !matches!(heartbeat.impairment(), Some(Impairment::AuditLog | Impairment::DiskHung))
 }
 
 fn last_log_index(heartbeat: &HeartbeatResponse) -> Option<u64> {

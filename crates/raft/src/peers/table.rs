@@ -3,12 +3,14 @@
 //! Raft requests go only to peers that a heartbeat has verified. Each request names the verified boot, so a peer
 //! whose disk has since been replaced rejects it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::admission::{self, Callee, CallerObservation};
 use super::clock::ClusterClock;
@@ -16,6 +18,7 @@ use super::kms_access::KmsAccess;
 use super::liveness::PollOutcome;
 use super::local_node::LocalNode;
 use super::peer::{Observation, Peer, PeerLink, REACHABLE_WITHIN};
+use super::replacement::proves_replacement;
 use super::stale_address::warn_of_stale_address;
 use crate::identity::{Boot, LineageId};
 use crate::log_store::LineageStore;
@@ -32,6 +35,8 @@ const ROUTE_TTL: Duration = Duration::from_secs(5);
 pub(crate) struct PeerTable {
     pub(crate) local: LocalNode,
     pub(crate) kms: KmsAccess,
+    /// Cancelled once the cluster is known to have been recovered without this node.
+    pub(crate) replaced: CancellationToken,
     pub(super) clock: Arc<ClusterClock>,
     lineage: LineageStore,
     connector: Connector,
@@ -69,7 +74,16 @@ impl PeerTable {
     ) -> Arc<PeerTable> {
         let table = Mutex::default();
         let changes = watch::Sender::new(0);
-        let peers = PeerTable { local, kms: KmsAccess::default(), clock, lineage, connector, table, changes };
+        let peers = PeerTable {
+            local,
+            kms: KmsAccess::default(),
+            replaced: CancellationToken::new(),
+            clock,
+            lineage,
+            connector,
+            table,
+            changes,
+        };
         peers.update(|_| {});
         Arc::new(peers)
     }
@@ -111,6 +125,10 @@ impl PeerTable {
         self.lineage.current()
     }
 
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.replaced.is_cancelled()
+    }
+
     /// Subscribes to peer updates.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
@@ -118,6 +136,9 @@ impl PeerTable {
 
     /// Checks a request. If this node has no lineage yet, returns the one to join.
     pub(crate) fn admit(&self, caller: &Caller, call: Call) -> Result<Option<LineageId>, Rejection> {
+        if call != Call::Heartbeat && self.is_replaced() {
+            return Err(Rejection::OtherLineage);
+        }
         let table = self.table();
         let callee = Callee {
             node_id: self.local.node_id,
@@ -138,6 +159,9 @@ impl PeerTable {
     pub(crate) fn route(&self, id: u64) -> Result<Route, RouteError> {
         let table = self.table();
         let no_route = |reason: &str| RouteError(format!("node {id} {reason}"));
+        if self.is_replaced() {
+            return Err(no_route("is not called, because this node was replaced"));
+        }
         let peer = table.peers.get(&id).ok_or_else(|| no_route("is not known"))?;
         let silent = || no_route(&format!("is unreachable at {}", peer.address));
         let observation = peer.observed_within(ROUTE_TTL, Instant::now()).ok_or_else(silent)?;
@@ -214,6 +238,10 @@ impl PeerTable {
         self.table().peers.get(&leader).is_some_and(|peer| peer.liveness.has_exited(Instant::now()))
     }
 
+    pub(super) fn refuses_connections(&self, id: u64) -> bool {
+        self.table().peers.get(&id).is_some_and(|peer| peer.liveness.refuses_connections())
+    }
+
     /// Sends the next heartbeat request without waiting for the interval.
     pub(crate) fn poll_now(&self, id: u64) {
         if let Some(peer) = self.table().peers.get(&id) {
@@ -229,7 +257,7 @@ impl PeerTable {
         has_quorum(table.membership.membership(), &one_way.collect())
     }
 
-    /// Chooses among the other reachable voters that satisfy `predicate`. It prefers those that can use the KMS, then
+    /// Chooses among the other reachable voters that satisfy `predicate`. It prefers the least impaired, then
     /// those with cached keys, and then the most up-to-date one.
     pub(crate) fn best_successor(&self, predicate: impl Fn(&Observation) -> bool) -> Option<u64> {
         let membership = self.membership();
@@ -237,7 +265,7 @@ impl PeerTable {
             is_voter(membership.membership(), *id) && peer.identity.is_verified() && predicate(peer)
         });
         let best = voters.max_by_key(|(_, peer)| {
-            (!peer.heartbeat.lacks_kms(), !peer.heartbeat.is_keyless(), peer.known_index())
+            (Reverse(peer.heartbeat.impairment()), !peer.heartbeat.is_keyless(), peer.known_index())
         });
         best.map(|(id, _)| id)
     }
@@ -280,6 +308,9 @@ impl PeerTable {
         let Table { membership, peers, .. } = &mut *table;
         let Some(peer) = peers.get_mut(&id).filter(|_| heartbeat.node_id == id) else { return };
         peer.liveness.note_round_trip(received_at.saturating_duration_since(sent_at));
+        if proves_replacement(&heartbeat, membership, self.lineage_id()) {
+            self.replaced.cancel();
+        }
         let identity = peer.observe(heartbeat, received_at, record(membership, id), self.lineage_id());
         drop(table);
         if identity.is_verified() {

@@ -37,6 +37,22 @@ fn receive_heartbeat(peers: &PeerTable, heartbeat: HeartbeatResponse) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_recovered_member_proves_replacement() {
+    let peers = table();
+    peers.set_membership(Arc::new(members(&[1, 2], &[])));
+    let lineage_id = Some(CLUSTER.successor([1; 16]));
+    peers.admit(&Caller { lineage_id, ..caller(2, 1) }, Call::Heartbeat).unwrap();
+    receive_heartbeat(&peers, HeartbeatResponse { lineage_id, ..heartbeat(3) });
+    receive_heartbeat(&peers, HeartbeatResponse { lineage_id: Some(LineageId([8; 16])), ..heartbeat(2) });
+    assert!(!peers.is_replaced(), "a request, a non-member or an unrelated cluster");
+
+    receive_heartbeat(&peers, HeartbeatResponse { lineage_id, ..heartbeat(2) });
+    receive_heartbeat(&peers, heartbeat(2));
+    assert!(peers.is_replaced() && peers.route(2).is_err());
+    assert_eq!(peers.admit(&caller(2, 1), Call::Vote), Err(Rejection::OtherLineage));
+}
+
+#[tokio::test(start_paused = true)]
 async fn route_targets_verified_boot() {
     let peers = member_of_three();
     assert!(peers.route(2).is_err(), "no heartbeat yet");

@@ -51,21 +51,6 @@ pub(super) async fn watch_commits(consensus: Consensus, read_index: ReadIndex) {
     }
 }
 
-/// A leader with a hung disk commits nothing, so its barriers still succeed. This detects the stalled sync itself.
-pub(super) async fn watch_log_syncs(consensus: Consensus) {
-    let metrics = consensus.raft.data_metrics();
-    let syncs = consensus.raft.watch_log_progress();
-    let mut previous = None;
-    loop {
-        let appended = metrics.borrow_watched().last_log;
-        // `None` directly after a vote was saved.
-        let synced = syncs.get().and_then(|point| point.last_log_id);
-        consensus.progress.note_sync(synced.is_some() && synced < appended, synced != previous);
-        previous = synced;
-        sleep(PROBE_INTERVAL).await;
-    }
-}
-
 /// Detects a leader that refuses writes or fails to commit them. Barriers don't show this, because followers answer
 /// heartbeats even if entries don't reach their disks.
 pub(super) async fn watch_own_commits(consensus: Consensus) {

@@ -19,7 +19,7 @@ use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE};
 use crate::consensus::{Consensus, Leadership};
 use crate::limits::{PROPOSAL_BYTES_MAX, PROPOSE_TIMEOUT};
 use crate::message::{ForwardedCommand, LeaderResponse, Rejection};
-use crate::peers::{ClusterClock, PeerTable};
+use crate::peers::{ClusterClock, Fitness, PeerTable};
 use crate::state::{Applied, PendingProposal, PendingProposals, StateHandle};
 use crate::storage::FreeSpace;
 use crate::transport::connection::CallError;
@@ -70,6 +70,7 @@ pub(crate) struct Proposer {
     pub(crate) clock: Arc<ClusterClock>,
     pub(crate) peers: Arc<PeerTable>,
     pub(crate) free_space: Arc<FreeSpace>,
+    pub(crate) fitness: Arc<Fitness>,
 }
 
 impl Proposer {
@@ -190,7 +191,9 @@ impl Proposer {
         };
         if !self.free_space.take(encoded.len()) {
             // The reconciler is about to hand over to a node that has space.
-            if self.successor_with_free_space().is_some() {
+            if self.free_space.is_full()
+                && self.fitness.better_voter(|peer| !peer.heartbeat.is_full).is_some()
+            {
                 return WriteResult::NotLeader;
             }
             if !self.take_reserve(proposal).await {
@@ -235,14 +238,6 @@ impl Proposer {
             return Ok(());
         }
         self.propose(Command::RaiseFeatureLevel(RaiseFeatureLevel { level })).await.map(drop)
-    }
-
-    /// If the local disk is nearly full, returns the best successor that has free space.
-    pub(crate) fn successor_with_free_space(&self) -> Option<u64> {
-        if !self.free_space.is_full() {
-            return None;
-        }
-        self.peers.best_successor(|peer| !peer.heartbeat.is_full)
     }
 }
 

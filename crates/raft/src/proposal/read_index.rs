@@ -39,7 +39,6 @@ impl ReadIndex {
         let (requests, waiting) = mpsc::channel(WAITING_READS_MAX);
         tasks.spawn(serve(consensus.clone(), peers, waiting));
         let read_index = ReadIndex { requests };
-        tasks.spawn(probe::watch_log_syncs(consensus.clone()));
         tasks.spawn(probe::watch_own_commits(consensus.clone()));
         tasks.spawn(probe::watch_commits(consensus, read_index.clone()));
         read_index

@@ -182,7 +182,7 @@ impl StateWriter {
             durable: durable_receiver,
             applied: applied_receiver,
         };
-        let worker = Worker::spawn("state", waiting, move |command, _| work.step(command))?;
+        let worker = Worker::spawn("state", waiting, || (), move |command, _| work.step(command))?;
         Ok((handle.clone(), StateWriter { handle, worker }))
     }
 

@@ -35,6 +35,8 @@ pub(crate) use scrub::{Scrubber, marking_suspect};
 pub(crate) struct Storage {
     /// The current boot.
     pub(crate) boot: Boot,
+    /// Whether an earlier boot found that the cluster was recovered without this node.
+    pub(crate) is_replaced: bool,
     pub(crate) log: LogFile,
     pub(crate) recovered: RecoveredLog,
     pub(crate) state: StateFile,
@@ -88,6 +90,7 @@ impl Storage {
         snapshots.require(recovered.purged.max(snapshots.newest()?.and_then(|(meta, _)| meta.last_log_id)));
         Ok(Storage {
             boot: Boot { disk_id: identity.disk_id, count, nonce: config.random_ids.boot_nonce },
+            is_replaced: recovered.lineage_id.map_or(Ok(false), |id| disk.is_replaced(id)).map_err(failed)?,
             verifier: StateVerifier::open(disk, state.health()).map_err(failed)?,
             recovered,
             log,

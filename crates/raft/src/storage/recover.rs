@@ -3,7 +3,8 @@
 //! The whole local log is kept, so uncommitted entries become committed, and acknowledged entries that never reached
 //! this node are lost. Recover the most up-to-date surviving node.
 //!
-//! Recovery starts a new lineage. Former members are rejected until they rejoin with empty disks.
+//! Recovery starts a new lineage. Former members are rejected until they rejoin with empty disks, and stop
+//! serving once they see it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,11 +52,11 @@ pub enum RecoverError {
     Fault(#[from] Fault),
 }
 
-/// Atomically makes a stopped node the only member of its cluster. `lineage_id` must be random. Blocks.
+/// Atomically makes a stopped node the only member of its cluster. `random` goes into the new lineage ID. Blocks.
 ///
 /// # Errors
 /// [`RecoverError`].
-pub fn recover(disk: &dyn Disk, lineage_id: [u8; 16]) -> Result<Recovery, RecoverError> {
+pub fn recover(disk: &dyn Disk, random: [u8; 16]) -> Result<Recovery, RecoverError> {
     let stats = Arc::new(StorageStats::default());
     let (mut log, log_identity) = LogFile::load(disk, &stats)?;
     let (state, state_identity) = StateFile::open(disk, STATE_CACHE_BYTES, &stats)?;
@@ -77,7 +78,7 @@ pub fn recover(disk: &dyn Disk, lineage_id: [u8; 16]) -> Result<Recovery, Recove
     let boot = Boot { disk_id: identity.disk_id, count: log.increment_boot_count()?, nonce: 0 };
     let plan = RecoveryPlan { node_id: identity.node_id, boot, members, last };
     let entry = plan.entry(written.vote)?;
-    let lineage_id = LineageId(lineage_id);
+    let lineage_id = written.lineage_id.map_or(LineageId(random), |former| former.successor(random));
     log.begin_lineage(last, &entry, lineage_id)?;
     drop(view);
     log.close()?;

@@ -19,7 +19,8 @@ use hyperion_vault_core::state::{Command, FEATURE_LEVEL, Outcome};
 use hyperion_vault_fixtures::port::bind_free_port;
 use hyperion_vault_fixtures::wait::until;
 use hyperion_vault_raft::{
-    Applied, DataDir, DatabaseFile, Disk, Node, NodeConfig, ProposeError, Quarantine, StartError,
+    Applied, DataDir, DatabaseFile, Disk, Impairment, LineageId, Node, NodeConfig, ProposeError, Quarantine,
+    Standing, StartError,
 };
 use redb::StorageBackend;
 use tempfile::TempDir;
@@ -42,6 +43,14 @@ impl Disk for LimitedDisk {
 
     fn quarantine(&self, files: Quarantine) -> io::Result<PathBuf> {
         self.files.quarantine(files)
+    }
+
+    fn set_replaced(&self, lineage_id: LineageId) -> io::Result<()> {
+        self.files.set_replaced(lineage_id)
+    }
+
+    fn is_replaced(&self, lineage_id: LineageId) -> io::Result<bool> {
+        self.files.is_replaced(lineage_id)
     }
 
     fn directory(&self) -> &Path {
@@ -295,13 +304,13 @@ async fn leader_with_full_disk_transfers_leadership() {
         put(cluster.node(full), number).await.unwrap();
     }
     assert_ne!(cluster.leader().await, full);
-    assert!(cluster.node(full).is_full_while_peer_has_space());
+    assert_eq!(cluster.node(full).standing(), Standing::Worse(Impairment::DiskFull));
 
     // If all disks are full, writes are refused.
     for free in cluster.free_bytes.values() {
         free.store(1_024, Ordering::Relaxed);
     }
-    while cluster.node(full).is_full_while_peer_has_space() {
+    while cluster.node(full).standing() != Standing::Equal {
         assert!(Instant::now() < deadline);
         sleep(Duration::from_millis(20)).await;
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::ports::{CompactionStatus, Consensus, KmsFinding, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
-use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT};
+use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT, Standing};
 use tracing::Instrument;
 
 pub struct RaftConsensus(pub Arc<Node>);
@@ -106,11 +106,14 @@ impl Consensus for RaftConsensus {
         Ok(self.0.check_progress()?)
     }
 
-    fn check_disk_space(&self) -> Result<(), String> {
-        if self.0.is_full_while_peer_has_space() {
-            return Err("this node's disk is nearly full, and other nodes have free space".to_owned());
+    fn check_standing(&self) -> Result<(), String> {
+        match self.0.standing() {
+            Standing::Worse(impairment) => {
+                Err(format!("this node {}; use another node", impairment.description()))
+            }
+            // A node that is cut off already fails `check_ready`.
+            Standing::Equal | Standing::CutOff { .. } => Ok(()),
         }
-        Ok(())
     }
 
     fn report_kms(&self, finding: KmsFinding) {
@@ -123,14 +126,5 @@ impl Consensus for RaftConsensus {
 
     fn is_any_node_without_kms(&self) -> bool {
         self.0.is_any_node_without_kms()
-    }
-
-    fn check_kms_access(&self) -> Result<(), String> {
-        if self.0.lacks_kms_while_peer_has_it() {
-            return Err(
-                "this node cannot use the KMS, and other nodes can; /readyz gives the cause".to_owned()
-            );
-        }
-        Ok(())
     }
 }

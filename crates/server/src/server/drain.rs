@@ -1,16 +1,21 @@
 //! Moves a load balancer's clients to other nodes before this one stops, and while it can't serve them.
 //!
 //! A failed health check only diverts new connections. Open ones are closed in two steps: busy HTTP/1 clients are told
-//! in a response, which can't race with their next request, and the rest are closed later.
+//! in a response, which can't race with their next request, and the rest are closed later, as are watches.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_app::operations::readiness::Readiness;
+use hyperion_vault_app::secrets::watch::Watches;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::AuditLog;
+use hyperion_vault_raft::{Host, Node, Standing};
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use super::Components;
 
 /// Covers two failed checks at an interval of 2 s.
 const DELAY_DEFAULT: Duration = Duration::from_secs(5);
@@ -24,6 +29,9 @@ pub(super) struct Drain {
     delay: Option<Duration>,
     readiness: Readiness,
     replica: Arc<Replica>,
+    node: Arc<Node>,
+    audit_log: Arc<AuditLog>,
+    watches: Arc<Watches>,
     is_stopping: AtomicBool,
     /// Whether [`Checks::unfit_since`] is set, so that requests to a healthy node take no lock.
     is_unfit: AtomicBool,
@@ -34,27 +42,55 @@ pub(super) struct Drain {
 #[derive(Default)]
 struct Checks {
     passed_at: Option<Instant>,
+    /// The last check for local reads. A load balancer that makes it comes back to this node if no other serves.
+    fallback_at: Option<Instant>,
     unfit_since: Option<Instant>,
 }
 
-impl Drain {
-    pub(super) fn new(delay: Option<Duration>, readiness: Readiness, replica: Arc<Replica>) -> Drain {
-        Drain {
+fn is_recent(check: Option<Instant>) -> bool {
+    check.is_some_and(|at| at.elapsed() < CHECK_INTERVAL_MAX)
+}
+
+impl Components {
+    pub(super) fn drain(&self, delay: Option<Duration>, watches: &Arc<Watches>) -> Arc<Drain> {
+        let drain = Arc::new(Drain {
             delay,
-            readiness,
-            replica,
+            readiness: self.readiness(),
+            replica: Arc::clone(&self.replica),
+            node: Arc::clone(&self.node),
+            audit_log: Arc::clone(&self.audit_log),
+            watches: Arc::clone(watches),
             is_stopping: AtomicBool::new(false),
             is_unfit: AtomicBool::new(false),
             checks: Mutex::default(),
             shed: Notify::new(),
-        }
+        });
+        self.node.set_host(Arc::<Drain>::downgrade(&drain));
+        drain
+    }
+}
+
+impl Host for Drain {
+    fn pending_audit_write(&self) -> Option<u64> {
+        self.audit_log.pending_write()
     }
 
+    fn drain_time(&self) -> Duration {
+        let delay = self.delay();
+        if delay.is_zero() { delay } else { delay + SHED_AFTER }
+    }
+}
+
+impl Drain {
     /// Fails all further health checks, and returns how long the node should keep serving.
     pub(super) fn begin_stop(&self) -> Duration {
         self.is_stopping.store(true, Ordering::Relaxed);
-        let is_balanced = self.checks().passed_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL_MAX);
-        self.delay.unwrap_or(if is_balanced { DELAY_DEFAULT } else { Duration::ZERO })
+        self.delay()
+    }
+
+    /// How long a load balancer needs to drop this node.
+    fn delay(&self) -> Duration {
+        self.delay.unwrap_or(if is_recent(self.checks().passed_at) { DELAY_DEFAULT } else { Duration::ZERO })
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -62,12 +98,17 @@ impl Drain {
     }
 
     /// Takes note of a load balancer's health check.
-    pub(super) fn note_check(&self) {
+    pub(super) fn note_check(&self, is_for_local_reads: bool) {
+        if is_for_local_reads {
+            self.checks().fallback_at = Some(Instant::now());
+            return;
+        }
         if self.readiness.check_serving().is_ok() {
             self.checks().passed_at = Some(Instant::now());
         }
         if self.update_fitness().is_some_and(|unfit_since| unfit_since.elapsed() >= SHED_AFTER) {
             self.shed.notify_waiters();
+            self.watches.shed();
         }
     }
 
@@ -83,10 +124,21 @@ impl Drain {
         self.shed.notified().await;
     }
 
-    /// Returns since when the node is unfit: it has a leader, but fails its health check. Without a leader, all nodes
-    /// may be failing it, and a client that lost its connection could no longer read from any.
+    /// Whether the clients of this node, which fails its health check, should leave it. In a cluster without a quorum
+    /// all nodes fail, and a client that lost its connection could read again only through the load balancer's fallback.
+    fn should_clients_leave(&self) -> bool {
+        match self.node.standing() {
+            Standing::Worse(_) => true,
+            Standing::CutOff { peers_seem_stopped } => {
+                !peers_seem_stopped || is_recent(self.checks().fallback_at)
+            }
+            Standing::Equal => self.replica.check_ready().is_ok(),
+        }
+    }
+
+    /// Returns since when the node's clients should leave it.
     fn update_fitness(&self) -> Option<Instant> {
-        let is_unfit = self.readiness.check_serving().is_err() && self.replica.check_ready().is_ok();
+        let is_unfit = self.readiness.check_serving().is_err() && self.should_clients_leave();
         let mut checks = self.checks();
         checks.unfit_since = is_unfit.then(|| checks.unfit_since.unwrap_or_else(Instant::now));
         self.is_unfit.store(is_unfit, Ordering::Relaxed);

@@ -36,7 +36,7 @@ use hyperion_vault_compat::{CaApi, EngineApi, VaultApi};
 use hyperion_vault_core::mount::NATIVE_ROOTS;
 use hyperion_vault_http::serve::{ConnectionLimits, Handler, close_after};
 use hyperion_vault_http::tls::ReloadableTls;
-use hyperion_vault_native::NativeApi;
+use hyperion_vault_native::{LOCAL_READS_QUERY, NativeApi};
 use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError, Stopping, progress};
 use hyperion_vault_web::{FailureCount, WebUi};
 use tokio_util::sync::CancellationToken;
@@ -134,7 +134,7 @@ impl Handler for Frontends {
             dev.admit(path).await;
         }
         if BALANCER_CHECKS.contains(&request.uri().path()) {
-            self.drain.note_check();
+            self.drain.note_check(request.uri().query() == Some(LOCAL_READS_QUERY));
         }
         if self.drain.is_stopping() {
             request.extensions_mut().insert(Stopping);
@@ -194,8 +194,7 @@ impl Components {
         let ca = Arc::new(CaApi(Arc::clone(&vault)));
         let vault = settings.access.serves_vault_api.then_some(vault);
         let web_ui = Arc::new(self.web_ui(&settings, use_cases(), tls.is_some()));
-        let drain =
-            Arc::new(Drain::new(settings.shutdown_delay, self.readiness(), Arc::clone(&self.replica)));
+        let drain = self.drain(settings.shutdown_delay, watches);
         let dev = settings.dev.clone();
         let pipeline = self.pipeline(settings, tls, lockouts, logins);
         Frontends { pipeline: Arc::new(pipeline), native: Arc::new(native), web_ui, vault, ca, drain, dev }

@@ -184,8 +184,14 @@ fn consensus_metrics(node: &Arc<Node>) -> [ObservedMetric; 13] {
     ]
 }
 
-fn replication_metrics(node: &Arc<Node>) -> [ObservedMetric; 3] {
+fn replication_metrics(node: &Arc<Node>) -> [ObservedMetric; 4] {
     [
+        gauge(
+            "disk_write_stall_ms",
+            "How long a write to this node's files has made no progress",
+            node,
+            |node| i64::try_from(node.write_stall().as_millis()).ok(),
+        ),
         gauge("cluster_committing", "1 if this node sees the leader commit, else 0", node, |node| {
             Some(i64::from(node.cluster().committing))
         }),

@@ -31,6 +31,7 @@ pub struct Notice {
 pub struct Watch {
     watches: Arc<Watches>,
     feed: watch::Receiver<Arc<Recent>>,
+    shed: watch::Receiver<()>,
     mount: Option<MountId>,
     prefixes: Vec<String>,
     authenticate: Authenticate,
@@ -52,6 +53,7 @@ impl Watch {
     ) -> Watch {
         Watch {
             feed: watches.feed.subscribe(),
+            shed: watches.shed.subscribe(),
             mount: query.mount.id(),
             prefixes: query.prefixes,
             authenticate,
@@ -79,6 +81,12 @@ impl Watch {
             if self.watches.stop.is_cancelled() {
                 return Err(AppError::unavailable("this node is shutting down", "shutdown"));
             }
+            if self.shed.has_changed().unwrap_or(true) {
+                return Err(AppError::unavailable(
+                    "this node is out of service; try another node",
+                    "watch shed",
+                ));
+            }
             let recent = Arc::clone(&self.feed.borrow_and_update());
             let mut notices = self.step(&recent)?;
             let sequence = self.cursor.position.sequence;
@@ -102,6 +110,7 @@ impl Watch {
         tokio::select! {
             biased;
             _ = self.feed.changed() => {}
+            _ = self.shed.changed() => self.shed.mark_changed(),
             () = self.watches.stop.cancelled() => {}
             () = sleep_until(self.keep_alive_at) => {}
         }

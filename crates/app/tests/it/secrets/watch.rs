@@ -86,3 +86,14 @@ async fn open_watches_are_limited() {
     drop(first);
     assert!(open(&watches).await.is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn shedding_ends_only_the_open_watches() {
+    let (member, watches) = start();
+    let mut before = open(&watches).await.unwrap();
+    let (ended, ()) = tokio::join!(before.next(), async { watches.shed() });
+    assert!(ended.unwrap_err().is_unavailability());
+    let mut after = open(&watches).await.unwrap();
+    create(&member, 0..1).await;
+    expect_names(&mut after, 0..1).await;
+}

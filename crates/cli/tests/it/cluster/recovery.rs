@@ -1,19 +1,14 @@
 //! Recovery from permanent quorum loss. One node forms a new cluster, which old members cannot join with their old data.
 
 use std::process::Command;
-use std::time::Duration;
 
 use reqwest::Method;
 use serde_json::json;
-use tokio::time::sleep;
 
-use super::Cluster;
 use super::writers::create_many;
+use super::{Cluster, until};
 use crate::recover::recover_admin;
 use crate::vault::{MASTER_KEY, expect};
-
-/// Longer than an old member would need to join, or to win an election.
-const WAIT: Duration = Duration::from_secs(4);
 
 impl Cluster {
     /// Runs `hyperion-vault cluster recover`, and returns whether it succeeded and its output.
@@ -45,10 +40,21 @@ async fn recovered_cluster_rejects_old_members() {
     assert_ne!(status.cluster_id(), Some(formed.as_str()), "recovery must change the cluster ID");
     written = written.merge(create_many(&cluster.client_for(&[1]), "alone", 10, 2, 0).await);
 
-    // These two nodes form a quorum of the old cluster.
+    // These two nodes would form a quorum of the old cluster.
     cluster.spawn(2);
     cluster.spawn(3);
-    sleep(WAIT).await;
+    for id in [2, 3] {
+        for path in
+            ["/readyz", "/servingz?consistency=local", "/v1/secrets/before/0", "/v1/secret/data/before/0"]
+        {
+            until("the old member says that it was replaced", async || {
+                let response = cluster.admin(id, Method::GET, path).send().await.ok()?;
+                (response.status() == 503 && response.text().await.ok()?.contains("was replaced"))
+                    .then_some(())
+            })
+            .await;
+        }
+    }
     let status = cluster.status(1).await.unwrap();
     assert_eq!((status.leader(), status.voters()), (Some(1), [1].into()));
     for id in [2, 3] {

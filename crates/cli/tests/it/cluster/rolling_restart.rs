@@ -43,7 +43,7 @@ async fn rolling_restart_fails_no_requests() {
 }
 
 /// Writes on a kept connection and reads back on a new one, without ever retrying.
-async fn write_and_read(
+pub(super) async fn write_and_read(
     kept: reqwest::Client,
     new: reqwest::Client,
     url: String,

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_cluster::Impairment;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::Precondition;
@@ -30,8 +31,7 @@ use plan::{ClusterView, Step, next_step};
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum interval between warnings about failed steps.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// Time between attempts to hand over by a leader that is unreachable or lacks the KMS. A failed attempt interrupts
-/// writes.
+/// Time between attempts to hand over. A failed attempt interrupts writes.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Runs until dropped. Changes the membership only while this node is the leader.
@@ -75,31 +75,12 @@ impl Reconciler {
     async fn check(&mut self) {
         let last_log_index = self.last_log_index();
         let previous = std::mem::replace(&mut self.previous_log_index, last_log_index);
-        if !self.consensus.is_leader() {
+        if !self.consensus.is_leader() || self.peers.is_replaced() {
             return;
         }
-        if let Some(successor) = self.proposer.successor_with_free_space() {
-            tracing::warn!(
-                successor,
-                "the disk is nearly full; transferring leadership to a node with free space"
-            );
-            return self.changer.hand_over(successor).await;
-        }
-        if Instant::now() >= self.next_transfer
-            && let Some(successor) = self.successor_with_kms(previous)
-        {
-            tracing::warn!(
-                successor,
-                "this node cannot use the KMS; transferring leadership to one that can"
-            );
+        if let Some((successor, impairment)) = self.successor(previous) {
+            tracing::warn!(successor, "this node {}; transferring leadership", impairment.description());
             self.changer.hand_over(successor).await;
-            self.next_transfer = Instant::now() + TRANSFER_INTERVAL;
-            return;
-        }
-        // Replication uses outbound connections, so followers that can't forward requests would never call an election.
-        if Instant::now() >= self.next_transfer && self.peers.is_unreachable_by_quorum() {
-            tracing::warn!("followers can't connect to this node's Raft port; transferring leadership");
-            self.changer.transfer_leadership(COMMIT_TIMEOUT).await;
             self.next_transfer = Instant::now() + TRANSFER_INTERVAL;
             return;
         }
@@ -118,11 +99,15 @@ impl Reconciler {
     }
 
     /// Writes wait during a transfer, so the successor must be within one append of `log_index`.
-    fn successor_with_kms(&self, log_index: u64) -> Option<u64> {
-        let is_full = self.proposer.free_space.is_full();
-        self.peers.best_successor(|peer| {
-            self.peers.has_better_kms_access(peer, is_full)
-                && peer.known_index() >= Some(log_index.saturating_sub(MESSAGE_ENTRIES_MAX))
+    fn successor(&self, log_index: u64) -> Option<(u64, Impairment)> {
+        let index_min = Some(log_index.saturating_sub(MESSAGE_ENTRIES_MAX));
+        let better = self.proposer.fitness.better_voter(|peer| peer.known_index() >= index_min);
+        better.filter(|(_, impairment)| match impairment {
+            // Writes are already waiting for the transfer.
+            Impairment::DiskFull => true,
+            // A leader falls behind under a load that would follow it. If it is cut off, the others elect a new one.
+            Impairment::Behind => false,
+            _ => Instant::now() >= self.next_transfer,
         })
     }
 

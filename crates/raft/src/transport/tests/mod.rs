@@ -256,6 +256,7 @@ fn heartbeat_response() -> HeartbeatResponse {
         has_leader_exited: false,
         has_stalled_commits: false,
         kms: None,
+        fitness: None,
     }
 }
 

@@ -72,11 +72,15 @@ async fn recovers_single_node_after_quorum_loss() {
     }
     put(cluster.node(2), 100).await.unwrap();
 
-    // The former members form a quorum of the old lineage, but can't affect the recovered node.
+    // The former members would form a quorum of the old lineage.
     cluster.start(1).await;
     cluster.start(3).await;
-    put(cluster.node(1), 200).await.unwrap();
-    assert!(!has_secret(cluster.node(2), 200));
+    for id in [1, 3] {
+        let former = cluster.node(id).cluster().lineage_id.unwrap();
+        let marker = cluster.directories[&id].path().join(format!("vault.replaced-{former}"));
+        until("the node records its replacement", async || marker.exists().then_some(())).await;
+        assert!(!cluster.node(id).is_ready() && has_secret(cluster.node(id), 19));
+    }
     assert_eq!(cluster.node(2).cluster().leader, Some(2));
     assert_eq!(cluster.node(2).cluster().members.len(), 1);
 
@@ -88,6 +92,16 @@ async fn recovers_single_node_after_quorum_loss() {
     cluster.node(2).change_members(joins).await.unwrap();
     cluster.node(3).wait_ready(TIMEOUT).await.unwrap();
     assert!(has_secret(cluster.node(3), 100));
+
+    // A replaced node needs no second proof, and its data can still be recovered.
+    cluster.stop_all().await;
+    cluster.start(1).await;
+    assert_eq!(cluster.node(1).standing(), Standing::Worse(Impairment::Replaced));
+    cluster.stop(1).await;
+    recover_files(cluster.directories[&1].path()).unwrap();
+    cluster.start(1).await;
+    cluster.all_ready().await;
+    assert!(cluster.node(1).is_ready() && has_secret(cluster.node(1), 19));
 }
 
 #[tokio::test]
