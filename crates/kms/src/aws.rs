@@ -215,6 +215,10 @@ impl KeyProvider for AwsProvider {
         let nearest = |key_id| regions.candidates(key_id).into_iter().next();
         nearest(key_id).filter(|region| nearest(&self.key_id).as_ref() != Some(region))
     }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
 }
 
 #[async_trait]
@@ -259,6 +263,16 @@ impl Backend for AwsProvider {
 
     fn permission(&self, operation: Operation) -> &'static str {
         permission(operation)
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        ProviderKind::of(key_id) == self.kind()
+    }
+
+    async fn renew_credentials(&self) {}
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        Ok(None)
     }
 }
 

@@ -275,6 +275,18 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
     fn is_reachable(&self) -> bool {
         self.provider.is_reachable()
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.provider.key_material(wrapped, context).await
+    }
+
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        self.provider.other_service_for(key_id)
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

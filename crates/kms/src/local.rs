@@ -109,6 +109,26 @@ impl KeyProvider for LocalProvider {
     async fn health(&self) -> Result<(), KmsError> {
         Ok(())
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 #[async_trait]
@@ -135,5 +155,23 @@ impl Backend for LocalProvider {
 
     fn permission(&self, _: Operation) -> &'static str {
         ""
+    }
+
+    async fn generate_data_key_under(
+        &self,
+        key_id: &str,
+        context: &EncryptionContext,
+    ) -> Result<GeneratedDataKey, KmsError> {
+        if self.handles(key_id) {
+            return self.generate_data_key(context).await;
+        }
+        let advice = ProviderKind::of(key_id).setup_advice();
+        Err(KmsError::Misconfigured { detail: format!("{key_id} is not configured on this node; {advice}") })
+    }
+
+    async fn renew_credentials(&self) {}
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        Ok(None)
     }
 }

@@ -172,6 +172,26 @@ impl KeyProvider for Pkcs11Provider {
     async fn health(&self) -> Result<(), KmsError> {
         self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop)
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 #[async_trait]
@@ -204,6 +224,16 @@ impl Backend for Pkcs11Provider {
             Operation::Unwrap => "CKA_DECRYPT",
             Operation::Rewrap => "CKA_DECRYPT, CKA_ENCRYPT",
         }
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        ProviderKind::of(key_id) == self.kind()
+    }
+
+    async fn renew_credentials(&self) {}
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        Ok(None)
     }
 }
 

@@ -10,6 +10,8 @@ use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use crate::observe::Operation;
 
 /// Generates, unwraps and rewraps data keys under a master key that never leaves the provider.
+///
+/// No method of this trait or of [`Backend`] has a default, so a layer that does not forward one fails to compile.
 #[async_trait]
 pub trait KeyProvider: Send + Sync + 'static {
     /// Generates a random data key and wraps it under the current master key, bound to `context`.
@@ -36,15 +38,11 @@ pub trait KeyProvider: Send + Sync + 'static {
         &self,
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
-    ) -> Result<Option<String>, KmsError> {
-        self.unwrap_data_key(wrapped, context).await.map(|_| None)
-    }
+    ) -> Result<Option<String>, KmsError>;
 
     /// Whether a rotation of the current master key has been requested and not finished. `None` if the KMS doesn't let the
     /// vault know.
-    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
-        Ok(Some(false))
-    }
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError>;
 
     /// Returns the current master key and its latest rotation. Inaccessible rotation history is reported in
     /// [`CurrentKey::rotated_at`] and does not fail the call.
@@ -54,15 +52,11 @@ pub trait KeyProvider: Send + Sync + 'static {
     async fn health(&self) -> Result<(), KmsError>;
 
     /// Returns `false` while the circuit breaker is open.
-    fn is_reachable(&self) -> bool {
-        true
-    }
+    fn is_reachable(&self) -> bool;
 
     /// Identifies the service that hosts a master key, if it differs from the current key's service. Services can fail
     /// independently.
-    fn other_service_for(&self, _key_id: &str) -> Option<String> {
-        None
-    }
+    fn other_service_for(&self, key_id: &str) -> Option<String>;
 }
 
 /// A single KMS, as opposed to a layer over several.
@@ -71,9 +65,7 @@ pub trait Backend: KeyProvider {
     fn kind(&self) -> ProviderKind;
 
     /// Whether this backend unwraps data keys with this stored key ID.
-    fn handles(&self, key_id: &str) -> bool {
-        ProviderKind::of(key_id) == self.kind()
-    }
+    fn handles(&self, key_id: &str) -> bool;
 
     /// Wraps an existing data key under the current master key, to move it here from another backend.
     async fn wrap_data_key(
@@ -87,25 +79,16 @@ pub trait Backend: KeyProvider {
         &self,
         key_id: &str,
         context: &EncryptionContext,
-    ) -> Result<GeneratedDataKey, KmsError> {
-        let generated = self.generate_data_key(context).await?;
-        if generated.wrapped.key_id == key_id {
-            return Ok(generated);
-        }
-        let advice = ProviderKind::of(key_id).setup_advice();
-        Err(KmsError::Misconfigured { detail: format!("{key_id} is not configured on this node; {advice}") })
-    }
+    ) -> Result<GeneratedDataKey, KmsError>;
 
     /// Names the permission that `operation` requires in the KMS. Empty if there is none.
     fn permission(&self, operation: Operation) -> &'static str;
 
     /// Renews credentials that are about to expire. Call this about once a second, also while the vault is idle.
-    async fn renew_credentials(&self) {}
+    async fn renew_credentials(&self);
 
     /// Returns the cluster ID that the KMS reports, if it is a vault.
-    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        Ok(None)
-    }
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError>;
 }
 
 /// A type of KMS.

@@ -310,6 +310,10 @@ impl<P: KeyProvider> KeyProvider for RetryingKeyProvider<P> {
     fn is_reachable(&self) -> bool {
         self.service.circuit.is_closed() && self.provider.is_reachable()
     }
+
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        self.provider.other_service_for(key_id)
+    }
 }
 
 #[async_trait]

@@ -128,4 +128,11 @@ impl KeyProvider for KeyRing {
     fn is_reachable(&self) -> bool {
         self.current.is_reachable()
     }
+
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        match self.other_for(key_id) {
+            Some(other) => other.other_service_for(key_id).or_else(|| Some(other.kind().as_str().to_owned())),
+            None => self.current.other_service_for(key_id),
+        }
+    }
 }

@@ -156,6 +156,26 @@ impl KeyProvider for TransitProvider {
     async fn health(&self) -> Result<(), KmsError> {
         self.generate_data_key(&EncryptionContext::for_probe()).await.map(drop)
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 #[async_trait]
@@ -197,6 +217,10 @@ impl Backend for TransitProvider {
 
     async fn renew_credentials(&self) {
         self.renewal.renew_if_due(&self.session).await;
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        ProviderKind::of(key_id) == self.kind()
     }
 }
 

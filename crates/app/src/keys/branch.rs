@@ -137,4 +137,12 @@ impl KeyProvider for BranchKeyProvider {
     fn is_reachable(&self) -> bool {
         self.direct.is_reachable()
     }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        self.direct.is_rotating().await
+    }
+
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        self.direct.other_service_for(key_id)
+    }
 }

@@ -88,4 +88,16 @@ impl<P: KeyProvider> KeyProvider for LoggingKeyProvider<P> {
     fn is_reachable(&self) -> bool {
         self.provider.is_reachable()
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.report(self.provider.key_material(wrapped, context).await)
+    }
+
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        self.provider.other_service_for(key_id)
+    }
 }

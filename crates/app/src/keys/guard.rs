@@ -210,6 +210,10 @@ impl KeyProvider for GuardedBackend {
     fn is_reachable(&self) -> bool {
         self.backend.is_reachable()
     }
+
+    fn other_service_for(&self, key_id: &str) -> Option<String> {
+        self.backend.other_service_for(key_id)
+    }
 }
 
 #[async_trait]

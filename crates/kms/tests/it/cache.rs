@@ -86,6 +86,26 @@ impl KeyProvider for Service {
     async fn health(&self) -> Result<(), KmsError> {
         if self.down.load(Ordering::SeqCst) { Err(unavailable()) } else { Ok(()) }
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 fn unavailable() -> KmsError {

@@ -63,6 +63,26 @@ impl KeyProvider for RestrictedProvider {
     async fn health(&self) -> Result<(), KmsError> {
         Ok(())
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 #[async_trait]
@@ -82,6 +102,25 @@ impl Backend for RestrictedProvider {
 
     fn permission(&self, operation: Operation) -> &'static str {
         operation.as_str()
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        ProviderKind::of(key_id) == self.kind()
+    }
+
+    async fn generate_data_key_under(
+        &self,
+        key_id: &str,
+        context: &EncryptionContext,
+    ) -> Result<GeneratedDataKey, KmsError> {
+        self.permit(Operation::Generate)?;
+        self.local.generate_data_key_under(key_id, &self.effective_context(context)).await
+    }
+
+    async fn renew_credentials(&self) {}
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        Ok(None)
     }
 }
 

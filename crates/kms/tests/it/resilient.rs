@@ -278,6 +278,22 @@ impl KeyProvider for TwoServices {
     fn other_service_for(&self, key_id: &str) -> Option<String> {
         (key_id == REMOTE_KEY_ID).then(|| "there".to_owned())
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
 }
 
 /// Regression test: reads from an unavailable region opened the circuit for all regions.

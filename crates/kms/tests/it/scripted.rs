@@ -160,6 +160,26 @@ impl KeyProvider for MockProvider {
     async fn health(&self) -> Result<(), KmsError> {
         self.simulate_call().await
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 /// Records every observed call.

@@ -201,6 +201,26 @@ impl KeyProvider for Endpoint {
     async fn health(&self) -> Result<(), KmsError> {
         self.call(|_| Ok(())).await
     }
+
+    async fn key_material(
+        &self,
+        wrapped: &WrappedDataKey,
+        context: &EncryptionContext,
+    ) -> Result<Option<String>, KmsError> {
+        self.unwrap_data_key(wrapped, context).await.map(|_| None)
+    }
+
+    async fn is_rotating(&self) -> Result<Option<bool>, KmsError> {
+        Ok(Some(false))
+    }
+
+    fn is_reachable(&self) -> bool {
+        true
+    }
+
+    fn other_service_for(&self, _: &str) -> Option<String> {
+        None
+    }
 }
 
 #[async_trait]
@@ -219,5 +239,26 @@ impl Backend for Endpoint {
 
     fn permission(&self, _: Operation) -> &'static str {
         ""
+    }
+
+    fn handles(&self, key_id: &str) -> bool {
+        ProviderKind::of(key_id) == self.kind()
+    }
+
+    async fn generate_data_key_under(
+        &self,
+        key_id: &str,
+        context: &EncryptionContext,
+    ) -> Result<GeneratedDataKey, KmsError> {
+        if key_id != KEY_ID {
+            return Err(KmsError::Misconfigured { detail: format!("{key_id} does not exist") });
+        }
+        self.generate_data_key(context).await
+    }
+
+    async fn renew_credentials(&self) {}
+
+    async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
+        Ok(None)
     }
 }
