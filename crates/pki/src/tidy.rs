@@ -58,7 +58,10 @@ impl Setting for TidySettings {
         ensure!(self.interval_duration.0 > 0, "interval_duration must be greater than zero");
         ensure!(self.safety_buffer.0 > 0, "safety_buffer must be greater than zero");
         let (run, revision) = store::load::<Run>(host, &TIDY, ONLY_ROW)?;
-        run.put(host, Transaction::default(), revision, self)
+        // Settings that are written more often than the interval must not postpone the run forever.
+        let scheduled = host.get(&TIDY, ONLY_ROW)?.and_then(|row| row.deadline);
+        let deadline = scheduled.into_iter().chain([run.deadline(host, self)]).min();
+        Transaction::default().put(&TIDY, ONLY_ROW, revision, &run, deadline)
     }
 }
 

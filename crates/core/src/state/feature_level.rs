@@ -22,6 +22,9 @@ pub const TIMELINE_SINCE: u32 = 15;
 /// The first level at which the built-in mount can be served as KV version 1.
 pub const SERVED_VERSION_SINCE: u32 = 15;
 
+/// The first level at which writing a secret's current rotation interval again does not postpone its rotation.
+pub(super) const STEADY_INTERVAL_SINCE: u32 = 16;
+
 /// The first level at which rotation can be turned off and on, and keeps the values that users supplied.
 pub const OPTIONAL_ROTATION_SINCE: u32 = 15;
 

@@ -66,6 +66,10 @@ pub(crate) async fn handle_deadline(context: Context<'_>, name: &str) -> Result<
         }
         return attempt(context, role).await;
     }
+    tracing::warn!(
+        role = name,
+        "skipped a rotation that missed its rotation_window; schedule it for a time when the vault and the database run"
+    );
     role.value.reschedule(host.now());
     if let Some(pending) = &mut role.value.credential.pending {
         pending.retry_at = role.value.due_at;

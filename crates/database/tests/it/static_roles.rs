@@ -47,6 +47,8 @@ async fn rotates_on_time_and_reports_unusable_passwords() {
     fixture.write(ROLE, static_role("app")).await;
     let (_, first) = fixture.credentials(CREDS).await;
     fixture.advance(3_599).await;
+    // Writing the same settings does not start the period again.
+    fixture.write(ROLE, static_role("app")).await;
     let expected = json!({
         "username": "app",
         "password": first,

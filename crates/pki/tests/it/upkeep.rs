@@ -28,6 +28,21 @@ async fn crl_stays_current_and_expired_certificates_go() {
     assert_eq!(last.serials, [text(&lasting["serial_number"])]);
 }
 
+/// Regression: each write of the settings started the interval again.
+#[tokio::test]
+async fn tidies_although_the_settings_are_written_every_week() {
+    let mount = Mount::with_root(json!({})).await;
+    let settings = json!({"enabled": true, "interval_duration": "720h"});
+    mount.post("config/auto-tidy", settings.clone()).await;
+    mount.advance(12 * HOUR).await;
+    mount.issue(json!({"ttl": "1h"})).await;
+    for certificates in [2, 2, 2, 2, 1] {
+        mount.post("config/auto-tidy", settings.clone()).await;
+        mount.advance(168 * HOUR).await;
+        assert_eq!(mount.count("certs").await, certificates);
+    }
+}
+
 #[tokio::test]
 async fn tidies_on_request_while_the_schedule_is_off() {
     let mount = Mount::with_root(json!({})).await;

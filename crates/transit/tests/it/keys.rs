@@ -86,6 +86,8 @@ async fn rotates_one_period_after_the_latest_version() {
     mount.call("keys/key/rotate", Value::Null).await;
     // A long outage causes one rotation, not one for each missed period.
     for (seconds, latest) in [(3_599, 2), (1, 3), (36_000, 4), (0, 4)] {
+        // Writing the same settings does not start the period again.
+        mount.call("keys/key/config", json!({"auto_rotate_period": "1h"})).await;
         mount.advance(seconds).await;
         assert_eq!(mount.get("keys/key").await["latest_version"], latest);
     }

@@ -18,6 +18,8 @@ use crate::time::Seconds;
 
 #[path = "adopt_password_tests.rs"]
 mod adopt_password;
+#[path = "interval_tests.rs"]
+mod interval;
 
 const INTERVAL: u64 = 3_600;
 

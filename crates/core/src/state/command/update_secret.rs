@@ -8,7 +8,7 @@ use crate::history::VersionsMax;
 use crate::name::{Author, SecretName};
 use crate::rotation::next_rotation;
 use crate::secret::{Description, SealedVersion, Secret, SecretId, SecretKind, VersionNumber};
-use crate::state::feature_level::{OPTIONAL_ROTATION_SINCE, SETTLED_ROTATION_SINCE};
+use crate::state::feature_level::{OPTIONAL_ROTATION_SINCE, SETTLED_ROTATION_SINCE, STEADY_INTERVAL_SINCE};
 use crate::state::table::cubbyhole_charges;
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::target::Target;
@@ -107,13 +107,14 @@ impl UpdateSecret {
         if let Err(refusal) = self.change_kind(&mut chain) {
             return Ok(refusal.outcome());
         }
+        let restarts_interval = self.restarts_interval(&chain);
         self.change_metadata(&mut chain);
         if let Some(sealed) = &self.sealed
             && let Err(refusal) = bring(&mut chain, sealed, self.author.as_ref())?
         {
             return Ok(refusal.outcome());
         }
-        if self.sealed.is_some() || self.rotation_interval.is_some() {
+        if restarts_interval {
             chain.secret.next_rotation_at = next_rotation(chain.secret.rotation_interval, now);
             if chain.has_reached(SETTLED_ROTATION_SINCE) {
                 clear_failures(&mut chain.secret, now);
@@ -130,6 +131,13 @@ impl UpdateSecret {
         }
         chain.secret.updated_at = now;
         Ok(Effect::Secret(Box::new(chain.save()?)).outcome())
+    }
+
+    /// A tool that applies the same settings more often than the secret rotates must not postpone the rotation forever.
+    fn restarts_interval(&self, chain: &VersionEditor<'_>) -> bool {
+        let is_repeated = self.rotation_interval == chain.secret.rotation_interval
+            && chain.has_reached(STEADY_INTERVAL_SINCE);
+        self.sealed.is_some() || (self.rotation_interval.is_some() && !is_repeated)
     }
 
     /// Rejects value and target changes during a running attempt. A pending password may be the only working one, so it
