@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::TimeCommand;
+use hyperion_vault_core::state::table::timeline::{self, Settled};
 
 use super::failures::report;
 use super::supervisor::{Job, RunsOn};
@@ -43,10 +44,13 @@ impl SettleTime {
         // A new leader may not have applied the latest row yet.
         self.replica.barrier().await?;
         let Some(settled) = self.replica.settled_to_store()? else { return Ok(()) };
+        let skipped = |settled: Settled| settled.jump.map(|jump| jump.skipped);
+        let is_new_jump = timeline::settled(&*self.replica.view())?
+            .is_none_or(|stored| stored.hold.is_none() || skipped(stored) != skipped(settled));
         self.replica.propose_recorded(Command::Time(TimeCommand::Settle(settled))).await?;
-        if let Some(hold) = settled.hold.filter(|hold| hold.lasted_ms == 0) {
+        if is_new_jump && settled.hold.is_some() {
             tracing::warn!(
-                jump_secs = hold.behind_ms / 1_000,
+                jump_secs = self.replica.present_time().since(settled.at).get(),
                 "the clocks jumped forward, or the cluster was down; clean-up follows after VAULT_CLOCK_JUMP_HOLD_SECS"
             );
         }

@@ -50,12 +50,23 @@ pub struct Jump {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct Hold {
-    /// How far the settled time was behind the clocks at the start.
+    /// How far the settled time was behind the clocks at the start. It gains this much when the hold ends.
     #[n(0)]
     pub behind_ms: u64,
     /// How long the nodes have been running since.
     #[n(1)]
     pub lasted_ms: u64,
+}
+
+impl Hold {
+    /// Drops the part of the jump that the clocks have taken back, because that part has not lasted.
+    fn continued(self, elapsed_ms: u64, behind_ms: u64) -> Hold {
+        let went_back = self.behind_ms.saturating_sub(behind_ms) > STEP_MS_MAX;
+        Hold {
+            behind_ms: if went_back { behind_ms } else { self.behind_ms },
+            lasted_ms: self.lasted_ms.saturating_add(elapsed_ms),
+        }
+    }
 }
 
 impl Settled {
@@ -67,18 +78,18 @@ impl Settled {
     /// Returns the state after `elapsed_ms` on a monotonic clock, when the members' clocks show `present`.
     #[must_use]
     pub fn advanced(self, elapsed_ms: u64, present: Timestamp, hold_for: Seconds) -> Settled {
+        let has_lasted = |hold: &Hold| hold.lasted_ms / 1_000 >= hold_for.get();
         let expected = self.at.plus_ms(elapsed_ms);
-        let behind_ms = present.ms_since(expected);
-        let hold = match self.hold {
-            Some(hold) if behind_ms.saturating_sub(hold.behind_ms) <= STEP_MS_MAX => {
-                Hold { lasted_ms: hold.lasted_ms.saturating_add(elapsed_ms), ..hold }
-            }
-            // A further jump must last by itself.
-            _ => Hold { behind_ms, lasted_ms: 0 },
-        };
-        let is_held = behind_ms > STEP_MS_MAX && hold.lasted_ms / 1_000 < hold_for.get();
+        let mut running = self.hold.map(|hold| hold.continued(elapsed_ms, present.ms_since(expected)));
+        let accepted_ms = running.take_if(|hold| has_lasted(hold)).map_or(0, |hold| hold.behind_ms);
+        let trusted = expected.plus_ms(accepted_ms);
+        let behind_ms = present.ms_since(trusted);
+        // Further jumps wait for the next hold. If they restarted this one, it would never end on a vault that is off
+        // every night.
+        let hold = running.unwrap_or(Hold { behind_ms, lasted_ms: 0 });
+        let is_held = behind_ms > STEP_MS_MAX && !has_lasted(&hold);
         Settled {
-            at: if is_held { expected } else { present },
+            at: if is_held { trusted } else { present },
             jump: self.latest_jump(elapsed_ms, present),
             hold: is_held.then_some(hold),
             reached: self.reached.max(present),
@@ -164,8 +175,20 @@ mod tests {
 
     #[test]
     fn each_jump_must_last_by_itself() {
-        assert_eq!(follow([(0, 2), (23, 25), (1, 900), (23, 923), (1, 924)]), [0, 23, 24, 47, 924]);
+        assert_eq!(follow([(0, 2), (23, 25), (1, 900), (23, 923), (1, 924)]), [0, 23, 26, 49, 924]);
+        assert_eq!(follow([(0, 100), (1, 3), (22, 123), (1, 124)]), [0, 1, 23, 26]);
         assert_eq!(follow([(0, 100), (23, 123), (0, 23), (0, 123), (2, 125)]), [0, 23, 23, 23, 25]);
+    }
+
+    /// Regression: each night restarted the hold, so clean-up fell behind by another 16 hours a day.
+    #[test]
+    fn keeps_up_on_a_vault_that_is_off_every_night() {
+        let steps: [(u64, u64); 730] = std::array::from_fn(|step| {
+            let uptime = step as u64 % 2 * 8;
+            (uptime, step as u64 / 2 * 24 + uptime)
+        });
+        let behind = steps.iter().zip(follow(steps)).map(|((_, shown), settled)| shown - settled);
+        assert_eq!(behind.max(), Some(6 * 16), "two holds take six days of eight hours");
     }
 
     #[test]
