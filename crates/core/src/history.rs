@@ -43,6 +43,9 @@ pub enum HistoryError {
 pub struct VersionsMax(u8);
 
 impl VersionsMax {
+    /// The first feature level at which a limit of zero also applies to the supplied values of automatic secrets.
+    pub(crate) const STRICT_ZERO_SINCE: u32 = 16;
+
     pub fn parse(number: u64) -> Result<VersionsMax, HistoryError> {
         let valid = u8::try_from(number).ok().filter(|number| *number <= PAST_VERSIONS_MAX);
         valid.map(VersionsMax).ok_or(HistoryError::TooManyVersions)
@@ -355,6 +358,11 @@ impl History {
     pub fn versions_max(&self, kind: SecretKind, mount: &SecretsMount) -> VersionsMax {
         let mount_setting = mount.versions_max.filter(|_| kind == SecretKind::Manual);
         self.settings.versions_max.max(mount_setting).unwrap_or(VersionsMax::default_for(kind))
+    }
+
+    /// Whether the secret asks for no past versions, or has no setting in a mount that keeps none.
+    pub(crate) fn forbids_past_versions(&self, mount: &SecretsMount) -> bool {
+        self.settings.versions_max.or(mount.versions_max) == Some(VersionsMax(0))
     }
 
     /// Total ciphertext size of all stored versions.

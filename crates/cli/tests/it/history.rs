@@ -329,3 +329,21 @@ async fn reads_and_paginates_unicode_names() {
     expected.sort_unstable();
     assert_eq!(all, expected);
 }
+
+#[tokio::test]
+async fn rotation_keeps_a_supplied_value_unless_a_limit_of_zero_was_chosen() {
+    let vault = Vault::start(&[]);
+    for (name, of_mount, own, status) in [
+        ("default", 0, None, 200),
+        ("own", 5, Some(0), 404),
+        ("mount", 1, None, 404),
+        ("raised", 1, Some(1), 200),
+    ] {
+        vault.expect(Method::POST, "/v1/secret/config", json!({"max_versions": of_mount}), 204).await;
+        let secret = json!({"name": name, "kind": "automatic", "value": "typed", "versions_max": own,
+            "rotation_interval_secs": 86_400, "grace_period_secs": 0});
+        vault.expect(Method::POST, "/v1/secrets", secret, 201).await;
+        vault.expect(Method::POST, &format!("/v1/secrets/{name}/rotate"), Value::Null, 200).await;
+        vault.expect(Method::GET, &format!("/v1/secret/data/{name}?version=1"), Value::Null, status).await;
+    }
+}

@@ -58,3 +58,21 @@ fn older_level_neither_keeps_nor_marks_versions() {
     let history = histories::get(&vault.rows, &secret_name("a")).unwrap().unwrap();
     assert_eq!((history.versions.len(), history.versions[0].is_supplied), (1, None));
 }
+
+/// Regression: a typed password stayed readable although the secret was to keep no past version.
+#[test]
+fn explicit_zero_keeps_no_supplied_value_from_level_16() {
+    let mut vault = Vault::at_level(15);
+    let create = |create: &mut CreateSecret| {
+        automatic(create);
+        create.grace_period = Seconds::ZERO;
+        create.history = settings(0);
+    };
+    vault.create_as("a", 1, create).unwrap();
+    rotate(&mut vault, "ada");
+    assert_eq!(vault.states("a"), [(1, Past), (2, Current)]);
+    vault.raise(16);
+    rotate(&mut vault, "ada");
+    assert_eq!(vault.states("a"), [(3, Current)]);
+    vault.check();
+}

@@ -2,7 +2,7 @@
 //! retained as a past version or removed.
 
 use crate::auth::SecretsMount;
-use crate::history::{History, HistorySettings, VersionMetadata};
+use crate::history::{History, HistorySettings, VersionMetadata, VersionsMax};
 use crate::limits::{FALLBACK_VERSIONS_MAX, STORED_VERSIONS_MAX};
 use crate::name::{Author, SecretName};
 use crate::rotation::{RotationProgress, expired, next_rotation};
@@ -335,6 +335,17 @@ impl<'a> VersionEditor<'a> {
         self.has_reached(OPTIONAL_ROTATION_SINCE) && self.secret.keeps_supplied_values()
     }
 
+    /// Nobody chose the limit of a version 1 mount, so there only the secret's own counts.
+    fn forbids_past_versions(&self, edit: &HistoryEdit) -> Result<bool, StateFault> {
+        if !self.has_reached(VersionsMax::STRICT_ZERO_SINCE)
+            || !edit.history.forbids_past_versions(&edit.mount)
+        {
+            return Ok(false);
+        }
+        Ok(edit.history.settings.versions_max.is_some()
+            || kv_mounts::is_versioned(&*self.rows, &self.secret.name)?)
+    }
+
     /// Protects the versions from `first` on from being displaced by generated ones.
     pub(super) fn mark_supplied(&mut self, first: VersionNumber) {
         if self.keeps_supplied() {
@@ -398,7 +409,8 @@ impl<'a> VersionEditor<'a> {
     pub(super) fn save(mut self) -> Result<Secret, StateFault> {
         let surplus = match &self.edit {
             Some(edit) if edit.added_past_version => {
-                edit.history.surplus(&self.secret, &edit.mount, self.keeps_supplied(), self.now)
+                let keeps_supplied = self.keeps_supplied() && !self.forbids_past_versions(edit)?;
+                edit.history.surplus(&self.secret, &edit.mount, keeps_supplied, self.now)
             }
             _ => Vec::new(),
         };

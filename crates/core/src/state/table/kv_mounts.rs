@@ -92,6 +92,13 @@ pub fn settings_for(rows: &dyn Rows, name: &SecretName) -> Result<Option<Secrets
     })
 }
 
+/// Whether the mount of the secret `name` has settings for past versions.
+pub(crate) fn is_versioned(rows: &dyn Rows, name: &SecretName) -> Result<bool, StateFault> {
+    let Some(MountId::Kv(id)) = name.mount() else { return Ok(name.mount().is_none()) };
+    let found = get(rows, &id)?;
+    Ok(found.as_ref().and_then(StoredSetting::kv_mount).is_some_and(|mount| mount.version == KvVersion::V2))
+}
+
 /// Returns the path of a mount for audit records and messages, or its ID if it no longer exists.
 pub fn label(rows: &dyn Rows, id: MountId) -> Result<String, StateFault> {
     let MountId::Kv(id) = id else { return Ok(CUBBYHOLE_MOUNT.to_owned()) };
