@@ -65,6 +65,12 @@ def removed_batch_token(case: Case) -> bool:
     return case.at("auth/token/revoke") and is_refused and subject(case.step) in case.world.entityless
 
 
+@_rule("AppRole fields")
+def field_read_through_wildcard(case: Case) -> bool:
+    is_read = case.step.method == "GET" and case.at("auth/approle/role/[^/]+/[^/]+")
+    return is_read and case.vault_says("must name the field")
+
+
 @_rule("Revocation by prefix", discard)
 def revoked_batch_token(case: Case) -> bool:
     is_revoked = subject(case.step) in case.world.batch_logins_revoked_by(case.world.last_step)

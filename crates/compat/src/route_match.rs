@@ -29,6 +29,7 @@ impl Endpoint {
         };
         match (self.access, self.operation) {
             (_, Operation::SaveSnapshot) => Requirement::Explicit(capability),
+            (_, Operation::StepDown) => Requirement::ExplicitSudo(capability),
             (_, Operation::RestoreSnapshot | Operation::ForceRestoreSnapshot) => {
                 Requirement::AsAdmin(capability)
             }

@@ -4,7 +4,7 @@
 //! secrets are in [`Operation`](super::Operation).
 
 use super::Capability::{Delete, List, Read, Update};
-use super::Requirement::{CreateOrUpdate, Explicit, Only, WithSudo};
+use super::Requirement::{CreateOrUpdate, Explicit, ExplicitSudo, Only, WithSudo};
 pub use super::identity_call::{IdentityPath, Selector};
 use super::{ApiCall, Requirement};
 use crate::auth::{AppRole, AuthName, MethodSetting, SettingName};
@@ -57,7 +57,7 @@ calls! {
     ReadPeers(() = ()) => Only(Read), "sys/storage/raft/configuration";
     ReadMembers(() = ()) => Only(Read), "sys/ha-status";
     ReadKeyStatus(() = ()) => Only(Read), "sys/key-status";
-    StepDown(() = ()) => WithSudo(Update), "sys/step-down";
+    StepDown(() = ()) => ExplicitSudo(Update), "sys/step-down";
     SaveSnapshot(() = ()) => Explicit(Read), "sys/storage/raft/snapshot";
     CallEngine(path_and_requirement = (String, Requirement)) => path_and_requirement.1, &path_and_requirement.0;
 

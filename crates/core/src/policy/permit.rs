@@ -1,14 +1,16 @@
 //! Typed permits for management calls. [`call`](super::call) lists the calls and their requirements.
 
-use super::{Acl, Capability, CapabilitySet, Denied, Principal};
+use super::{ADMIN_PATH, Acl, Capability, CapabilitySet, Denied, Principal};
 
 /// The capabilities that a call needs on its path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
     Only(Capability),
     WithSudo(Capability),
-    /// Unless the token is an admin's, the rule must spell out the path. A broad rule such as `sys/*` is not enough.
+    /// The rule must spell out the path, unless the token was made an admin on purpose. `sys/*` does neither.
     Explicit(Capability),
+    /// Like `WithSudo`. Unless the token is an admin's, the rule must also spell out the path.
+    ExplicitSudo(Capability),
     /// The token must also be an admin's.
     AsAdmin(Capability),
     /// `create` if the resource doesn't exist, `update` if it does. [`Permit::check_write`] completes the check.
@@ -26,13 +28,18 @@ impl Requirement {
             Requirement::WithSudo(List) => acl.permits_folder(path, CapabilitySet::of(&[List, Sudo])),
             Requirement::WithSudo(needed) => acl.permits(path, CapabilitySet::of(&[needed, Sudo])),
             Requirement::Explicit(needed) => {
-                acl.permits(path, needed) && (acl.is_admin() || has_rule_naming(acl, path))
+                acl.permits(path, needed) && (is_deliberate_admin(acl) || has_rule_naming(acl, path))
+            }
+            Requirement::ExplicitSudo(needed) => {
+                Requirement::WithSudo(needed).check(acl, path)?;
+                acl.is_admin() || has_rule_naming(acl, path)
             }
             Requirement::AsAdmin(needed) => acl.permits(path, needed) && acl.is_admin(),
             Requirement::CreateOrUpdate => acl.permits(path, Create) || acl.permits(path, Update),
         };
         match self {
             _ if is_met => Ok(()),
+            Requirement::ExplicitSudo(_) => Err(Denied::missing("a rule without wildcards", path)),
             Requirement::Explicit(needed) if acl.permits(path, needed) => {
                 Err(Denied::missing("a rule without wildcards", path))
             }
@@ -47,6 +54,12 @@ impl Requirement {
             Requirement::CreateOrUpdate => Err(Denied::missing("create or update", path)),
         }
     }
+}
+
+/// Whether an admin role, a rule for the admin path itself or one for all paths makes the token an admin.
+fn is_deliberate_admin(acl: &Acl) -> bool {
+    let rule = acl.matched_rule(ADMIN_PATH).and_then(|rule| rule.path);
+    acl.is_admin() && rule.is_none_or(|rule| rule == "*" || rule.starts_with(ADMIN_PATH))
 }
 
 fn has_rule_naming(acl: &Acl, path: &str) -> bool {
@@ -160,6 +173,26 @@ mod tests {
             assert!(!saves(rule), "{rule}");
         }
         assert!(caller(&[("*", &["read", "update", "sudo"])]).permit(call::SaveSnapshot(())).is_ok());
+    }
+
+    /// Regression: `sudo` let `sys/*` take a snapshot.
+    #[test]
+    fn sudo_on_a_wildcard_takes_no_snapshot() {
+        let broad: (&str, &[&str]) = ("sys/*", &["read", "update", "sudo"]);
+        assert!(caller(&[broad]).permit(call::SaveSnapshot(())).is_err());
+        for named in [ADMIN_PATH, "sys/storage/raft/snapshot"] {
+            assert!(caller(&[broad, (named, broad.1)]).permit(call::SaveSnapshot(())).is_ok(), "{named}");
+        }
+    }
+
+    /// Regression: a token that was denied admin access could move leadership through `sys/*`.
+    #[test]
+    fn stepping_down_needs_an_admin_or_a_rule_that_names_it() {
+        let steps_down = |rules: &[(&str, &[&str])]| caller(rules).permit(call::StepDown(())).is_ok();
+        assert!(steps_down(&[("sys/*", &["update", "sudo"])]));
+        assert!(steps_down(&[("sys/step-down", &["update", "sudo"])]));
+        assert!(!steps_down(&[("sys/step-down", &["update"])]));
+        assert!(!steps_down(&[("sys/*", &["update", "sudo"]), (ADMIN_PATH, &["deny"])]));
     }
 
     #[test]

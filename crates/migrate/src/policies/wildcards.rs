@@ -16,8 +16,8 @@ pub(super) fn report(run: &Run<'_>, path: &str, policy: &Policy) {
         run.report(Category::Manual.at(path, problem, next_step));
     }
     if policy.text().split('"').any(|pattern| loses_role_fields(&acl, pattern)) {
-        let problem = "A wildcard below an AppRole role does not allow changing the role's fields, as it does at the source.";
-        let next_step = "If a tool changes one, add a rule that names it, such as role/NAME/token-ttl.";
+        let problem = "A wildcard below an AppRole role does not allow reading or changing the role's fields, as it does at the source.";
+        let next_step = "If a tool uses one, add a rule that names it, such as role/NAME/token-ttl.";
         run.report(Category::Manual.at(path, problem, next_step));
     }
 }
@@ -31,8 +31,9 @@ fn loses_role_fields(acl: &Acl, pattern: &str) -> bool {
     let Some((role, "*" | "+")) = pattern.trim_start_matches('/').rsplit_once('/') else { return false };
     role.starts_with("auth/")
         && role.rsplit('/').nth(1) == Some("role")
-        && acl.permits(&format!("{role}/policies"), Capability::Update)
-        && !acl.permits(role, Capability::Update)
+        && [Capability::Read, Capability::Update]
+            .into_iter()
+            .any(|needed| acl.permits(&format!("{role}/policies"), needed) && !acl.permits(role, needed))
 }
 
 #[cfg(test)]

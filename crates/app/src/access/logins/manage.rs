@@ -55,6 +55,9 @@ impl Logins {
         let permit = entry
             .caller
             .permit(call::CallAuthMethod((canonical(&path).into_owned(), requirement_of(route))))?;
+        if route.is_field {
+            check_field_rule(&entry.caller.acl, verb, &path)?;
+        }
         if stored.is_none() {
             return Err(AppError::Invalid(format!(
                 "several names differ from {name} only in case; use the exact one"
@@ -63,7 +66,6 @@ impl Logins {
         let mut warnings = Vec::new();
         match (route.purpose, verb) {
             _ if route.changes_field() => {
-                check_field_rule(&entry.caller.acl, &path)?;
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
             }
             (Purpose::Setting(_), Verb::List) => return Ok((self.list(mount, kind, name)?, Vec::new())),
@@ -180,17 +182,21 @@ pub(super) fn kind_of(route: &Route) -> Option<AuthKind> {
     }
 }
 
-/// A rule such as `role/shop/*` is usually written to hand out secret IDs. It must not let a token change the role, or
-/// bypass a `deny` or a parameter constraint on the role's own path.
-pub(crate) fn check_field_rule(acl: &Acl, path: &str) -> Result<(), AppError> {
-    let may_write_row = path.rsplit_once('/').is_some_and(|(row, _)| acl.permits(row, Capability::Update));
-    if may_write_row || acl.names_last_segment(path) {
+/// A rule such as `role/shop/*` is usually written to hand out secret IDs. It must not let a token read or change the
+/// role, or bypass a `deny` or a parameter constraint on the role's own path.
+pub(crate) fn check_field_rule(acl: &Acl, verb: Verb, path: &str) -> Result<(), AppError> {
+    let needed = if verb == Verb::Read { Capability::Read } else { Capability::Update };
+    if path.rsplit_once('/').is_some_and(|(row, _)| acl.permits(row, needed)) || acl.names_last_segment(path)
+    {
         return Ok(());
     }
-    Err(AppError::denied(
+    Err(AppError::denied(if verb == Verb::Read {
         "permission denied: the token's most specific rule for this path must name the field; add a rule for the exact \
-         path, or unconstrained update on the role",
-    ))
+         path, or read on the role"
+    } else {
+        "permission denied: the token's most specific rule for this path must name the field; add a rule for the exact \
+         path, or unconstrained update on the role"
+    }))
 }
 
 fn requirement_of(route: &Route) -> Requirement {

@@ -21,7 +21,7 @@ pub(super) struct Allowing<'a> {
 
 impl Question {
     pub(super) fn decide(&self, acl: &Arc<Acl>) -> Decision {
-        if self.changes_field && check_field_rule(acl, self.path.trimmed()).is_err() {
+        if self.field_verb.is_some_and(|verb| check_field_rule(acl, verb, self.path.trimmed()).is_err()) {
             return Decision::Denied;
         }
         let decisions = self.attempts.iter().map(|attempt| acl.decide(attempt));

@@ -43,8 +43,8 @@ pub struct Question {
     pub(super) attempts: Vec<Attempt>,
     /// Why no token is needed, if none is.
     pub(super) tokenless: Option<&'static str>,
-    /// Whether it changes one field of a login role, for which a wildcard is not enough.
-    pub(super) changes_field: bool,
+    /// Set if it reads or changes one field of a login role, for which a wildcard is not enough.
+    pub(super) field_verb: Option<Verb>,
 }
 
 impl Question {
@@ -52,7 +52,7 @@ impl Question {
         let path = FullPath::of(mount.path(), name);
         let name = mount.name(name).map_err(|error| AppError::Invalid(format!("name {error}")))?;
         let attempts = vec![Attempt::Secret { mount: mount.clone(), operation, name }];
-        Ok(Question { path, warnings: Vec::new(), attempts, tokenless: None, changes_field: false })
+        Ok(Question { path, warnings: Vec::new(), attempts, tokenless: None, field_verb: None })
     }
 
     fn of_folder(mount: &Mount, folder: &str) -> Question {
@@ -65,7 +65,7 @@ impl Question {
             warnings: Vec::new(),
             attempts,
             tokenless: None,
-            changes_field: false,
+            field_verb: None,
         }
     }
 
@@ -205,14 +205,14 @@ impl Questions {
             warnings: Vec::from_iter((!self.serves_vault_api).then(|| NO_VAULT_API.to_owned())),
             attempts: requirements.iter().map(attempt).collect(),
             tokenless: requirements.is_empty().then_some(PUBLIC_ROUTE),
-            changes_field: self.changes_field(verb, path)?,
+            field_verb: self.is_field(verb, path)?.then_some(verb),
         }))
     }
 
-    fn changes_field(&self, verb: Verb, path: &FullPath) -> Result<bool, AppError> {
+    fn is_field(&self, verb: Verb, path: &FullPath) -> Result<bool, AppError> {
         let Some(rest) = path.within("auth") else { return Ok(false) };
         let resolved = self.logins.resolve(verb, rest.trim_end_matches('/'))?;
-        Ok(matches!(resolved, Some((_, Some((route, _)))) if route.changes_field()))
+        Ok(matches!(resolved, Some((_, Some((route, _)))) if route.is_field))
     }
 
     /// Also returns the mount of a [`RouteRule::Secret`].

@@ -120,3 +120,16 @@ async fn refused_requests_change_nothing() {
     expect(as_curl.body(file), 204).await;
     assert_eq!(value(&vault).await, "saved");
 }
+
+#[tokio::test]
+async fn reviews_agree_on_who_saves_a_snapshot() {
+    let vault = Vault::start(&[]);
+    for (rule, status) in [("sys/*", 403), ("*", 200), ("sys/storage/raft/snapshot", 200)] {
+        let token = token_for(&vault, rule, &["read", "update", "sudo"]).await;
+        let response = vault.request(Method::GET, SNAPSHOT).bearer_auth(token).send().await.unwrap();
+        assert_eq!(response.status(), status, "{rule}");
+        let review = run(&vault, &["access", "who-can", "read", "/sys/storage/raft/snapshot"]);
+        assert!(review.status.success(), "{review:?}");
+        assert_eq!(String::from_utf8_lossy(&review.stdout).contains("job"), status == 200, "{review:?}");
+    }
+}

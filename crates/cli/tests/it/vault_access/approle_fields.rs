@@ -13,9 +13,9 @@ async fn read(api: &Api, path: &str) -> Value {
     api.send(ADMIN, "GET", path, Value::Null, 200).await["data"].take()
 }
 
-/// Whether a review says that the policy `limited` can change the role's policies.
-fn is_listed(api: &Api) -> bool {
-    let output = run(&api.0, &["access", "who-can", "update", &format!("/{POLICIES}")]);
+/// Whether a review says that the policy `limited` can do this to the role's policies.
+fn is_listed(api: &Api, action: &str) -> bool {
+    let output = run(&api.0, &["access", "who-can", action, &format!("/{POLICIES}")]);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).contains("limited")
 }
@@ -70,12 +70,12 @@ async fn field_routes_allow_no_escalation() {
         let limited = api.limited(&rules).await;
         api.post(&limited, POLICIES, json!({"policies": "a"}), 403).await;
         api.send(&limited, "DELETE", POLICIES, Value::Null, 403).await;
-        assert!(!is_listed(&api));
+        assert!(!is_listed(&api, "update"));
     }
     for pattern in ["auth/approle/role/+/policies", "auth/approle/*"] {
         let limited = api.limited(&[(pattern, "update delete")]).await;
         api.post(&limited, POLICIES, json!({"policies": "a"}), 204).await;
-        assert!(is_listed(&api));
+        assert!(is_listed(&api, "update"));
         api.post(&limited, POLICIES, json!({"policies": "root"}), 400).await;
         api.post(&limited, POLICIES, json!({"policies": "everything"}), 403).await;
         api.post(&limited, POLICIES, json!({"policies": "a", "token_roles": "admin"}), 400).await;
@@ -83,6 +83,23 @@ async fn field_routes_allow_no_escalation() {
     api.set(ROLE, json!({"token_roles": "admin"})).await;
     let limited = api.limited(&[("auth/approle/*", "update delete")]).await;
     api.send(&limited, "DELETE", &format!("{ROLE}/token-bound-cidrs"), Value::Null, 403).await;
+}
+
+/// Regression test: a wildcard read the fields of a role that the token could not read.
+#[tokio::test]
+async fn reading_a_field_needs_the_role_or_a_rule_that_names_it() {
+    let api = Api::start().await;
+    api.set(ROLE, json!({})).await;
+    for (rules, status) in [
+        (vec![("auth/approle/role/*", "read"), (ROLE, "deny")], 403),
+        (vec![("auth/approle/role/shop/*", "read")], 403),
+        (vec![("auth/approle/role/*", "read")], 200),
+        (vec![("auth/approle/role/+/policies", "read")], 200),
+    ] {
+        let answer = api.send(&api.limited(&rules).await, "GET", POLICIES, Value::Null, status).await;
+        assert_eq!(answer.to_string().contains("or read on the role"), status == 403, "{answer}");
+        assert_eq!(is_listed(&api, "read"), status == 200, "{rules:?}");
+    }
 }
 
 #[tokio::test]
