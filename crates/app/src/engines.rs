@@ -31,6 +31,7 @@ use hyperion_vault_core::usage::Owner;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_telemetry::request_id::RequestIds;
 
+pub(crate) use authorities::KeptRevocations;
 pub use authorities::{AuthorityUpkeep, ExpiringIssuer};
 pub use deadlines::DeadlineCorrection;
 pub use dispatch::{EngineCall, EngineReply};

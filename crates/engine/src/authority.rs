@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{EngineError, Host, Mounts, Resource};
+use crate::{EngineError, Host, Mounts, Resource, Table};
 
 /// The most certificates in one call of [`Authority::revoke_certificates`].
 pub const REVOCATION_BATCH_MAX: usize = 100;
@@ -30,6 +30,19 @@ pub trait Authority: Send + Sync {
     ///
     /// The host may then delete their rows in [`Authority::certificates`], which must not end the revocations.
     async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError>;
+
+    /// The tables that a purge keeps until the time that [`Authority::prepare_purge`] returns. They must hold no secret.
+    fn revocation_tables(&self) -> &'static [Table];
+
+    /// Returns until when the mount's revocations matter, and records in their tables what they need from the others.
+    ///
+    /// The host calls this before a purge, and again on what is left. It must delete no key or certificate, because a
+    /// restore may enable the mount meanwhile.
+    async fn prepare_purge(&self, host: &dyn Host) -> Result<Timestamp, EngineError>;
+
+    /// Takes over what disabled and purged mounts have revoked under the CA keys of this one. The leader calls this
+    /// after a restore and once a minute. An engine must do the same before it imports a key.
+    async fn adopt_revocations(&self, host: &dyn Host) -> Result<(), EngineError>;
 
     /// Returns the paths with parameters that certificates refer to. Each node keeps their responses ready for a KMS
     /// outage, like those of the [kept](crate::Publication::Kept) routes without parameters.

@@ -42,7 +42,7 @@ pub use host::{Host, MountInfo, offload};
 pub use input::{Input, Inputs, Span, WriteOnly};
 pub use lease::{LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease};
 pub use listing::{list_described, list_names};
-pub use mounts::{FoundRow, Mounts};
+pub use mounts::{FoundRow, Mounts, copy_revocations};
 pub use outside::Outside;
 pub use request::{Header, MediaType, Request, Response, Status};
 pub use resource::{CLOCK_SKEW_MAX, Disclosure, Exposure, Remedy, Resource};

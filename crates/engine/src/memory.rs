@@ -285,8 +285,22 @@ impl Mounts for MemoryHost {
         Ok(found.collect())
     }
 
+    fn disabled_with(&self, _: &Table, _: &str) -> Result<Vec<[u8; 16]>, EngineError> {
+        Ok(Vec::new())
+    }
+
     fn has_row(&self, mount: &[u8; 16], table: &Table, key: &str) -> Result<bool, EngineError> {
         Ok(self.with_row(table, key)?.iter().any(|found| found.mount == *mount))
+    }
+
+    fn next_key(&self, mount: &[u8; 16], table: &Table, after: &str) -> Result<Option<String>, EngineError> {
+        let state = self.mounts.lock().get(mount).cloned().ok_or(EngineError::NotFound)?;
+        let state = state.lock();
+        Ok(state
+            .rows
+            .keys()
+            .find(|(id, key)| *id == table.id && key.as_str() > after)
+            .map(|(_, key)| key.clone()))
     }
 
     fn last_restore(&self) -> Result<Option<Timestamp>, EngineError> {

@@ -12,21 +12,25 @@ use hyperion_vault_engine::{EngineError, Mounts, Revision, Table};
 use parking_lot::Mutex;
 
 use crate::catalog::{Catalog, id_of};
-use crate::certificates;
 use crate::issuer::Issuer;
 use crate::revocation::row_key;
-use crate::store::{CERTIFICATES, DEFAULTS, KEYS, ONLY_ROW, REVOCATIONS, REVOKED_ISSUERS};
-use crate::x509::Certificate;
+use crate::store::{CERTIFICATES, DEFAULTS, FORMER_ISSUERS, KEYS, ONLY_ROW, REVOCATIONS, REVOKED_ISSUERS};
+use crate::x509::{Certificate, Serial};
+use crate::{certificates, retention};
 
 type MountId = [u8; 16];
+/// The revision of the defaults, which a purged mount lacks, and the time of the last restore.
+type Version = (Option<Revision>, Option<Timestamp>);
 
-/// The issuers whose keys each mount has. It holds nothing secret.
+/// The issuers whose keys each mount has or had. It holds nothing secret.
 #[derive(Default)]
 pub(crate) struct KnownIssuers(Mutex<BTreeMap<MountId, Arc<MountIssuers>>>);
 
 struct MountIssuers {
-    version: (Revision, Option<Timestamp>),
+    version: Version,
     issuers: Vec<Arc<Issuer>>,
+    /// Deleted or purged. They can only show that a certificate is revoked.
+    former: Vec<Arc<Issuer>>,
 }
 
 /// What the vault knows about a certificate.
@@ -71,7 +75,10 @@ pub(crate) async fn revoked_among(
 ) -> Result<Vec<Vec<u8>>, EngineError> {
     let hierarchy = Hierarchy::load(mounts, cache).await?;
     let mut revoked = Vec::new();
-    if hierarchy.known.is_empty() && hierarchy.unreadable.is_empty() {
+    if hierarchy.known.is_empty()
+        && hierarchy.unreadable.is_empty()
+        && mounts.disabled_with(&REVOCATIONS, "")?.is_empty()
+    {
         return Ok(revoked);
     }
     // No mount can have revoked what the engine cannot parse.
@@ -94,19 +101,24 @@ impl<'a> Hierarchy<'a> {
         let restore = mounts.last_restore()?;
         let mut known = BTreeMap::new();
         let mut unreadable = Vec::new();
-        for row in mounts.with_row(&DEFAULTS, ONLY_ROW)? {
-            let version = (row.revision, restore);
-            let mut entry = cache.0.lock().get(&row.mount).cloned();
+        let disabled = mounts.disabled_with(&FORMER_ISSUERS, "")?;
+        let mut revisions = BTreeMap::from_iter(disabled.into_iter().map(|mount| (mount, None)));
+        revisions.extend(
+            mounts.with_row(&DEFAULTS, ONLY_ROW)?.into_iter().map(|row| (row.mount, Some(row.revision))),
+        );
+        for (mount, revision) in revisions {
+            let version = (revision, restore);
+            let mut entry = cache.0.lock().get(&mount).cloned();
             if entry.as_ref().is_none_or(|entry| entry.version != version) {
-                match issuers_with_keys(mounts, &row.mount).await {
+                match issuers_with_keys(mounts, &mount, version).await {
                     Ok(issuers) => {
-                        let loaded = entry.insert(Arc::new(MountIssuers { version, issuers }));
-                        cache.0.lock().insert(row.mount, Arc::clone(loaded));
+                        let loaded = entry.insert(Arc::new(issuers));
+                        cache.0.lock().insert(mount, Arc::clone(loaded));
                     }
-                    Err(error) => unreadable.push((row.mount, error)),
+                    Err(error) => unreadable.push((mount, error)),
                 }
             }
-            known.extend(entry.map(|entry| (row.mount, entry)));
+            known.extend(entry.map(|entry| (mount, entry)));
         }
         cache.0.lock().retain(|mount, _| known.contains_key(mount));
         Ok(Hierarchy { mounts, known, unreadable, presented: &[] })
@@ -133,10 +145,10 @@ impl<'a> Hierarchy<'a> {
                 continue;
             };
             if parents.is_empty() && path.iter().all(|issuer| issuer.certificate.is_valid_at(now)) {
-                return Ok(Standing { above: path, is_top_revoked: false, ..standing });
+                return Ok(Standing { above: self.below_former(&path), is_top_revoked: false, ..standing });
             }
             if parents.is_empty() && !standing.is_top_revoked {
-                standing.above.clone_from(&path);
+                standing.above = self.below_former(&path);
             }
             for parent in parents {
                 if seen.insert(parent.id.clone()) {
@@ -145,6 +157,11 @@ impl<'a> Hierarchy<'a> {
             }
         }
         Ok(standing)
+    }
+
+    /// Cuts a path at the first former issuer, whose dates say nothing: it may have been renewed outside the vault.
+    fn below_former(&self, path: &[Arc<Issuer>]) -> Vec<Arc<Issuer>> {
+        path.iter().take_while(|link| self.issuers().any(|issuer| issuer.id == link.id)).cloned().collect()
     }
 
     /// Returns the vault's issuers that have signed the certificate, in the order of their expiry. A root has none.
@@ -166,8 +183,11 @@ impl<'a> Hierarchy<'a> {
             }
         }
         let is_root = signers.contains(&certificate.authority());
-        let parents = self.issuers().filter(|issuer| !is_root && signers.contains(&issuer.authority));
-        let mut parents = Vec::from_iter(parents.cloned());
+        let is_parent = |issuer: &&Arc<Issuer>| !is_root && signers.contains(&issuer.authority);
+        let mut parents = Vec::from_iter(self.issuers().filter(is_parent).cloned());
+        if parents.is_empty() {
+            parents.extend(self.including_former().filter(is_parent).cloned());
+        }
         parents.sort_by_key(|parent| parent.certificate.not_after);
         Ok(Some(parents))
     }
@@ -180,7 +200,7 @@ impl<'a> Hierarchy<'a> {
     ) -> Result<bool, EngineError> {
         let authority = certificate.authority();
         // Earlier releases recorded this only by the issuer's ID.
-        let mut revoked = self.issuers().filter(|issuer| issuer.revoked_at.is_some());
+        let mut revoked = self.including_former().filter(|issuer| issuer.revoked_at.is_some());
         if revoked
             .any(|issuer| issuer.authority == authority && issuer.certificate.serial == certificate.serial)
             || self.is_listed(&REVOKED_ISSUERS, &authority, certificate, standing)?
@@ -199,7 +219,8 @@ impl<'a> Hierarchy<'a> {
     async fn signers(&self, certificate: &Certificate) -> Result<BTreeSet<String>, EngineError> {
         let mut signers = self.known_signers(certificate);
         if signers.is_empty() {
-            // The stored copy still names an issuer that was deleted.
+            self.check_unreadable(certificate)?;
+            // The stored copy still names an issuer that an earlier release deleted.
             for row in self.mounts.with_row(&CERTIFICATES, &certificate.serial.to_string())? {
                 let host = self.mounts.open(&row.mount).await?;
                 let stored = certificates::load(&*host, &certificate.serial)?;
@@ -211,9 +232,22 @@ impl<'a> Hierarchy<'a> {
         Ok(signers)
     }
 
+    /// Fails if a mount that cannot be read has revoked this serial number, because it may have had the unknown signer.
+    fn check_unreadable(&self, certificate: &Certificate) -> Result<(), EngineError> {
+        for (mount, error) in &self.unreadable {
+            if lists_serial(self.mounts, mount, &certificate.serial)? {
+                return Err(error.clone());
+            }
+        }
+        Ok(())
+    }
+
     fn known_signers(&self, certificate: &Certificate) -> BTreeSet<String> {
-        let candidates =
-            self.issuers().map(|issuer| &issuer.certificate).chain(self.presented).chain([certificate]);
+        let candidates = self
+            .including_former()
+            .map(|issuer| &issuer.certificate)
+            .chain(self.presented)
+            .chain([certificate]);
         let named = candidates.filter(|candidate| candidate.subject == certificate.issuer);
         let mut distinct = BTreeMap::from_iter(named.map(|candidate| (candidate.authority(), candidate)));
         distinct.retain(|_, candidate| candidate.has_issued(certificate));
@@ -240,14 +274,45 @@ impl<'a> Hierarchy<'a> {
         Ok(!self.mounts.with_row(table, &key)?.is_empty())
     }
 
+    fn including_former(&self) -> impl Iterator<Item = &Arc<Issuer>> {
+        self.known.values().flat_map(|entry| entry.issuers.iter().chain(&entry.former))
+    }
+
     /// Returns the issuers whose keys their mounts have.
     pub(crate) fn issuers(&self) -> impl Iterator<Item = &Arc<Issuer>> {
         self.known.values().flat_map(|entry| &entry.issuers)
     }
 }
 
-async fn issuers_with_keys(mounts: &dyn Mounts, mount: &MountId) -> Result<Vec<Arc<Issuer>>, EngineError> {
-    let mut catalog = Catalog::load(&*mounts.open(mount).await?)?;
+/// Whether a mount has revoked the serial number under any authority. It visits one row for each.
+fn lists_serial(mounts: &dyn Mounts, mount: &MountId, serial: &Serial) -> Result<bool, EngineError> {
+    let mut after = String::new();
+    while let Some(key) = mounts.next_key(mount, &REVOCATIONS, &after)? {
+        let authority = key.split_once('/').map_or(key.as_str(), |(authority, _)| authority);
+        if mounts.has_row(mount, &REVOCATIONS, &row_key(authority, serial))? {
+            return Ok(true);
+        }
+        // This digit sorts right after the slash.
+        after = format!("{authority}0");
+    }
+    Ok(false)
+}
+
+async fn issuers_with_keys(
+    mounts: &dyn Mounts,
+    mount: &MountId,
+    version: Version,
+) -> Result<MountIssuers, EngineError> {
+    let host = mounts.open(mount).await?;
+    let mut catalog = Catalog::load(&*host)?;
     let issuers = std::mem::take(&mut catalog.issuers);
-    Ok(issuers.into_iter().filter(|issuer| catalog.key_of(issuer).is_some()).map(Arc::new).collect())
+    Ok(MountIssuers {
+        version,
+        issuers: issuers
+            .into_iter()
+            .filter(|issuer| catalog.key_of(issuer).is_some())
+            .map(Arc::new)
+            .collect(),
+        former: retention::former_issuers(&*host)?.into_iter().map(Arc::new).collect(),
+    })
 }

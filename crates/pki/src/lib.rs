@@ -28,6 +28,7 @@ mod policies;
 mod profile;
 mod publish;
 mod records;
+mod retention;
 mod revocation;
 mod role;
 mod routes;
@@ -197,6 +198,18 @@ impl Authority for Pki {
 
     async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError> {
         records::revoke_leaves(host, keys).await
+    }
+
+    fn revocation_tables(&self) -> &'static [Table] {
+        &[store::REVOCATIONS, store::REVOKED_ISSUERS, store::FORMER_ISSUERS]
+    }
+
+    async fn prepare_purge(&self, host: &dyn Host) -> Result<Timestamp, EngineError> {
+        retention::prepare_purge(host, &self.cache).await
+    }
+
+    async fn adopt_revocations(&self, host: &dyn Host) -> Result<(), EngineError> {
+        retention::adopt(host, &*self.cache.catalog(host)?).await
     }
 
     fn referenced_paths(&self, host: &dyn Host) -> Result<Vec<String>, EngineError> {

@@ -33,6 +33,8 @@ pub(crate) const CRL_PERIOD: Table = table(8, "crl_periods", OnRestore::Keep);
 pub(crate) const TIDY: Table = table(9, "tidy_runs", OnRestore::Keep);
 /// Apart from the other settings, because restoring `disable` would undo every revocation.
 pub(crate) const CRL_SETTINGS: Table = table(10, "crl_settings", OnRestore::Keep);
+/// The deleted and purged issuers whose keys the mount had, by ID. They tell which revocations apply to a certificate.
+pub(crate) const FORMER_ISSUERS: Table = table(11, "former_issuers", OnRestore::Keep);
 pub(crate) const TABLES: &[Table] = &[
     ROLES,
     SETTINGS,
@@ -45,6 +47,7 @@ pub(crate) const TABLES: &[Table] = &[
     CRL_PERIOD,
     TIDY,
     CRL_SETTINGS,
+    FORMER_ISSUERS,
     acme::CONFIG,
     acme::ACCOUNTS,
     acme::ACCOUNT_KEYS,

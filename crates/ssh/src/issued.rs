@@ -24,7 +24,7 @@ pub(crate) struct Issued {
     principals: Vec<String>,
     key_id: String,
     role: String,
-    issuer_id: String,
+    pub(crate) issuer_id: String,
     requester: Requester,
     issued_at: u64,
     expires_at: u64,

@@ -10,7 +10,7 @@ use crate::issuer::{DEFAULT, Issuer, Stored, begin_change, default_id};
 use crate::private_key::PrivateKey;
 use crate::public_key::PublicKey;
 use crate::store::ISSUERS;
-use crate::{check_name, require};
+use crate::{check_name, require, retention};
 
 const ISSUERS_MAX: usize = 32;
 
@@ -111,6 +111,7 @@ pub(crate) async fn trust(
     check_own_name(host, &issuer)?;
     host.audit_name(&issuer.id).await;
     let transaction = issuer.put(begin_change(host, is_default.then_some(&issuer.id))?)?;
+    retention::adopt(host, std::slice::from_ref(&issuer)).await?;
     host.commit(issuer.set_trusted(true, transaction)?).await?;
     read(host, &issuer.id)
 }

@@ -9,6 +9,7 @@ mod issuers;
 mod options;
 mod private_key;
 mod public_key;
+mod retention;
 mod revocation;
 mod role;
 mod routes;
@@ -101,6 +102,18 @@ impl Authority for Ssh {
 
     async fn revoke_certificates(&self, host: &dyn Host, keys: &[String]) -> Result<u64, EngineError> {
         revocation::revoke_all(host, keys).await
+    }
+
+    fn revocation_tables(&self) -> &'static [Table] {
+        &[store::REVOCATIONS, store::TRUST_CHANGES, store::FORMER_ISSUERS]
+    }
+
+    async fn prepare_purge(&self, host: &dyn Host) -> Result<Timestamp, EngineError> {
+        retention::prepare_purge(host).await
+    }
+
+    async fn adopt_revocations(&self, host: &dyn Host) -> Result<(), EngineError> {
+        retention::adopt(host, &issuer::Issuer::all(host)?).await
     }
 }
 

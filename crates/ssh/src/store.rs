@@ -18,7 +18,10 @@ pub(crate) const SETTINGS: Table = table(3, "settings", Keep);
 pub(crate) const CERTIFICATES: Table = table(4, "certificates", Keep);
 /// The time of revocation, by serial number.
 pub(crate) const REVOCATIONS: Table = table(5, "revocations", Keep);
-pub(crate) const TABLES: &[Table] = &[ROLES, ISSUERS, TRUST_CHANGES, SETTINGS, CERTIFICATES, REVOCATIONS];
+/// The issuers of a purged mount, by ID. For a deleted one, the value is the end of its certificates in Unix milliseconds.
+pub(crate) const FORMER_ISSUERS: Table = table(6, "former_issuers", Keep);
+pub(crate) const TABLES: &[Table] =
+    &[ROLES, ISSUERS, TRUST_CHANGES, SETTINGS, CERTIFICATES, REVOCATIONS, FORMER_ISSUERS];
 
 const fn table(id: u8, name: &'static str, on_restore: OnRestore) -> Table {
     Table { id, name, on_restore, is_external: false }

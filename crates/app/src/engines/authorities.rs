@@ -31,6 +31,13 @@ pub struct ExpiringIssuer {
     checked_at: Timestamp,
 }
 
+/// The tables that outlast the purge of a mount.
+pub(crate) struct KeptRevocations {
+    pub tables: Vec<u8>,
+    /// By the settled time.
+    pub until: Timestamp,
+}
+
 /// Completes a sentence that starts with "the".
 impl fmt::Display for ExpiringIssuer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -96,6 +103,69 @@ impl Engines {
         Ok(revoked)
     }
 
+    /// Returns what a purge of the mount must keep, or `None` if it issues no certificates.
+    pub(crate) async fn prepare_purge(&self, id: &[u8; 16]) -> Result<Option<KeptRevocations>, AppError> {
+        let Some(mount) = self.secret_mounts.record(id)?.and_then(|record| self.describe(&record)) else {
+            return Ok(None);
+        };
+        let Some(authority) = self.of_kind(mount.kind).and_then(|engine| engine.authority()) else {
+            return Ok(None);
+        };
+        let tables = authority.revocation_tables().iter().map(|table| table.id).collect();
+        if !self.is_key_lost(id).await? {
+            let mut audit = self.upkeep_audit(&mount);
+            audit.detail("before a purge");
+            let host = MountHost::open(self, &mount, None, &mut audit).await?;
+            match authority.prepare_purge(&host).await {
+                Ok(until) => return Ok(Some(KeptRevocations { tables, until })),
+                Err(EngineError::Internal(detail)) => {
+                    tracing::warn!(
+                        mount = mount.path,
+                        detail,
+                        "cannot read the revocations of a disabled mount"
+                    );
+                }
+                Err(error) => return Err(host.app_error(error)),
+            }
+        }
+        // Damage must not keep the CA's keys from being purged, and logins need only the names of the rows.
+        Ok(Some(KeptRevocations { tables, until: KvMount::NEVER }))
+    }
+
+    /// Fails during an outage, which does not show that a key is lost.
+    pub(super) async fn is_key_lost(&self, id: &[u8; 16]) -> Result<bool, AppError> {
+        match self.store.open(id).await {
+            Err(error @ (AppError::Misconfigured { .. } | AppError::Internal { .. })) => {
+                let mount = self.mount(id)?.path;
+                tracing::warn!(
+                    mount,
+                    detail = error.detail(),
+                    "cannot read the revocations of a disabled mount"
+                );
+                Ok(true)
+            }
+            opened => opened.map(|_| false),
+        }
+    }
+
+    /// Continues after a mount that fails.
+    async fn adopt_revocations(&self) -> Result<(), AppError> {
+        if !self.replica.is_leader() || self.authorities(|mount| !mount.is_enabled())?.is_empty() {
+            return Ok(());
+        }
+        let mut result = Ok(());
+        for (mount, authority) in self.authorities(KvMount::is_enabled)? {
+            let mut audit = self.upkeep_audit(&mount);
+            audit.detail("revocations of a disabled mount");
+            let adopted = match MountHost::open(self, &mount, None, &mut audit).await {
+                Ok(host) => authority.adopt_revocations(&host).await.map_err(|error| host.app_error(error)),
+                Err(error) => Err(error),
+            };
+            result = result.and(adopted);
+        }
+        result
+    }
+
     /// Returns the result of the latest check, without waiting for the KMS.
     #[must_use]
     pub fn known_expiring_issuers(&self) -> Vec<ExpiringIssuer> {
@@ -145,7 +215,8 @@ impl Engines {
         let mut audit = self.upkeep_audit(mount);
         audit.detail("after a restore");
         let host = MountHost::open(self, mount, None, &mut audit).await?;
-        authority.handle_restore(&host).await.map_err(|error| host.app_error(error))
+        authority.handle_restore(&host).await.map_err(|error| host.app_error(error))?;
+        authority.adopt_revocations(&host).await.map_err(|error| host.app_error(error))
     }
 
     pub(super) fn upkeep_audit(&self, mount: &EngineMount) -> AuditContext {
@@ -181,6 +252,10 @@ impl AuthorityUpkeep {
         if progress.checked_at.is_none_or(|at| at.elapsed() >= ISSUER_CHECK_INTERVAL) {
             engines.expiring_issuers().await?;
             progress.checked_at = Some(Instant::now());
+            report(
+                "failed to take over the revocations of a disabled mount",
+                engines.adopt_revocations().await,
+            );
         }
         let last = restore::get(&*engines.replica.view())?.last;
         let Some(last) = last.filter(|_| engines.replica.is_leader()) else { return Ok(()) };

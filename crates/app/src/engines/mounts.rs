@@ -35,10 +35,27 @@ impl Mounts for EngineMounts<'_> {
         Ok(found)
     }
 
+    fn disabled_with(&self, table: &Table, prefix: &str) -> Result<Vec<[u8; 16]>, EngineError> {
+        let view = self.engines.replica.view();
+        let mounts = self.engines.secret_mounts.of_engine(self.kind, &view).map_err(engine_error)?;
+        let mut found = Vec::new();
+        for mount in mounts.iter().filter(|mount| !mount.is_enabled()) {
+            let keys =
+                engine_rows::keys(&*view, (&mount.id, table.id), prefix, None, 1).map_err(engine_error)?;
+            found.extend(keys.first().map(|_| mount.id));
+        }
+        Ok(found)
+    }
+
     fn has_row(&self, mount: &[u8; 16], table: &Table, key: &str) -> Result<bool, EngineError> {
         sources::note_read(*mount, table.id, key);
         let row = engine_rows::get(&*self.engines.replica.view(), mount, table.id, key);
         Ok(row.map_err(engine_error)?.is_some())
+    }
+
+    fn next_key(&self, mount: &[u8; 16], table: &Table, after: &str) -> Result<Option<String>, EngineError> {
+        let keys = engine_rows::keys(&*self.engines.replica.view(), (mount, table.id), "", Some(after), 1);
+        Ok(keys.map_err(engine_error)?.pop())
     }
 
     fn last_restore(&self) -> Result<Option<Timestamp>, EngineError> {
@@ -52,6 +69,16 @@ impl Mounts for EngineMounts<'_> {
         }
         let audit = HostAudit::ReadOnly(Box::new(self.engines.upkeep_audit(&mount)));
         Ok(Box::new(MountHost::with_audit(self.engines, &mount, None, audit).await.map_err(engine_error)?))
+    }
+
+    async fn open_unless_lost<'a>(
+        &'a self,
+        mount: &[u8; 16],
+    ) -> Result<Option<Box<dyn Host + 'a>>, EngineError> {
+        if self.engines.is_key_lost(mount).await.map_err(engine_error)? {
+            return Ok(None);
+        }
+        self.open(mount).await.map(Some)
     }
 }
 

@@ -1,6 +1,10 @@
 //! Permanently removes disabled mounts after their retention period, and the cubbyholes of tokens that have ended. Also
 //! releases the leases of tokens that ended without a command.
+//!
+//! The revocations of a certificate authority stay until they have expired (ADR 0066).
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +13,8 @@ use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::state::command::{EngineCommand, PurgeMount, ReleaseLeases};
-use hyperion_vault_core::state::table::{kv_mounts, leases, secrets};
+use hyperion_vault_core::state::table::restore::{self, RestoreId};
+use hyperion_vault_core::state::table::{kv_mounts, leases, meta, secrets};
 use hyperion_vault_core::state::{Command, find_live_bearer};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_telemetry::request_id::RequestIds;
@@ -18,6 +23,7 @@ use tokio::sync::Mutex;
 use super::failures::report;
 use super::supervisor::{Job, RunsOn};
 use super::token_scan::TokenScan;
+use crate::engines::{Engines, KeptRevocations};
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
@@ -32,6 +38,7 @@ const ROUND_OWNER_PAGES_MAX: usize = 4;
 pub struct MountPurge {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
+    engines: Arc<Engines>,
     audit_log: Arc<AuditLog>,
     request_ids: RequestIds,
     progress: Mutex<Progress>,
@@ -41,6 +48,10 @@ pub struct MountPurge {
 struct Progress {
     cubbyholes: TokenScan<MountId>,
     lease_owners: TokenScan<TokenFingerprint>,
+    /// What the engines answered for the mounts that are due.
+    kept: BTreeMap<[u8; 16], Option<KeptRevocations>>,
+    /// A later restore may have added revocations.
+    kept_after: Option<RestoreId>,
 }
 
 #[async_trait]
@@ -65,10 +76,12 @@ impl Job for MountPurge {
         }
         let mut has_progressed = report("failed to check the owners of leases", released) == Some(true);
         let mut purged = Ok(());
-        for id in due.unwrap_or_default() {
-            let result = self.purge(id).await;
-            has_progressed |= result.is_ok();
-            purged = purged.and(result);
+        let due = due.unwrap_or_default();
+        progress.kept.retain(|id, _| due.contains(&MountId::Kv(*id)));
+        for id in due {
+            let result = self.purge(id, &mut progress).await;
+            has_progressed |= matches!(result, Ok(true));
+            purged = purged.and(result.map(drop));
         }
         report("failed to purge a mount", purged);
         if has_progressed { Duration::ZERO } else { SCAN_INTERVAL }
@@ -80,10 +93,11 @@ impl MountPurge {
     pub fn new(
         replica: Arc<Replica>,
         grants: Arc<GrantVerifier>,
+        engines: Arc<Engines>,
         audit_log: Arc<AuditLog>,
         request_ids: RequestIds,
     ) -> MountPurge {
-        MountPurge { replica, grants, audit_log, request_ids, progress: Mutex::default() }
+        MountPurge { replica, grants, engines, audit_log, request_ids, progress: Mutex::default() }
     }
 
     fn due(&self, cubbyholes: &mut TokenScan<MountId>) -> Result<Vec<MountId>, AppError> {
@@ -157,19 +171,42 @@ impl MountPurge {
         Ok(ended)
     }
 
-    /// Removes one batch of the mount's contents.
-    async fn purge(&self, id: MountId) -> Result<(), AppError> {
+    async fn kept_tables(&self, id: MountId, progress: &mut Progress) -> Result<Option<Vec<u8>>, AppError> {
+        let MountId::Kv(id) = id else { return Ok(None) };
+        let last_restore = restore::get(&*self.replica.view())?.last.map(|last| last.id);
+        if std::mem::replace(&mut progress.kept_after, last_restore) != last_restore {
+            progress.kept.clear();
+        }
+        let kept = match progress.kept.entry(id) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => {
+                self.replica.barrier().await?;
+                unknown.insert(self.engines.prepare_purge(&id).await?)
+            }
+        };
+        let settled = self.replica.settled_time()?;
+        Ok(kept.as_ref().filter(|kept| settled < kept.until).map(|kept| kept.tables.clone()))
+    }
+
+    /// Removes one batch of the mount's contents. Returns `false` if nothing can be removed yet.
+    async fn purge(&self, id: MountId, progress: &mut Progress) -> Result<bool, AppError> {
         if !self.replica.is_leader() {
-            return Ok(());
+            return Ok(false);
+        }
+        let command = PurgeMount { id, kept_tables: self.kept_tables(id, progress).await? };
+        let awaits_upgrade = command.kept_tables.is_some()
+            && meta::feature_level(&*self.replica.view())? < PurgeMount::KEEPS_SINCE;
+        if awaits_upgrade || command.is_finished(&*self.replica.view())? {
+            return Ok(false);
         }
         let log = Arc::clone(&self.audit_log);
         let request_id = self.request_ids.next();
         let mut audit = AuditContext::for_worker(log, request_id, "purge", Action::MountPurge);
         audit.set_name(&kv_mounts::label(&*self.replica.view(), id)?);
-        let purged = self.replica.change(Command::PurgeMount(PurgeMount { id }), &mut audit).await;
+        let purged = self.replica.change(Command::PurgeMount(command), &mut audit).await;
         if purged.is_err() {
             audit.retract(Outcome::Unavailable).await?;
         }
-        Ok(purged.map(drop)?)
+        Ok(purged.map(|_| true)?)
     }
 }

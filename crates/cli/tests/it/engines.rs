@@ -28,6 +28,23 @@ pub(crate) async fn mount(vault: &Vault, path: &str, kind: &str) {
     send(vault, ADMIN, &format!("POST sys/mounts/{path}"), json!({"type": kind}), 204).await;
 }
 
+/// Disables the mounts, ends their retention period, and waits until a purge of each has begun.
+pub(crate) async fn purge(vault: &Vault, paths: &[&str]) {
+    for path in paths {
+        send(vault, ADMIN, &format!("DELETE sys/mounts/{path}"), Value::Null, 204).await;
+    }
+    let disabled = send(vault, ADMIN, "LIST sys/deleted-mounts", Value::Null, 200).await;
+    for id in disabled["data"]["keys"].as_array().unwrap() {
+        send(vault, ADMIN, &format!("DELETE sys/deleted-mounts/{}", id.as_str().unwrap()), Value::Null, 204)
+            .await;
+    }
+    wait_until("the mounts are purged", async || {
+        let records = audit_records(vault, "mount.purge").await;
+        paths.iter().all(|path| records.iter().any(|record| record["name"] == *path))
+    })
+    .await;
+}
+
 /// Returns the settings of a database connection as the server's superuser, which allow every role.
 pub(crate) fn superuser_connection(server: &Server) -> Value {
     json!({

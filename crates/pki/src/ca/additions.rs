@@ -5,6 +5,7 @@ use hyperion_vault_engine::{EngineError, Host, Transaction};
 use crate::catalog::{Catalog, check_item};
 use crate::issuer::Issuer;
 use crate::key::Key;
+use crate::retention;
 use crate::store::{self, REVOKED_ISSUERS};
 use crate::x509::PrivateKey;
 
@@ -63,6 +64,8 @@ impl Additions {
         if let Some(id) = candidate.filter(|_| !has_default || catalog.defaults.follows_latest_issuer) {
             catalog.defaults.issuer = id;
         }
+        // This comes first, so that no CRL of an imported CA lacks its earlier revocations.
+        retention::adopt(host, &catalog).await?;
         let mut transaction = catalog.change(host)?;
         transaction.steps.extend(rows.steps.into_iter().chain(other.steps));
         host.commit(transaction).await?;

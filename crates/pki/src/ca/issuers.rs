@@ -9,10 +9,10 @@ use serde_json::json;
 use crate::catalog::{Catalog, DEFAULT, check_item};
 use crate::certificates::{detailed, paging};
 use crate::issuer::{CRL_SIGNING, ISSUING, Issuer, IssuerSettings, OCSP_SIGNING, READ_ONLY};
-use crate::publish;
 use crate::revocation::{self, Revocation, UNSPECIFIED};
 use crate::store::{self, ISSUERS, KEYS, REVOKED_ISSUERS};
 use crate::x509::asn1::date;
+use crate::{publish, retention};
 
 const USAGES: [&str; 4] = [CRL_SIGNING, ISSUING, OCSP_SIGNING, READ_ONLY];
 
@@ -118,8 +118,9 @@ pub(crate) async fn revoke(host: &dyn Host, reference: &str) -> Result<Response,
 
 pub(crate) async fn delete(host: &dyn Host, reference: &str) -> Result<Response, EngineError> {
     let catalog = Catalog::load(host)?;
-    if let Some(Issuer { id, revision: Some(revision), .. }) = catalog.find_issuer(reference)? {
-        host.commit(catalog.change(host)?.delete(&ISSUERS, id, *revision)).await?;
+    if let Some(issuer @ Issuer { id, revision: Some(revision), .. }) = catalog.find_issuer(reference)? {
+        let deletion = catalog.change(host)?.delete(&ISSUERS, id, *revision);
+        retention::remember(host, &catalog, std::slice::from_ref(issuer), deletion).await?;
     }
     deleted()
 }
@@ -132,7 +133,7 @@ pub(crate) async fn delete_all(host: &dyn Host) -> Result<Response, EngineError>
     for (table, id, revision) in issuers.chain(keys) {
         transaction = transaction.delete(table, id, revision);
     }
-    host.commit(transaction).await?;
+    retention::remember(host, &catalog, &catalog.issuers, transaction).await?;
     deleted()
 }
 

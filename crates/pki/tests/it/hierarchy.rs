@@ -67,6 +67,7 @@ async fn bundles_cover_old_and_new_intermediates_until_one_is_revoked() {
         assert!(is_revoked(&mount, &old).await && !is_revoked(&mount, &new).await);
         mount.send(Verb::Delete, "root", Value::Null).await.unwrap();
         assert!(is_revoked(&mount, &first).await && is_revoked(&mount, &stolen).await);
+        assert!(is_revoked(&mount, &old).await && !is_revoked(&mount, &new).await);
     }
 }
 
@@ -228,5 +229,22 @@ async fn role_with_a_fixed_end_warns_before_it_stops() {
         assert!(warnings(&mount, "issue/any", &leaf(json!({}))).await.contains(field));
         mount.advance(30 * DAY).await;
         mount.refuse("issue/any", leaf(json!({})), "the role").await;
+    }
+}
+
+#[tokio::test]
+async fn deleted_root_stops_issuing_only_if_it_was_revoked() {
+    for revokes in [true, false] {
+        let root = Mount::with_root(json!({"ttl": "9h"})).await;
+        root.post("issuer/default", json!({"leaf_not_after_behavior": "permit"})).await;
+        let mount = beside(&root).await;
+        mount.add_intermediate(&root, json!({"format": "pem"})).await;
+        if revokes {
+            root.post("issuer/default/revoke", json!({})).await;
+        }
+        root.send(Verb::Delete, "issuer/default", Value::Null).await.unwrap();
+        mount.advance(10 * HOUR).await;
+        mount.engine.evict_idle();
+        assert_eq!(mount.send(Verb::Write, "issue/any", leaf(json!({}))).await.is_err(), revokes);
     }
 }

@@ -95,6 +95,7 @@ impl Components {
         workers.run(MountPurge::new(
             Arc::clone(&self.replica),
             Arc::clone(&self.grants),
+            Arc::clone(&self.engines),
             Arc::clone(&self.audit_log),
             self.request_ids.clone(),
         ));

@@ -1,5 +1,5 @@
 //! Permanently removes the contents of a mount that can no longer be recovered, or of a cubbyhole whose token has ended.
-//! Each command removes one batch. The last one also removes the mount's record.
+//! Each command removes one batch. The last one also removes the mount's key and record, unless rows are kept.
 
 use minicbor::{Decode, Encode};
 
@@ -7,16 +7,29 @@ use super::secret_rows;
 use crate::limits::{COMMAND_ITEMS_MAX, PURGED_BYTES_MAX};
 use crate::mount::MountId;
 use crate::state::table::{auth_settings, engine_rows, histories, kv_mounts, leases, secrets};
-use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault, bearer};
+use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault, bearer};
 use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct PurgeMount {
     #[n(0)]
     pub id: MountId,
+    /// The engine's tables that stay, because they hold revocations.
+    #[n(1)]
+    pub kept_tables: Option<Vec<u8>>,
 }
 
 impl PurgeMount {
+    /// The first feature level at which revocations outlast a purge, and a restore that follows it.
+    pub const KEEPS_SINCE: u32 = 16;
+
+    /// Whether the mount has kept rows, and no others.
+    pub fn is_finished(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+        let (MountId::Kv(id), Some(kept)) = (&self.id, &self.kept_tables) else { return Ok(false) };
+        Ok(engine_rows::page_except(rows, id, kept, 1)?.is_empty()
+            && !engine_rows::page(rows, Some(id), None, 1)?.is_empty())
+    }
+
     pub(in crate::state) fn apply(
         &self,
         now: Timestamp,
@@ -39,8 +52,13 @@ impl PurgeMount {
                 return Ok(Refusal::MountLeased.outcome());
             }
             // The key of an engine mount goes after its rows.
-            let found = engine_rows::page(rows, Some(id), None, COMMAND_ITEMS_MAX)?;
-            if !found.is_empty() {
+            let found = engine_rows::page_except(
+                rows,
+                id,
+                self.kept_tables.as_deref().unwrap_or_default(),
+                COMMAND_ITEMS_MAX,
+            )?;
+            if !found.is_empty() || self.is_finished(rows)? {
                 found.iter().try_for_each(|row| engine_rows::remove(rows, row))?;
                 return Ok(Effect::Swept(found.len() as u64).outcome());
             }

@@ -4,19 +4,21 @@
 //! In a mount that the backup has, each row follows its [`RestoreRule`]. A newer mount stays with all its rows if any of
 //! them must, because those can depend on the others.
 
+use super::PurgeMount;
 use crate::auth::KvMount;
 use crate::engine_row::RestoreRule;
 use crate::limits::KV_MOUNTS_MAX;
 use crate::name::SecretName;
 use crate::state::slot::{InSlot, OtherSlot};
 use crate::state::table::auth_settings::{self, StoredSetting};
-use crate::state::table::{engine_rows, engine_state, kv_mounts, leases, secrets};
+use crate::state::table::{engine_rows, engine_state, kv_mounts, leases, meta, secrets};
 use crate::state::{Refusal, Rows, RowsMut, StateFault, content};
 use crate::time::Timestamp;
 
-/// Whether an engine mount stays when a backup without it is restored.
+/// Whether an engine mount stays when a backup without it is restored. One that can no longer be recovered may still hold
+/// revocations, and its purge continues afterwards.
 pub fn outlives_restore(rows: &dyn Rows, mount: &KvMount, now: Timestamp) -> Result<bool, StateFault> {
-    match mount.is_expired(now) {
+    match mount.is_expired(now) && meta::feature_level(rows)? < PurgeMount::KEEPS_SINCE {
         true => Ok(leases::count_in(rows, &mount.id)? > 0),
         false => engine_rows::has_lasting_rows(rows, &mount.id),
     }

@@ -64,6 +64,26 @@ pub fn page(
     records(rows, &key(Tag::EngineRows, &[mount.map_or(&[], |mount| mount)]), &from, limit)
 }
 
+/// Returns up to `limit` rows of a mount outside the `skipped` tables. Only an empty result means that there are no more.
+pub(crate) fn page_except(
+    rows: &dyn Rows,
+    mount: &[u8; 16],
+    skipped: &[u8],
+    limit: usize,
+) -> Result<Vec<EngineRow>, StateFault> {
+    let prefix = key(Tag::EngineRows, &[mount]);
+    let mut next = Some(0);
+    while let Some(table) = next {
+        let mut page: Vec<EngineRow> = records(rows, &prefix, &key_of(mount, table, ""), limit)?;
+        next = page.last().and_then(|last| last.id.table.checked_add(1));
+        page.retain(|row| !skipped.contains(&row.id.table));
+        if !page.is_empty() {
+            return Ok(page);
+        }
+    }
+    Ok(Vec::new())
+}
+
 /// Whether a row whose key starts with `prefix` has a revision above `revision`. The rows are not authenticated.
 pub fn has_newer(
     rows: &dyn Rows,

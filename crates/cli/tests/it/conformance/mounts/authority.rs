@@ -1,5 +1,6 @@
 //! The rows of the engines that issue certificates. They have no secret that can be read back.
 
+mod purge;
 mod records;
 
 use hyperion_vault_fixtures::faketime;

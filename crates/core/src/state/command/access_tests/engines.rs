@@ -205,7 +205,7 @@ fn disabled_mount_releases_its_leases_and_is_purged_after_them() {
         ["1027", "1028"].map(|id| (id.into(), [1; 16]))
     );
 
-    let purge = Command::PurgeMount(PurgeMount { id: MountId::Kv([1; 16]) });
+    let purge = Command::PurgeMount(PurgeMount { id: MountId::Kv([1; 16]), kept_tables: None });
     assert_eq!(vault.run(purge.clone()), Err(Refusal::MountLeased));
     let delete = |id: &String| {
         let expected = engine_rows::get(&rows, &[1; 16], LEASE_TABLE, id).unwrap().map(|row| row.revision);
@@ -215,6 +215,24 @@ fn disabled_mount_releases_its_leases_and_is_purged_after_them() {
     while vault.run(purge.clone()).is_ok() {}
     assert_eq!(vault.engine_tables(), Table::new());
     assert_eq!(vault.backup(), Vault::new().backup());
+}
+
+#[test]
+fn kept_tables_outlast_a_purge_and_a_restore() {
+    let mut vault = Vault::with_engine();
+    let in_table = |table| RowStep { table, ..put(RestoreRule::Keep, "a", 1) };
+    vault.overwrite(1, (0..5).map(in_table).collect());
+    vault.run(Command::PutAuthSetting(put_mount(1, "db", Some(Timestamp::EPOCH), Some(MAC)))).unwrap();
+    let purge = PurgeMount { id: MountId::Kv([1; 16]), kept_tables: Some(vec![0, 3]) };
+    assert_eq!(Command::PurgeMount(purge.clone()).level(), 16);
+    for count in [3, 0] {
+        assert_eq!(purge.is_finished(&vault.visible_rows()), Ok(count == 0));
+        assert_eq!(vault.run(Command::PurgeMount(purge.clone())), Ok(Effect::Swept(count)));
+    }
+    vault.restore(Vault::new().backup(), false, fingerprint(0)).unwrap();
+    assert!((0..5).filter(|table| vault.row(1, *table, "a").is_some()).eq([0, 3]));
+    while vault.run(Command::PurgeMount(PurgeMount { kept_tables: None, ..purge })).is_ok() {}
+    assert_eq!(vault.engine_tables(), Table::new());
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn put(setting: AuthSetting, id: u8, replaces: Option<GrantMac>) -> Command {
 }
 
 fn purge(id: u8) -> Command {
-    Command::PurgeMount(PurgeMount { id: MountId::Kv([id; 16]) })
+    Command::PurgeMount(PurgeMount { id: MountId::Kv([id; 16]), kept_tables: None })
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn level_12_encoding_is_stable() {
             None,
         ),
         purge(1),
-        Command::PurgeMount(PurgeMount { id: MountId::Cubbyhole(fingerprint(1)) }),
+        Command::PurgeMount(PurgeMount { id: MountId::Cubbyhole(fingerprint(1)), kept_tables: None }),
         Command::OrphanTokens(OrphanTokens { tokens: vec![orphaned] }),
     ];
     assert!(commands.iter().all(|command| command.level() == 12));

@@ -83,7 +83,7 @@ levels! {
         import => import.level(),
     }
     Import(MOUNTS_SINCE) { created_at, updated_at, settings, versions, values, author, replaces }
-    PurgeMount(MOUNTS_SINCE) { id }
+    PurgeMount(MOUNTS_SINCE) { id, kept_tables => since(PurgeMount::KEEPS_SINCE, kept_tables.is_some()) }
     KeepChanges(WATCH_SINCE) { keep }
 }
 
