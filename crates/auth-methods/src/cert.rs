@@ -7,6 +7,7 @@ mod names;
 mod revocation;
 mod role;
 pub(crate) mod routes;
+mod unbound;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,13 +69,15 @@ impl Method for CertificateMethod {
                 role.display_name.as_ref().map_or(name.as_str(), TokenText::as_str).to_owned(),
             ),
             metadata: metadata.into_iter().collect(),
+            certificates: unbound::recorded(host, &config, certificates)?,
             role: name,
             token: role.token,
             ..Verified::default()
         })
     }
 
-    /// Requires the certificate that was used at login, and that the role still accepts it.
+    /// Requires the certificate that was used at login, and that the role still accepts it. With `disable_binding`, it
+    /// only must not be revoked.
     async fn check_renewal(
         &self,
         host: &dyn Host,
@@ -87,7 +90,7 @@ impl Method for CertificateMethod {
             .setting::<CertificateConfig>(&AuthName::default())?
             .is_some_and(|config| config.disables_binding)
         {
-            return Ok(());
+            return unbound::check(host, role, grant).await;
         }
         let names = check(host, role, presented, &mut Revocations::load(host)?).await?;
         let differs = |for_alias| {
@@ -99,6 +102,10 @@ impl Method for CertificateMethod {
         }
         Ok(())
     }
+}
+
+fn revoked_error() -> AuthError {
+    AuthError::not_admitted(REVOKED, "the certificate or one of its CAs has been revoked")
 }
 
 fn trusted_certificates(role: &CertificateRole) -> Option<Vec<CertificateDer<'static>>> {
@@ -142,7 +149,7 @@ fn validate(
     let names = names
         .ok_or_else(|| refused("malformed client certificate", "failed to parse the client certificate"))?;
     if presented.iter().any(|certificate| revoked.contains(certificate)) {
-        return Err(refused(REVOKED, "the certificate or one of its CAs has been revoked"));
+        return Err(revoked_error());
     }
     let mut trusted = trusted_certificates(role).unwrap_or_default();
     trusted.retain(|certificate| !revoked.contains(certificate));

@@ -25,6 +25,9 @@ pub trait Host: Send + Sync {
     /// Returns those of the X.509 certificates, in DER, that a CA of this vault has revoked, or that depend on a revoked CA.
     async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AuthError>;
 
+    /// Whether any certificate with this serial number is revoked in that sense. It may be another CA's.
+    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AuthError>;
+
     fn entropy(&self) -> &dyn Entropy;
 
     /// Fails if the row was altered.

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use hyperion_vault_core::auth::{AppRoleId, AuthName, TokenSettings};
+use hyperion_vault_core::auth::{AppRoleId, AuthName, GuardedBytes, TokenSettings};
 use hyperion_vault_core::identity::DirectoryAccount;
 use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
 use hyperion_vault_engine::fields::Fields;
@@ -51,6 +51,8 @@ pub struct Verified {
     pub token: TokenSettings,
     /// Whether the client may get a token that is bound to other addresses than its own.
     pub may_delegate: bool,
+    /// The client's certificate chain in DER, if the token must record it for renewals.
+    pub certificates: Option<Vec<GuardedBytes>>,
     /// A secret ID of which one use is spent in the same log entry.
     pub secret_id: Option<(AppRoleId, Accessor)>,
     /// Selects the entity in place of the alias name, if a directory has a permanent ID for the client.

@@ -209,16 +209,22 @@ pub struct TokenGrant {
     /// `Some(true)` if clients of the Vault API see a batch token. It is stored, and ends, like any other.
     #[n(25)]
     pub batch: Option<bool>,
-    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata and groups.
+    /// In the [sealed](crate::state::sealed) form, the ciphertext of the metadata, groups and certificates.
     #[n(26)]
     pub sealed: Option<GuardedBytes>,
     /// The hash of an ID that an admin chose, which clients present as the token. `fingerprint` is still random, so a
     /// later token with the same ID inherits no lease, cubbyhole or revocation.
     #[n(27)]
     pub chosen_id: Option<TokenFingerprint>,
+    /// The client's certificate chain in DER, if a renewal need not present it again.
+    #[n(28)]
+    pub certificates: Option<Vec<GuardedBytes>>,
 }
 
 impl TokenGrant {
+    /// The feature level from which a token can record the certificates of its login.
+    pub const CERTIFICATES_SINCE: u32 = 16;
+
     /// Creates a grant with the given limits. It has no rights and no parent, and is not renewable.
     #[must_use]
     pub fn new(
@@ -253,6 +259,7 @@ impl TokenGrant {
             unmapped_groups: None,
             batch: None,
             chosen_id: None,
+            certificates: None,
             sealed: None,
             entity: None,
         }

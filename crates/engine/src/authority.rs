@@ -65,6 +65,16 @@ pub trait Authority: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// Like [`Authority::revoked_among`], for the certificates of any CA that have this serial number.
+    async fn is_serial_revoked(
+        &self,
+        _: &dyn Mounts,
+        _serial: &[u8],
+        _now: Timestamp,
+    ) -> Result<bool, EngineError> {
+        Ok(false)
+    }
+
     /// Brings derived rows, such as a CRL, up to date with those that a restore added. The leader calls this within
     /// seconds, and again after an error or an election. [`Host::restored_at`] identifies the restore.
     async fn handle_restore(&self, _: &dyn Host) -> Result<(), EngineError> {

@@ -93,6 +93,38 @@ pub(crate) async fn revoked_among(
     Ok(revoked)
 }
 
+/// See [`Authority::is_serial_revoked`](hyperion_vault_engine::Authority::is_serial_revoked).
+pub(crate) async fn is_serial_revoked(
+    mounts: &dyn Mounts,
+    cache: &KnownIssuers,
+    serial: &[u8],
+    now: u64,
+) -> Result<bool, EngineError> {
+    let Some(serial) = Serial::from_bytes(serial) else { return Ok(false) };
+    let mut all = mounts.disabled_with(&REVOCATIONS, "")?;
+    all.extend(mounts.with_row(&DEFAULTS, ONLY_ROW)?.into_iter().map(|row| row.mount));
+    let mut has_revoked_ca = false;
+    for mount in &all {
+        if lists_serial(mounts, mount, &serial)? {
+            return Ok(true);
+        }
+        has_revoked_ca |= mounts.next_key(mount, &REVOKED_ISSUERS, "")?.is_some();
+    }
+    // Only the stored certificate leads to its CA, and reading it needs the KMS.
+    if !has_revoked_ca {
+        return Ok(false);
+    }
+    for row in mounts.with_row(&CERTIFICATES, &serial.to_string())? {
+        let stored = certificates::load(&*mounts.open(&row.mount).await?, &serial)?;
+        if let Some(stored) = stored
+            && !revoked_among(mounts, cache, &[stored.der.0.as_slice()], now).await?.is_empty()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 impl<'a> Hierarchy<'a> {
     pub(crate) async fn load(
         mounts: &'a dyn Mounts,

@@ -230,6 +230,16 @@ impl Authority for Pki {
             .await
     }
 
+    async fn is_serial_revoked(
+        &self,
+        mounts: &dyn Mounts,
+        serial: &[u8],
+        now: Timestamp,
+    ) -> Result<bool, EngineError> {
+        hierarchy::is_serial_revoked(mounts, &self.cache.known_issuers, serial, now.as_unix_ms() / 1_000)
+            .await
+    }
+
     async fn handle_restore(&self, host: &dyn Host) -> Result<(), EngineError> {
         crl::renew_after_restore(host).await
     }

@@ -72,6 +72,11 @@ fn defect(issuer: &IssuerValidity, now: Timestamp) -> Option<&'static str> {
     }
 }
 
+fn check_failed(error: EngineError) -> AppError {
+    let EngineError::Unavailable(cause) = error else { return AppError::internal(error) };
+    AppError::unavailable(format!("cannot check whether the certificate is revoked: {cause}"), cause)
+}
+
 impl Engines {
     /// Returns the selected mounts whose engines issue certificates.
     pub(crate) fn authorities(
@@ -91,16 +96,26 @@ impl Engines {
         for engine in &self.registered {
             let Some(authority) = engine.authority() else { continue };
             let mounts = EngineMounts { engines: self, kind: engine.kind() };
-            match authority.revoked_among(&mounts, certificates, self.replica.present_time()).await {
-                Ok(found) => revoked.extend(found),
-                Err(EngineError::Unavailable(cause)) => {
-                    let message = format!("cannot check whether the certificate is revoked: {cause}");
-                    return Err(AppError::unavailable(message, cause));
-                }
-                Err(error) => return Err(AppError::internal(error)),
-            }
+            let found = authority.revoked_among(&mounts, certificates, self.replica.present_time()).await;
+            revoked.extend(found.map_err(check_failed)?);
         }
         Ok(revoked)
+    }
+
+    /// See [`Authority::is_serial_revoked`].
+    pub(crate) async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AppError> {
+        for engine in &self.registered {
+            let Some(authority) = engine.authority() else { continue };
+            let mounts = EngineMounts { engines: self, kind: engine.kind() };
+            if authority
+                .is_serial_revoked(&mounts, serial, self.replica.present_time())
+                .await
+                .map_err(check_failed)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns what a purge of the mount must keep, or `None` if it issues no certificates.

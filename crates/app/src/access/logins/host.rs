@@ -65,6 +65,12 @@ impl Host for MountHost<'_> {
         Ok(engines.revoked_among(certificates).await?)
     }
 
+    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AuthError> {
+        let engines = self.logins.engines.as_ref();
+        let engines = engines.ok_or_else(|| AuthError::internal("logins have no access to revocations"))?;
+        Ok(engines.is_serial_revoked(serial).await?)
+    }
+
     fn entropy(&self) -> &dyn Entropy {
         &*self.logins.entropy
     }

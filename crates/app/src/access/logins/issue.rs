@@ -247,6 +247,7 @@ fn grant(
         is_renewable: origin.session_max.is_none(),
         groups: groups.map(|groups| groups.mapped.clone()),
         unmapped_groups: groups.and_then(|groups| groups.unmapped.clone()),
+        certificates: verified.certificates.clone(),
         allowed_ips: settings.allowed_ips.clone(),
         ..TokenGrant::new(accessor, TokenFingerprint::of(token.as_bytes()), now, &limits)
     })

@@ -292,8 +292,9 @@ pub(crate) fn signed_issue(
     } else {
         grant.max_ttl = None;
     }
-    // Recording unmapped groups is optional, so it must not make a login fail.
-    if grant.unmapped_groups.is_some() && grant.is_too_large() {
+    // Recording unmapped groups and certificates is optional, so it must not make a login fail.
+    if (grant.unmapped_groups.is_some() || grant.certificates.is_some()) && grant.is_too_large() {
+        grant.certificates = None;
         grant.unmapped_groups = None;
     }
     Ok(IssueServiceToken {

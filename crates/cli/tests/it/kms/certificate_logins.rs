@@ -5,7 +5,7 @@ use reqwest::{Certificate, Client, ClientBuilder, Identity, Method};
 use serde_json::{Value, json};
 
 use super::AwsVault;
-use crate::engines::{mount, send};
+use crate::engines::{mount, purge, send};
 use crate::vault::{ADMIN, Vault, expect};
 
 fn use_tls(vault: &mut Vault) {
@@ -44,11 +44,23 @@ async fn add_intermediate(vault: &Vault) -> Value {
     signed
 }
 
+async fn set_up(vault: &Vault) {
+    mount(vault, "top", "pki").await;
+    mount(vault, "pki", "pki").await;
+    let root =
+        post(vault, "top/root/generate/internal", json!({"common_name": "Root", "key_type": "ec"})).await;
+    post(vault, "pki/roles/web", json!({"allow_any_name": true, "key_type": "ec"})).await;
+    send(vault, ADMIN, "POST sys/auth/cert", json!({"type": "cert"}), 204).await;
+    send(vault, ADMIN, "POST auth/cert/certs/shop", json!({"certificate": root["certificate"]}), 204).await;
+}
+
 /// A client that has logged in with a new certificate.
 struct Holder {
     http: Client,
     url: String,
     serial: Value,
+    /// The private key, the certificate and its chain.
+    bundle: String,
     token: String,
 }
 
@@ -56,12 +68,27 @@ impl Holder {
     async fn new(vault: &Vault) -> Holder {
         let mut issued =
             post(vault, "pki/issue/web", json!({"common_name": "shop", "format": "pem_bundle"})).await;
-        let identity = Identity::from_pem(issued["certificate"].as_str().unwrap().as_bytes()).unwrap();
+        let bundle = issued["certificate"].as_str().unwrap().to_owned();
+        let identity = Identity::from_pem(bundle.as_bytes()).unwrap();
         let http = client(vault).identity(identity).build().unwrap();
         let url = format!("https://{}/v1/auth", vault.address());
         let login = expect(http.post(format!("{url}/cert/login")), 200).await;
         let token = login["auth"]["client_token"].as_str().unwrap().to_owned();
-        Holder { http, url, serial: issued["serial_number"].take(), token }
+        Holder { http, url, serial: issued["serial_number"].take(), bundle, token }
+    }
+
+    /// Neither the role nor the client names a CA, so the vault must know them itself.
+    async fn expect_pinned_login(&self, vault: &Vault, status: u16) {
+        let with_key = self.bundle.split_inclusive("-----END CERTIFICATE-----").next().unwrap();
+        let leaf = &with_key[with_key.find("-----BEGIN CERTIFICATE").unwrap()..];
+        send(vault, ADMIN, "POST auth/cert/certs/pinned", json!({"certificate": leaf}), 204).await;
+        let http = client(vault).identity(Identity::from_pem(with_key.as_bytes()).unwrap()).build().unwrap();
+        expect(http.post(format!("{}/cert/login", self.url)).json(&json!({"name": "pinned"})), status).await;
+    }
+
+    async fn expect_unbound_renewal(&self, vault: &Vault, status: u16) {
+        let answer = send(vault, &self.token, "POST auth/token/renew-self", Value::Null, status).await;
+        assert_eq!(answer.to_string().contains("has been revoked"), status == 400, "{answer}");
     }
 
     async fn expect(&self, status: u16) {
@@ -82,13 +109,7 @@ async fn revocations_apply_without_copying_and_during_an_outage() {
     use_tls(&mut aws.vault);
     aws.vault.resume();
     let vault = &aws.vault;
-    mount(vault, "top", "pki").await;
-    mount(vault, "pki", "pki").await;
-    let root =
-        post(vault, "top/root/generate/internal", json!({"common_name": "Root", "key_type": "ec"})).await;
-    post(vault, "pki/roles/web", json!({"allow_any_name": true, "key_type": "ec"})).await;
-    send(vault, ADMIN, "POST sys/auth/cert", json!({"type": "cert"}), 204).await;
-    send(vault, ADMIN, "POST auth/cert/certs/shop", json!({"certificate": root["certificate"]}), 204).await;
+    set_up(vault).await;
 
     let leaked = add_intermediate(vault).await;
     let orphaned = Holder::new(vault).await;
@@ -116,4 +137,41 @@ async fn revocations_apply_without_copying_and_during_an_outage() {
             .await;
     }
     check().await;
+}
+
+/// Regression test: `disable_binding` skipped the check at renewal, and a purge ended a mount's revocations.
+#[tokio::test]
+async fn revocations_apply_without_binding_and_after_a_purge() {
+    let mut vault = Vault::prepare(&[]);
+    use_tls(&mut vault);
+    vault.resume();
+    set_up(&vault).await;
+    let mut holders = Vec::new();
+    // The tokens of the first round record no chain.
+    for _ in 0..2 {
+        let leaked = add_intermediate(&vault).await;
+        let orphaned = Holder::new(&vault).await;
+        add_intermediate(&vault).await;
+        let stolen = Holder::new(&vault).await;
+        let valid = Holder::new(&vault).await;
+        send(&vault, ADMIN, "POST auth/cert/config", json!({"disable_binding": true}), 204).await;
+        stolen.expect_unbound_renewal(&vault, 200).await;
+        post(&vault, "top/revoke", json!({"serial_number": leaked["serial_number"]})).await;
+        post(&vault, "pki/revoke", json!({"serial_number": stolen.serial})).await;
+        holders = vec![(orphaned, 400), (stolen, 400), (valid, 200)];
+        for (holder, status) in &holders {
+            holder.expect_unbound_renewal(&vault, *status).await;
+        }
+    }
+    purge(&vault, &["top", "pki"]).await;
+    // The node must not rely on the issuers that it has in memory.
+    let address = vault.address().to_owned();
+    vault.terminate();
+    vault.resume();
+    for (holder, status) in &mut holders {
+        holder.url = holder.url.replace(&address, vault.address());
+        holder.expect(*status).await;
+        holder.expect_pinned_login(&vault, *status).await;
+        holder.expect_unbound_renewal(&vault, *status).await;
+    }
 }

@@ -141,19 +141,37 @@ impl TokenGrant {
         self.visible_metadata().count() < self.metadata.iter().len()
             || self.groups.is_some()
             || self.unmapped_groups.is_some()
+            || self.certificates.is_some()
     }
 }
+
+/// The metadata, mapped groups, other groups and certificates.
+#[derive(Encode, Decode)]
+struct TokenFields(
+    #[n(0)] TokenMetadata,
+    #[n(1)] Option<Vec<AuthName>>,
+    #[n(2)] Option<Vec<AuthName>>,
+    #[n(3)] Option<Vec<GuardedBytes>>,
+);
 
 impl Sealable for TokenGrant {
     fn seal(&mut self, keys: &dyn RowKeys) -> Result<(), EncodeError> {
         if self.sealed.is_none() && self.has_sensitive_fields() {
             let visible = TokenMetadata::parse(self.visible_metadata()).map_err(|_| EncodeError)?;
-            let fields = (
+            let fields = TokenFields(
                 std::mem::replace(&mut self.metadata, visible),
                 self.groups.take(),
                 self.unmapped_groups.take(),
+                self.certificates.take(),
             );
-            self.sealed = Some(encrypt(keys, &Domain::Token.with(&[self.accessor.as_bytes()]), &fields)?);
+            let context = Domain::Token.with(&[self.accessor.as_bytes()]);
+            self.sealed = Some(match &fields {
+                // Older nodes expect exactly three items.
+                TokenFields(metadata, mapped, others, None) => {
+                    encrypt(keys, &context, &(metadata, mapped, others))?
+                }
+                _ => encrypt(keys, &context, &fields)?,
+            });
         }
         Ok(())
     }
@@ -163,7 +181,7 @@ impl Sealable for TokenGrant {
             && let Some(fields) =
                 take(keys, &Domain::Token.with(&[self.accessor.as_bytes()]), &mut self.sealed)
         {
-            (self.metadata, self.groups, self.unmapped_groups) = fields;
+            TokenFields(self.metadata, self.groups, self.unmapped_groups, self.certificates) = fields;
         }
     }
 

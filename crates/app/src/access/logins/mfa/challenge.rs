@@ -80,6 +80,8 @@ pub(super) struct PendingLogin {
     account: Option<DirectoryAccount>,
     #[n(10)]
     user_mapping: Option<(AuthName, usize)>,
+    #[n(11)]
+    certificates: Option<Vec<GuardedBytes>>,
 }
 
 /// A pending login that is still valid.
@@ -215,6 +217,7 @@ impl Logins {
             secret: GuardedBytes::new(self.random::<32>().to_vec()),
             account: verified.account.clone(),
             user_mapping: verified.user_mapping.clone(),
+            certificates: verified.certificates.clone(),
         };
         let plaintext = Plaintext::from(minicbor::to_vec(&pending).map_err(AppError::internal)?);
         let sealed = self.grants.derive_code(KEY_CONTEXT)?.seal(self.random(), &plaintext);
@@ -305,6 +308,7 @@ fn encode_verified(verified: &Verified) -> Result<GuardedBytes, AppError> {
         secret_id,
         account: _,
         user_mapping: _,
+        certificates: _,
         other_names: _,
         has_partial_groups: _,
     } = verified;
@@ -330,6 +334,7 @@ fn decode_verified(pending: &PendingLogin) -> Option<Verified> {
         secret_id,
         account: pending.account.clone(),
         user_mapping: pending.user_mapping.clone(),
+        certificates: pending.certificates.clone(),
         ..Verified::default()
     })
 }

@@ -51,6 +51,7 @@ levels! {
         accessor, fingerprint, policies, roles, created_at, path, identity, display_name, metadata, is_login,
         is_renewable, expires_at, ttl, explicit_max_ttl, period, uses_max, parent, allowed_ips, token_role,
         max_ttl, groups, unmapped_groups, batch, sealed,
+        certificates => since(TokenGrant::CERTIFICATES_SINCE, certificates.is_some()),
         chosen_id => since(CHOSEN_IDS_SINCE, chosen_id.is_some()),
         entity => since(IDENTITY_SINCE, entity.is_some()),
     }
