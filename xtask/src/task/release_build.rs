@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::step::Step;
 
 /// The commit of the newest recording in `crates/cli/tests/released`.
-pub(super) const LATEST_RELEASE: &str = "143b66b";
+pub(super) const LATEST_RELEASE: &str = "a866e8d";
 
 /// Builds commit `$0` and keeps only its executable, as `$1`. An interrupted build resumes.
 const BUILD: &str = r#"set -e

@@ -11,6 +11,8 @@ mod program_of_53bdfd7;
 mod program_of_9e2d066;
 #[path = "../released/a63a323.rs"]
 mod program_of_a63a323;
+#[path = "../released/a866e8d.rs"]
+mod program_of_a866e8d;
 
 #[tokio::test]
 async fn a63a323_program_reports_unreachable_server() {
@@ -30,4 +32,9 @@ async fn release_9e2d066_program_reports_unreachable_server() {
 #[tokio::test]
 async fn release_143b66b_program_reports_unreachable_server() {
     program_of_143b66b::expect_unreachable().await;
+}
+
+#[tokio::test]
+async fn release_a866e8d_program_reports_unreachable_server() {
+    program_of_a866e8d::expect_unreachable().await;
 }

@@ -2,6 +2,7 @@
 //! `tests/released` has a directory per release. Its README describes the fixtures and how to record them.
 
 mod api;
+mod branch_keys;
 mod conversion;
 mod database;
 mod exchange;
@@ -18,7 +19,10 @@ mod program_of_53bdfd7;
 mod program_of_9e2d066;
 #[path = "../../../api/tests/released/a63a323.rs"]
 mod program_of_a63a323;
+#[path = "../../../api/tests/released/a866e8d.rs"]
+mod program_of_a866e8d;
 mod recovery;
+mod rewound;
 mod settings;
 mod stored;
 
@@ -140,6 +144,7 @@ async fn run_programs(vault: &Vault) {
     program_of_53bdfd7::run(&address, ADMIN).await;
     program_of_9e2d066::run(&address, ADMIN).await;
     program_of_143b66b::run(&address, ADMIN).await;
+    program_of_a866e8d::run(&address, ADMIN).await;
 }
 
 fn is_read_of_value(exchange: &Exchange) -> bool {
@@ -180,6 +185,9 @@ async fn opens_data_of_cluster() {
         join_all(checks).await;
         assert_changes_replay(&release, &manifest, nodes.node(2)).await;
         expect_write(nodes.node(2), "team/today").await;
+        if manifest.settings.contains_key(branch_keys::SETTING) {
+            branch_keys::assert_used_and_replaceable(&release, &manifest, &nodes).await;
+        }
         if let Some(database) = Database::connect(&manifest, nodes.all_mut()).await {
             database.assert_revokes_and_rotates(nodes.node(2)).await;
         }

@@ -10,6 +10,7 @@ mod issued;
 mod mounts;
 mod probes;
 mod resumption;
+mod rewound;
 mod script;
 mod sealed;
 mod transit;
@@ -33,7 +34,7 @@ use super::exchange::Exchange;
 use super::metrics::series;
 use super::nodes::Nodes;
 use super::stored::{Manifest, RECOVERY_KEY, folder, pack, ready, unpack};
-use super::{anchored, api, settings};
+use super::{anchored, api, branch_keys, settings};
 use crate::backup::{backup, restore};
 use crate::engines::wait_until;
 use crate::vault::{ADMIN, Vault};
@@ -67,6 +68,7 @@ async fn write_the_release() {
     // `age-keygen` does not overwrite the key of an earlier attempt.
     let _ = fs::remove_file(release.join(RECOVERY_KEY));
     let recipient = AgeKey::generate(&release.join(RECOVERY_KEY)).recipient;
+    rewound::record(&launcher, &release).await;
     let backed_up = stopped(&launcher, &release, &recipient).await;
     killed(&launcher, &release, &backed_up).await;
     cluster(&launcher, &release, &recipient).await;
@@ -164,6 +166,7 @@ async fn stopped(launcher: &[String], release: &Path, recipient: &str) -> Filled
     let metrics = opened.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let series: Vec<_> = series(&metrics).into_iter().collect();
     fs::write(release.join("metrics.txt"), series.join("\n") + "\n").unwrap();
+    super::run_programs(&opened).await;
     filled
 }
 
@@ -289,15 +292,17 @@ async fn write_until_killed(vault: &mut Vault) -> Vec<String> {
     join_all(writers).await.into_iter().flat_map(Result::unwrap).collect()
 }
 
-/// Records a three-node cluster whose third node lags so far that it needs a snapshot.
+/// Records a three-node cluster with branch keys, whose third node lags so far that it needs a snapshot.
 async fn cluster(launcher: &[String], release: &Path, recipient: &str) {
     let mut manifest = manifest(&Nodes::settings());
     manifest.settings.insert(RECIPIENTS.to_owned(), recipient.to_owned());
+    manifest.settings.insert(branch_keys::SETTING.to_owned(), "true".to_owned());
     // These changes produce more audit records than the fixture needs.
     manifest.settings.insert("VAULT_AUDIT_SEGMENTS_MAX".to_owned(), "2".to_owned());
     let mut nodes = Nodes::prepare(&manifest, launcher);
     nodes.all_mut().iter_mut().for_each(|node| node.set("VAULT_ROTATION_ENABLED", "true"));
     nodes.start().await;
+    branch_keys::wait_for_key_after(nodes.node(0), &Value::Null).await;
     manifest.tokens = content::fill(nodes.node(0)).await;
     let filled = fill(nodes.node(0), &mut manifest).await;
     wait_for_recovery_copies(nodes.node(0)).await;

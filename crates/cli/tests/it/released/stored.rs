@@ -40,13 +40,19 @@ pub(super) fn releases() -> Vec<PathBuf> {
 /// The oldest come first, because a missing PostgreSQL ends the test at the first release that needs it.
 pub(super) fn recordings(name: &str) -> Vec<(PathBuf, Manifest)> {
     let read = |release: &PathBuf| (release.clone(), Manifest::read(release, name));
-    let mut recordings: Vec<_> = releases().iter().map(read).collect();
+    let mut recordings: Vec<_> =
+        releases().iter().filter(|release| is_recorded(release, name)).map(read).collect();
     recordings.sort_by_key(|(_, manifest)| manifest.clock.clone());
     if faketime::environment("+0").is_none() {
         prerequisite::skip("faketime");
         recordings.retain(|(_, manifest)| manifest.clock.is_none());
     }
     recordings
+}
+
+/// Only `rewound` is missing in earlier releases.
+fn is_recorded(release: &Path, name: &str) -> bool {
+    name != "rewound" || release.join("rewound.tar.gz").exists()
 }
 
 /// Describes a fixture. Stored as the first line of `<name>.jsonl`, followed by one exchange per line.
@@ -63,6 +69,9 @@ pub(super) struct Manifest {
     pub(super) accounts: Option<Accounts>,
     /// Absent for releases without PKI, SSH, TOTP and MFA.
     pub(super) issued: Option<Issued>,
+    /// The serial numbers of leased certificates, and whether the revocation of each is queued.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) leased: BTreeMap<String, bool>,
     #[serde(skip)]
     pub(super) exchanges: Vec<Exchange>,
 }
