@@ -7,9 +7,10 @@ use std::time::Duration;
 use futures::future::select_all;
 use hyperion_vault_api::client::{Client, ClientError, Watch};
 use hyperion_vault_backoff::Backoff;
+use hyperion_vault_calendar::{Instant, sleep, sleep_until};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::timeout;
 
 use crate::http_status::GONE;
 use crate::watch::is_temporary;
@@ -75,8 +76,10 @@ impl ChangeWaiter {
             Some(Follower { is_watching, selection, .. }) => {
                 let is_covered = self.is_current && !selection.needs_polling && *is_watching.borrow();
                 let poll_at = limited(if is_covered { poll_at + WATCHED_POLL_DELAY } else { poll_at });
-                if let Ok(Err(_)) = timeout_at(poll_at, is_watching.changed()).await {
-                    sleep_until(poll_at).await;
+                tokio::select! {
+                    biased;
+                    Ok(()) = is_watching.changed() => {}
+                    () = sleep_until(poll_at) => {}
                 }
             }
             None => sleep_until(limited(poll_at)).await,
@@ -133,8 +136,7 @@ async fn report_changes(
         next_change(&mut watches, selection).await?;
         let burst_end = Instant::now() + BURST_MAX;
         while Instant::now() < burst_end
-            && let Ok(next) =
-                timeout_at(Instant::now() + QUIET_PERIOD, next_change(&mut watches, selection)).await
+            && let Ok(next) = timeout(QUIET_PERIOD, next_change(&mut watches, selection)).await
         {
             next?;
         }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::Context;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_calendar::sleep;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
 
 use crate::remote::{Remote, block_on};
 use crate::watch::is_temporary;

@@ -72,6 +72,8 @@ fn simulate<F>(seed: u64, scenario: impl FnOnce(Arc<Process>) -> F) -> Report
 where
     F: Future<Output = Result<(), String>> + Send + 'static,
 {
+    // A real suspend must not change the run.
+    hyperion_vault_calendar::simulate_suspend(std::time::Duration::ZERO);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)

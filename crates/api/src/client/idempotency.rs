@@ -3,8 +3,8 @@
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use hyperion_vault_calendar::Instant;
 use reqwest::{Method, Response};
-use tokio::time::Instant;
 
 use super::{
     Client, ClientError, Freshness, Path, RetryableRequest, Round, TimeoutClass, X_VAULT_INDEX, gateway,

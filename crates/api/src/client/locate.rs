@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use hyperion_vault_calendar::Instant;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion};
 use percent_encoding::percent_decode_str;
 use reqwest::Response;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::{ApiRequest, Client, ClientError, Path, header, path, read_json};

@@ -4,10 +4,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_backoff::Backoff;
-use tokio::time::Instant;
+use hyperion_vault_calendar::{Instant, time_suspended};
 
 /// Initial retry delay.
 const FAILURE_PAUSE_FIRST: Duration = Duration::from_secs(60);
+/// Limits the first pause after a suspend. It may have been computed from cluster time, which catches up only with the
+/// next heartbeats.
+const RESUMED_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// A timer that is due immediately, and then at a fixed interval.
 pub(super) struct PeriodicTimer {
@@ -22,6 +25,8 @@ pub(super) struct PeriodicTimer {
 struct Next {
     at: Option<Instant>,
     failures: u32,
+    /// [`time_suspended`] when the last pause was set.
+    suspended: Duration,
 }
 
 impl PeriodicTimer {
@@ -33,7 +38,7 @@ impl PeriodicTimer {
     /// Returns the time until the timer is due.
     pub(super) fn due_in(&self) -> Duration {
         let at = self.lock().at;
-        at.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now()))
+        at.map_or(Duration::ZERO, |at| at.remaining())
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -46,7 +51,10 @@ impl PeriodicTimer {
 
     /// Schedules the next run after `pause` and resets the backoff.
     pub(super) fn due_after(&self, pause: Duration) {
-        *self.lock() = Next { at: Instant::now().checked_add(pause), failures: 0 };
+        let mut next = self.lock();
+        let suspended = time_suspended();
+        let pause = if suspended == next.suspended { pause } else { pause.min(RESUMED_PAUSE_MAX) };
+        *next = Next { at: Instant::now().checked_add(pause), failures: 0, suspended };
     }
 
     pub(super) fn failed(&self) {
@@ -83,6 +91,18 @@ mod tests {
         assert_eq!(timer.due_in(), HOUR);
         tokio::time::advance(HOUR).await;
         assert!(timer.is_due());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn falls_due_during_a_suspend() {
+        let timer = PeriodicTimer::new(HOUR, HOUR);
+        timer.succeeded();
+        hyperion_vault_calendar::simulate_suspend(HOUR);
+        assert!(timer.is_due());
+        for pause in [RESUMED_PAUSE_MAX, HOUR] {
+            timer.due_after(HOUR);
+            assert_eq!(timer.due_in(), pause);
+        }
     }
 
     #[tokio::test(start_paused = true)]

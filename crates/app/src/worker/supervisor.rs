@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
+use hyperion_vault_calendar::sleep;
 use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_telemetry::metrics::JobMetrics;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::agenda::Agenda;
@@ -155,7 +155,11 @@ impl JobTimer {
                 }
             }
         };
-        let _elapsed = tokio::time::timeout(delay, changed).await;
+        tokio::select! {
+            biased;
+            () = changed => {}
+            () = sleep(delay) => {}
+        }
     }
 
     async fn until_progress(&mut self) {

@@ -8,12 +8,12 @@ use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_backoff::Backoff;
+use hyperion_vault_calendar::sleep;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_platform::SystemClock;
 use serde::Deserialize;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 use zeroize::Zeroizing;
 
 use super::{DENIAL_BACKOFF, report_from_background};
@@ -25,8 +25,6 @@ use crate::token_renewer::TokenRenewer;
 
 /// The share of the lifetime after which a certificate is replaced. It varies so that instances do not restart together.
 const RENEW_AT_PERMILLE: std::ops::RangeInclusive<u64> = 600..=666;
-/// Timers stop while a machine is suspended, but a certificate's time runs on.
-const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How far in the future a new certificate may start.
 const CLOCK_SKEW_MS_MAX: u64 = 60_000;
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
@@ -114,12 +112,8 @@ impl Certificates {
 impl Order {
     /// Waits until the renewal is due, and retries until it succeeds.
     async fn renew(&self, expires_at: Timestamp) -> Issued {
-        let now = SystemClock.now();
-        let renew_at =
-            now.plus_ms(expires_at.ms_since(now).saturating_mul(fastrand::u64(RENEW_AT_PERMILLE)) / 1_000);
-        while let remaining @ 1.. = renew_at.ms_since(SystemClock.now()) {
-            sleep(Duration::from_millis(remaining).min(CLOCK_CHECK_INTERVAL)).await;
-        }
+        let left_ms = expires_at.ms_since(SystemClock.now());
+        sleep(Duration::from_millis(left_ms.saturating_mul(fastrand::u64(RENEW_AT_PERMILLE)) / 1_000)).await;
         let mut failures = 0_u32;
         loop {
             let error = match self.place(expires_at).await {

@@ -7,8 +7,9 @@ use std::time::Duration;
 use hyperion_vault_admin::{Admin, AdminError, Lease};
 use hyperion_vault_api::client::ClientError;
 use hyperion_vault_backoff::Backoff;
+use hyperion_vault_calendar::{Instant, sleep};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::timeout;
 
 use super::{bounded, report_from_background};
 use crate::duration::format_secs;
@@ -36,7 +37,7 @@ pub(super) struct Ending {
 
 impl Ending {
     fn new(index: Option<usize>, subject: &str, expires_at: Instant, cause: &str) -> Ending {
-        let state = match expires_at.saturating_duration_since(Instant::now()) {
+        let state = match expires_at.remaining() {
             remaining if remaining.is_zero() => "has ended".to_owned(),
             remaining => format!("expires in {}", format_secs(remaining.as_secs().max(1))),
         };
@@ -45,7 +46,7 @@ impl Ending {
 
     /// A replacement must last longer than this to be worth a restart.
     pub(super) fn replacement_ttl_min(&self) -> Duration {
-        2 * self.expires_at.saturating_duration_since(Instant::now()) + TTL_PRECISION
+        2 * self.expires_at.remaining() + TTL_PRECISION
     }
 }
 
@@ -72,7 +73,7 @@ pub(super) async fn keep_alive(admin: Arc<Admin>, index: usize, lease: Lease, re
         if !lease.is_renewable {
             break "it is not renewable".to_owned();
         }
-        let remaining = expires_at.saturating_duration_since(Instant::now());
+        let remaining = expires_at.remaining();
         sleep((remaining / 2).min(remaining.saturating_sub(reserve)).max(RENEW_INTERVAL_MIN)).await;
         match renew(&admin, id).await {
             Ok((requested, ttl)) => {
@@ -89,7 +90,7 @@ pub(super) async fn keep_alive(admin: Arc<Admin>, index: usize, lease: Lease, re
             Err(error) => break error.to_string(),
         }
     };
-    sleep_until(expires_at.checked_sub(reserve).unwrap_or(requested)).await;
+    sleep(expires_at.remaining().saturating_sub(reserve)).await;
     ending(expires_at, &cause)
 }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use futures::future::join_all;
 use hyperion_vault_admin::{Account, Admin, AdminError, Body, Lease};
+use hyperion_vault_calendar::Instant;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::lease_renewal::{self, Ending};
 use super::report_from_background;

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hyperion_vault_backoff::Backoff;
+use hyperion_vault_calendar::{Instant, sleep_until};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::timeout;
 
 use super::lease_renewal::Ending;
 use super::lease_set::LeaseSet;
@@ -113,13 +114,12 @@ impl Leases {
         self.revoke_previous();
         let mut is_complete = true;
         if self.request.is_some() {
-            match timeout_at(Instant::now() + RELEASE_TIMEOUT, finish(&mut self.request)).await {
+            match timeout(RELEASE_TIMEOUT, finish(&mut self.request)).await {
                 Ok(taken) => self.revoke(taken.ok()),
                 Err(_) => is_complete = false,
             }
         }
-        is_complete &=
-            timeout_at(Instant::now() + RELEASE_TIMEOUT, self.revocations.join_all()).await.is_ok();
+        is_complete &= timeout(RELEASE_TIMEOUT, self.revocations.join_all()).await.is_ok();
         if !is_complete {
             report_from_background(
                 "warning: the server did not confirm the revocation in time; a lease may last until it expires",

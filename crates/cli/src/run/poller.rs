@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_calendar::Instant;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 use super::settling::Settling;
 use super::{DENIAL_BACKOFF, RunArgs, bounded, join_or_pending};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use hyperion_vault_calendar::Instant;
 
 use crate::sources::{Version, Versions};
 

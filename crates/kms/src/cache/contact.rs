@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use hyperion_vault_calendar::Instant;
 
 use crate::provider::KmsError;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use hyperion_vault_calendar::Instant;
 use hyperion_vault_crypto::DataKey;
 use lru::LruCache;
-use tokio::time::Instant;
 
 use super::contact::{MasterKeyHash, ProviderContact};
 use super::{CacheConfig, Fingerprint};

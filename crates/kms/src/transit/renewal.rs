@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use hyperion_vault_backoff::Backoff;
+use hyperion_vault_calendar::Instant;
 use reqwest::Method;
 use serde::Deserialize;
 use tokio::sync::Mutex;
-use tokio::time::Instant;
 
 use super::session::{LOOKUP_PATH, Session, Token};
 use crate::provider::KmsError;

@@ -143,6 +143,17 @@ async fn second_read_hits_cache() {
 }
 
 #[tokio::test]
+async fn key_expires_during_a_suspend() {
+    let service = Service::new();
+    let keys = cached(&service, LONG, 10);
+    let (wrapped, key) = generate_key(&service, "a").await;
+    assert_eq!(unwrap(&keys, &wrapped, "a").await, Ok(key));
+    hyperion_vault_calendar::simulate_suspend(LONG);
+    service.set_down(true);
+    assert_eq!(unwrap(&keys, &wrapped, "a").await, Err(unavailable()));
+}
+
+#[tokio::test]
 async fn concurrent_misses_of_one_key_make_one_call() {
     let service = Service::gated();
     let keys = cached(&service, LONG, 10);

@@ -203,3 +203,14 @@ async fn shutdown_stops_idle_workers() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn suspend_counts_towards_the_delay() {
+    for runs_on in [RunsOn::Leader, RunsOn::EveryNode] {
+        let env = TestEnv::with_job(runs_on);
+        env.lead(true);
+        assert_eq!(env.rounds_after(TICK).await, 1);
+        hyperion_vault_calendar::simulate_suspend(SLEEP_MAX);
+        assert_eq!(env.rounds_after(2 * TICK).await, 2);
+    }
+}
