@@ -28,6 +28,7 @@ mod watch_keep;
 
 pub use access_sweep::AccessSweep;
 pub use agenda::Agenda;
+pub(crate) use agenda::Deadlines;
 pub use audit_anchor::AuditAnchor;
 pub use backup::{BackupTimer, ScheduledBackup};
 pub use branch_key_loader::BranchKeyLoader;

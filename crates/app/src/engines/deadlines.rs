@@ -31,10 +31,16 @@ impl Engines {
 
     /// Whether the clock of the row's table has yet to reach its deadline. Errors are left for its handler to report.
     pub(super) fn is_early(&self, due: &DueRow) -> bool {
-        let is_before = |clock| self.time_on(clock).is_ok_and(|now| now < due.at);
+        self.early_by(due).is_some()
+    }
+
+    /// Returns how long the row stays [early](Engines::is_early).
+    pub(super) fn early_by(&self, due: &DueRow) -> Option<Duration> {
+        let left_ms = |clock| self.time_on(clock).ok().map(|now| due.at.ms_since(now)).filter(|ms| *ms > 0);
         // No clock is behind the settled one, so this usually spares the lookup.
-        is_before(DeadlineClock::Settled)
-            && matches!(self.table_of(due), Ok(Some((_, clock))) if is_before(clock))
+        left_ms(DeadlineClock::Settled)?;
+        let (_, clock) = self.table_of(due).ok()??;
+        left_ms(clock).map(Duration::from_millis)
     }
 
     /// Returns `None` for a lease.

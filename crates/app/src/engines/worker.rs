@@ -1,13 +1,14 @@
 //! Revokes due leases and handles the deadlines of rows, on the leader.
 //!
-//! The worker scans the due index continuously, and `worker/schedule.rs` decides what runs next. Failures are tracked only
-//! in memory, so an outage of an external system causes no writes.
+//! A round queues the rows that are due, and `worker/schedule.rs` decides which runs next. Failures are tracked only in
+//! memory, so an outage of an external system causes no writes.
 
 mod schedule;
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,8 +16,10 @@ use futures::FutureExt;
 use futures::future::select_all;
 use hyperion_vault_audit::{Action, AuditContext, Completion, Outcome};
 use hyperion_vault_core::state::table::engine_due::{self, DueRow};
+use hyperion_vault_core::state::table::meta;
 use hyperion_vault_engine::Host;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use self::schedule::{Item, Lane, Schedule, Task};
@@ -25,12 +28,18 @@ use super::host::MountHost;
 use super::leases::PENDING_MAX;
 use super::store::LEASES;
 use crate::error::AppError;
-use crate::worker::{Job, RunsOn, report, report_readiness};
+use crate::ports::View;
+use crate::worker::{Agenda, Deadlines, Job, RunsOn, report, report_readiness};
 
-/// The pause between two scans, which bounds how late a new deadline is noticed.
-const SCAN_PAUSE: Duration = Duration::from_millis(200);
-/// Lengthens the pause for each due row, so that scanning a backlog takes a small share of the CPU.
-const SCAN_PAUSE_PER_ROW: Duration = Duration::from_micros(20);
+/// The pause between rounds while there is a backlog. Each refills the queue and starts the retries that are due.
+const BACKLOG_PAUSE: Duration = Duration::from_millis(200);
+/// Lengthens that pause for each due row, so that scanning takes a small share of the CPU.
+const BACKLOG_PAUSE_PER_ROW: Duration = Duration::from_micros(20);
+/// This many due rows are a backlog even if all are held back, because the agenda cannot see past them.
+const AGENDA_ROWS_MAX: usize = 1_024;
+const NOT_READY_PAUSE: Duration = Duration::from_millis(250);
+/// Delay when nothing is due. The supervisor caps it.
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
 const PAGE_PAUSE: Duration = Duration::from_millis(1);
 const ERROR_PAUSE: Duration = Duration::from_secs(5);
 /// Usually nothing is due, so a scan starts with a small page.
@@ -55,14 +64,28 @@ enum Progress {
 pub struct EngineWorker {
     engines: Arc<Engines>,
     stop: CancellationToken,
+    schedule: Mutex<Schedule>,
+    /// Signals that the schedule may have a task to start.
+    queued: Notify,
+    has_backlog: AtomicBool,
 }
 
 /// The progress of one pass over the due index.
 #[derive(Default)]
 struct Scan {
+    /// The last row that was read, if more may be due.
     after: Option<DueRow>,
-    due_rows: u32,
+    due_rows: usize,
+    /// Whether any of them is waiting or running.
+    has_work: bool,
+    next_due_in: Option<Duration>,
     enabled: BTreeMap<[u8; 16], bool>,
+}
+
+impl Scan {
+    fn note_due_in(&mut self, delay: Duration) {
+        self.next_due_in = Some(self.next_due_in.map_or(delay, |known| known.min(delay)));
+    }
 }
 
 #[async_trait]
@@ -75,39 +98,79 @@ impl Job for EngineWorker {
         RunsOn::Leader
     }
 
-    /// Lasts as long as this node leads.
     async fn round(&self) -> Duration {
-        let replica = &self.engines.replica;
-        let mut schedule = Schedule::default();
-        let mut scan = Scan::default();
-        let mut scan_at = Instant::now();
+        if !self.is_prepared() {
+            return NOT_READY_PAUSE;
+        }
+        report("failed to find due leases", self.queue_due().await).unwrap_or(ERROR_PAUSE)
+    }
+
+    fn agenda(&self, view: &View) -> Result<Agenda, AppError> {
+        // Otherwise each finished task would cause another scan of the backlog.
+        if self.has_backlog.load(Ordering::Relaxed) {
+            return Ok(Agenda::new());
+        }
+        let first = |limit| engine_due::page(&**view, None, limit);
+        let now = self.engines.replica.now(view)?;
+        let mut agenda = Deadlines::read(first, |due| due.at, now, AGENDA_ROWS_MAX)?.agenda();
+        // Ending a pause or enabling a mount releases the rows that were held back.
+        agenda.push(meta::settings_revision(&**view)?);
+        Ok(agenda)
+    }
+
+    async fn run_queued(&self, term: &CancellationToken) {
+        let _queue = ClearOnDrop(self);
         let mut running = Vec::new();
-        while replica.is_leader() && self.is_prepared() {
-            while let Some(task) = schedule.start(Instant::now()) {
+        loop {
+            while let Some(task) = self.next_task() {
                 running.push(Box::pin(self.run(task)));
             }
             tokio::select! {
                 biased;
-                () = self.stop.cancelled() => break,
-                () = sleep_until(scan_at) => {
-                    let pause = report("failed to find due leases", self.scan_page(&mut scan, &mut schedule));
-                    scan_at = Instant::now() + pause.unwrap_or(ERROR_PAUSE);
-                }
-                Some((task, progress)) = next_finished(&mut running) => reschedule(&mut schedule, task, &progress),
+                () = term.cancelled() => break,
+                Some((task, progress)) = next_finished(&mut running) => reschedule(&mut self.schedule(), task, &progress),
+                () = self.queued.notified() => {}
             }
         }
         let drain = async { while next_finished(&mut running).await.is_some() {} };
         if timeout(DRAIN_TIMEOUT, drain).await.is_err() {
             tracing::warn!("interrupted revocations or rotations, which the next leader repeats");
         }
-        SCAN_PAUSE
+    }
+}
+
+/// Empties the schedule when its tasks are dropped, also by a panic. They would otherwise count as running forever.
+struct ClearOnDrop<'a>(&'a EngineWorker);
+
+impl Drop for ClearOnDrop<'_> {
+    fn drop(&mut self) {
+        *self.0.schedule() = Schedule::default();
     }
 }
 
 impl EngineWorker {
     #[must_use]
     pub fn new(engines: Arc<Engines>, stop: CancellationToken) -> EngineWorker {
-        EngineWorker { engines, stop }
+        EngineWorker {
+            engines,
+            stop,
+            schedule: Mutex::default(),
+            queued: Notify::new(),
+            has_backlog: AtomicBool::new(false),
+        }
+    }
+
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn should_continue(&self) -> bool {
+        let replica = &self.engines.replica;
+        replica.is_leader() && replica.check_prepared().is_ok() && !self.stop.is_cancelled()
+    }
+
+    fn next_task(&self) -> Option<Task> {
+        if self.should_continue() { self.schedule().start(Instant::now()) } else { None }
     }
 
     fn is_prepared(&self) -> bool {
@@ -116,13 +179,40 @@ impl EngineWorker {
         report_readiness("leases cannot be revoked", prepared).is_some()
     }
 
-    /// Adds the next page of due rows to the schedule. Returns the pause before the following page.
-    fn scan_page(&self, scan: &mut Scan, schedule: &mut Schedule) -> Result<Duration, AppError> {
+    /// Adds the due rows to the schedule, and returns the delay until the next round.
+    async fn queue_due(&self) -> Result<Duration, AppError> {
+        let mut scan = Scan::default();
+        self.scan_page(&mut scan)?;
+        while scan.after.is_some() {
+            if !self.should_continue() {
+                return Ok(NOT_READY_PAUSE);
+            }
+            sleep(PAGE_PAUSE).await;
+            self.scan_page(&mut scan)?;
+        }
+        let has_backlog = scan.has_work || scan.due_rows >= AGENDA_ROWS_MAX;
+        self.has_backlog.store(has_backlog, Ordering::Relaxed);
+        if has_backlog {
+            return Ok(
+                BACKLOG_PAUSE + BACKLOG_PAUSE_PER_ROW * u32::try_from(scan.due_rows).unwrap_or(u32::MAX)
+            );
+        }
+        Ok(scan.next_due_in.unwrap_or(IDLE_DELAY))
+    }
+
+    fn scan_page(&self, scan: &mut Scan) -> Result<(), AppError> {
+        // This takes effect after the page, and lets retries start even if the page cannot be read.
+        self.queued.notify_one();
         let now = self.engines.now()?;
         let is_paused = self.engines.is_paused()?;
         let limit = if scan.after.is_none() { FIRST_PAGE_ROWS } else { PAGE_ROWS };
         let mut page = engine_due::page(&*self.engines.replica.view(), scan.after.as_ref(), limit)?;
+        if let Some(next) = page.iter().find(|due| due.at > now) {
+            // Cluster time stands still while it is ahead of the present time.
+            scan.note_due_in(Duration::from_millis(next.at.ms_since(self.engines.replica.present_time())));
+        }
         page.retain(|due| due.at <= now);
+        let mut schedule = self.schedule();
         for due in page.iter().filter(|due| !(is_paused && due.is_external)) {
             let item = Item { mount: due.mount, table: due.table, key: due.key.clone() };
             if !schedule.contains(&item)
@@ -131,12 +221,10 @@ impl EngineWorker {
                 schedule.add(lane, item);
             }
         }
-        scan.due_rows = scan.due_rows.saturating_add(u32::try_from(page.len()).unwrap_or(u32::MAX));
-        if page.len() == limit {
-            scan.after = page.pop();
-            return Ok(PAGE_PAUSE);
-        }
-        Ok(SCAN_PAUSE + SCAN_PAUSE_PER_ROW * std::mem::take(scan).due_rows)
+        scan.has_work |= !schedule.is_empty();
+        scan.due_rows += page.len();
+        scan.after = if page.len() == limit { page.pop() } else { None };
+        Ok(())
     }
 
     /// Returns `None` for a row of a disabled mount, or one that is not due by its own clock. Errors are left for the task to report.
@@ -147,7 +235,14 @@ impl EngineWorker {
         }
         let is_enabled =
             scan.enabled.entry(mount).or_insert_with(|| self.engines.is_enabled(&mount) != Ok(false));
-        (*is_enabled && !self.engines.is_early(due)).then_some(Lane::Deadlines { mount })
+        if !*is_enabled {
+            return None;
+        }
+        if let Some(delay) = self.engines.early_by(due) {
+            scan.note_due_in(delay);
+            return None;
+        }
+        Some(Lane::Deadlines { mount })
     }
 
     async fn run(&self, task: Task) -> (Task, Progress) {

@@ -8,7 +8,7 @@ use hyperion_vault_core::time::Timestamp;
 pub type Agenda = Vec<u64>;
 
 /// The start of a deadline index.
-pub(super) struct Deadlines<T> {
+pub(crate) struct Deadlines<T> {
     /// The entries that are due, earliest first.
     pub due: Vec<T>,
     /// The first deadline that is not due.
@@ -19,7 +19,7 @@ pub(super) struct Deadlines<T> {
 impl<T> Deadlines<T> {
     /// Reads up to `due_max` due entries. `first` returns the given number of entries from the start of the index. It
     /// is asked for one if nothing is due, and never for more than twice as many as are due.
-    pub(super) fn read(
+    pub(crate) fn read(
         first: impl Fn(usize) -> Result<Vec<T>, StateFault>,
         deadline: fn(&T) -> Timestamp,
         now: Timestamp,
@@ -38,7 +38,7 @@ impl<T> Deadlines<T> {
     }
 
     /// Includes the due entries, so that one that is stuck does not hide new deadlines behind it.
-    pub(super) fn agenda(&self) -> Agenda {
+    pub(crate) fn agenda(&self) -> Agenda {
         self.due.iter().map(self.deadline).chain(self.next).map(Timestamp::as_unix_ms).collect()
     }
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use hyperion_vault_calendar::sleep;
+use futures::future::join;
+use hyperion_vault_calendar::{Instant, sleep, sleep_until};
 use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_telemetry::metrics::JobMetrics;
 use tokio::sync::watch;
@@ -58,6 +59,10 @@ pub trait Job: Send + Sync + 'static {
     fn agenda(&self, _view: &View) -> Result<Agenda, AppError> {
         Ok(Agenda::new())
     }
+
+    /// Runs the work that rounds have queued, alongside later rounds. It starts before the first round of each term, and
+    /// must return soon after `term` is cancelled, which happens when the node stops leading or shuts down.
+    async fn run_queued(&self, _term: &CancellationToken) {}
 }
 
 /// The index of the last applied entry while this node leads.
@@ -98,11 +103,8 @@ impl Supervisor {
         self.running.spawn(failures::tracked(self.metrics.series(job.name()), async move {
             while stop.run_until_cancelled(timer.until_eligible(&job)).await.is_some() && !stop.is_cancelled()
             {
-                // Read before the round, so that a write during it is not missed.
-                let agenda = timer.agenda(&job);
-                let delay = round(&job).await.min(sleep_max);
-                sleep(ROUND_PAUSE).await;
-                stop.run_until_cancelled(timer.until_due(&job, delay, agenda)).await;
+                let term = stop.child_token();
+                join(run_queued(&job, &term), timer.run_rounds(&job, sleep_max, &term)).await;
             }
             tracing::debug!(worker = job.name(), "stopped");
         }));
@@ -132,9 +134,24 @@ struct JobTimer {
 }
 
 impl JobTimer {
+    /// Runs rounds until `term` is cancelled, and cancels it when the job passes to another node.
+    async fn run_rounds(&mut self, job: &impl Job, sleep_max: Duration, term: &CancellationToken) {
+        while self.is_eligible(job) && !term.is_cancelled() {
+            // Read before the round, so that a write during it is not missed.
+            let agenda = self.agenda(job);
+            let delay = catch_panic(job, job.round()).await.unwrap_or(PANIC_PAUSE).min(sleep_max);
+            term.run_until_cancelled(self.until_due(job, delay, agenda)).await;
+        }
+        term.cancel();
+    }
+
+    fn is_eligible(&self, job: &impl Job) -> bool {
+        job.runs_on() == RunsOn::EveryNode || self.replica.is_leader()
+    }
+
     /// For a leader's job, waits until this node is the leader.
     async fn until_eligible(&mut self, job: &impl Job) {
-        while job.runs_on() == RunsOn::Leader && !self.replica.is_leader() {
+        while !self.is_eligible(job) {
             failures::forget();
             self.until_progress().await;
         }
@@ -143,8 +160,10 @@ impl JobTimer {
     /// Sleeps for `delay`. A leader's job wakes early if this node stops leading, or if its agenda is no longer `known`.
     /// After a round that failed for lack of a quorum, any applied write wakes it.
     async fn until_due(&mut self, job: &impl Job, delay: Duration, known: Option<Agenda>) {
+        let due_at = Instant::now() + ROUND_PAUSE + delay;
+        sleep(ROUND_PAUSE).await;
         if job.runs_on() == RunsOn::EveryNode {
-            return sleep(delay).await;
+            return sleep_until(due_at).await;
         }
         let lacked_quorum = failures::take_lacked_quorum();
         let changed = async {
@@ -158,7 +177,7 @@ impl JobTimer {
         tokio::select! {
             biased;
             () = changed => {}
-            () = sleep(delay) => {}
+            () = sleep_until(due_at) => {}
         }
     }
 
@@ -183,8 +202,14 @@ impl JobTimer {
     }
 }
 
-/// Runs one round, catching panics so that a bug cannot stop the worker permanently.
-async fn round(job: &impl Job) -> Duration {
-    let done = AssertUnwindSafe(job.round()).catch_unwind().await;
-    report("worker panicked", done.map_err(|_| AppError::internal(job.name()))).unwrap_or(PANIC_PAUSE)
+async fn run_queued(job: &impl Job, term: &CancellationToken) {
+    while catch_panic(job, job.run_queued(term)).await.is_none() && !term.is_cancelled() {
+        term.run_until_cancelled(sleep(PANIC_PAUSE)).await;
+    }
+}
+
+/// Keeps a bug from stopping the worker permanently.
+async fn catch_panic<T>(job: &impl Job, work: impl Future<Output = T>) -> Option<T> {
+    let done = AssertUnwindSafe(work).catch_unwind().await;
+    report("worker panicked", done.map_err(|_| AppError::internal(job.name())))
 }

@@ -107,6 +107,10 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
+    pub(super) fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
     pub(super) fn contains(&self, item: &Item) -> bool {
         self.items.contains_key(item)
     }

@@ -214,3 +214,45 @@ async fn suspend_counts_towards_the_delay() {
         assert_eq!(env.rounds_after(2 * TICK).await, 2);
     }
 }
+
+/// A job that counts the starts and the ends of its terms.
+struct QueueingJob(Arc<AtomicU64>);
+
+#[async_trait]
+impl Job for QueueingJob {
+    fn name(&self) -> &'static str {
+        "queueing"
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::Leader
+    }
+
+    async fn round(&self) -> Duration {
+        SLEEP_MAX
+    }
+
+    async fn run_queued(&self, term: &CancellationToken) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        term.cancelled().await;
+        sleep(TICK / 4).await;
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn queued_work_outlasts_rounds_and_ends_with_the_term() {
+    let mut env = TestEnv::with_job(RunsOn::Leader);
+    let events = Arc::new(AtomicU64::new(0));
+    env.supervisor.run(QueueingJob(Arc::clone(&events)));
+    for (is_leader, pause, expected) in
+        [(false, TICK, 0), (true, 3 * SLEEP_MAX + TICK, 1), (false, TICK, 2), (true, TICK, 3)]
+    {
+        env.lead(is_leader);
+        sleep(pause).await;
+        assert_eq!(events.load(Ordering::Relaxed), expected);
+    }
+    env.stop.cancel();
+    env.supervisor.ended().await;
+    assert_eq!(events.load(Ordering::Relaxed), 4, "shutdown should wait for the queued work");
+}

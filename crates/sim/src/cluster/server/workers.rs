@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use hyperion_vault_app::engines::{DeadlineCorrection, EngineWorker, Publisher};
 use hyperion_vault_app::keys::replacement::KeyUpkeep;
 use hyperion_vault_app::keys::sample::KeySample;
@@ -82,13 +82,18 @@ impl Parts {
     fn run(&self, job: impl Job) -> BoxFuture<'static, ()> {
         let replica = self.replica.clone();
         Box::pin(async move {
+            let is_local = job.runs_on() == RunsOn::EveryNode;
+            let pause_max = if is_local { PAUSE_MAX } else { LEADER_PAUSE_MAX };
             loop {
-                let pause = match job.runs_on() {
-                    RunsOn::EveryNode => job.round().await.min(PAUSE_MAX),
-                    RunsOn::Leader if replica.is_leader() => job.round().await.min(LEADER_PAUSE_MAX),
-                    RunsOn::Leader => LEADER_PAUSE_MAX,
+                let term = CancellationToken::new();
+                let rounds = async {
+                    while is_local || replica.is_leader() {
+                        sleep(PAUSE_MIN + job.round().await.min(pause_max)).await;
+                    }
+                    term.cancel();
                 };
-                sleep(PAUSE_MIN + pause).await;
+                join(job.run_queued(&term), rounds).await;
+                sleep(PAUSE_MIN + pause_max).await;
             }
         })
     }
