@@ -73,7 +73,7 @@ where
     F: Future<Output = Result<(), String>> + Send + 'static,
 {
     // A real suspend must not change the run.
-    hyperion_vault_calendar::simulate_suspend(std::time::Duration::ZERO);
+    hyperion_vault_calendar::simulate_suspend(Duration::ZERO);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)

@@ -1,6 +1,7 @@
 //! The server boots with a clock that is ahead, and later with the right one.
 
 mod certificates;
+mod suspend;
 
 use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_core::ports::Clock;
@@ -281,14 +282,12 @@ async fn a_disabled_mount_stays_listed_until_the_rewind() {
 #[tokio::test]
 async fn the_date_header_follows_the_clock_back() {
     require("faketime", faketime::environment(RIGHT).is_some());
-    let mut vault = Vault::prepare(&[("FAKETIME_NO_CACHE", "1")]);
+    let mut vault = Vault::prepare(&[]);
     let file = vault.home().join("clock");
     std::fs::write(&file, "+3650d").unwrap();
-    for (name, value) in faketime::environment(RIGHT).unwrap() {
+    for (name, value) in faketime::environment_from(&file).unwrap() {
         vault.set(name, &value);
     }
-    vault.unset("FAKETIME");
-    vault.set("FAKETIME_TIMESTAMP_FILE", file.to_str().unwrap());
     vault.resume();
     let year = async || {
         let response = vault.request(Method::GET, "/healthz").send().await.unwrap();

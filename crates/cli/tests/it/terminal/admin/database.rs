@@ -23,6 +23,7 @@ async fn issues_renews_and_revokes_accounts() {
     rotates_a_static_role(&cli, &postgres);
     run::revokes_on_every_exit(&cli, &postgres).await;
     run::applies_on_rotate_at_the_maximum_lifetime(&cli, &postgres).await;
+    run::catches_up_after_a_suspend(&cli, &postgres).await;
     run::renews_after_an_outage(&mut vault, &postgres).await;
 
     let cli = Cli::admin(&vault);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Child;
 
 use hyperion_vault_fixtures::postgres_server::Server;
-use hyperion_vault_fixtures::wait;
+use hyperion_vault_fixtures::{faketime, prerequisite, wait};
 
 use super::{Cli, accounts};
 use crate::terminal::command;
@@ -27,6 +27,15 @@ struct Service {
 
 impl Service {
     async fn start(cli: &Cli<'_>, role: &str, on_rotate: &str) -> Service {
+        Service::start_with(cli, role, on_rotate, Vec::new()).await
+    }
+
+    async fn start_with(
+        cli: &Cli<'_>,
+        role: &str,
+        on_rotate: &str,
+        variables: Vec<(&str, String)>,
+    ) -> Service {
         let (lease, output) =
             (format!("DB=database/creds/{role}"), cli.vault.home().join(format!("{role}-{on_rotate}")));
         let words = [
@@ -43,7 +52,7 @@ impl Service {
             SERVICE,
         ];
         let (mut run, file) = (command(cli.vault, &words), File::create(&output).unwrap());
-        run.env("VAULT_TOKEN", &cli.token).stdout(file.try_clone().unwrap()).stderr(file);
+        run.envs(variables).env("VAULT_TOKEN", &cli.token).stdout(file.try_clone().unwrap()).stderr(file);
         let service = Service { run: run.spawn().unwrap(), output };
         service.account(0).await;
         service
@@ -174,6 +183,20 @@ pub(super) async fn applies_on_rotate_at_the_maximum_lifetime(admin: &Cli<'_>, p
     assert!(states[0] != states[1] && postgres.can_log_in(username, password));
     drop(reloading);
     wait::until("the accounts are gone", async || (accounts(postgres) == "0").then_some(())).await;
+}
+
+/// Regression test: `run` noticed that the lease was gone only after it had been awake for half of the TTL.
+pub(super) async fn catches_up_after_a_suspend(admin: &Cli<'_>, postgres: &Server) {
+    let clock = admin.vault.home().join("clock");
+    std::fs::write(&clock, "+0").unwrap();
+    let Some(variables) = faketime::environment_from(&clock) else { return prerequisite::skip("faketime") };
+    let service = Service::start_with(&service_token(admin), "app", "restart", variables).await;
+    admin.ok("lease revoke database --prefix --yes");
+    std::fs::write(&clock, "+2h").unwrap();
+    let account = service.account(1).await;
+    assert!(postgres.can_log_in(&account[0], &account[1]));
+    service.stop();
+    assert_eq!(accounts(postgres), "0");
 }
 
 pub(super) async fn renews_after_an_outage(vault: &mut Vault, postgres: &Server) {
