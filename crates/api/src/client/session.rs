@@ -9,6 +9,7 @@ use reqwest::header::HeaderValue;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::uncoded::NO_CREDENTIALS;
 use super::{Client, ClientError, Credentials, GivenToken, LoginStep, PathVerb, config, path};
 
 /// The share of the TTL after which the client logs in again.
@@ -169,7 +170,7 @@ impl Session {
             return Ok(authorization);
         }
         let given = self.login.log_in(&client.without_token()).await;
-        let step = given.map_err(|message| path::invalid("failed to read login credentials:", message))??;
+        let step = given.map_err(|message| path::invalid(NO_CREDENTIALS, message))??;
         let new = CachedToken::new(&step.into_token()?)?;
         let mut obtained = self.obtained.lock().await;
         obtained.retain(CachedToken::is_live);
