@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hyperion_vault_calendar::Instant;
 use reqwest::header::HeaderValue;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::uncoded::NO_CREDENTIALS;
 use super::{Client, ClientError, Credentials, GivenToken, LoginStep, PathVerb, config, path};
@@ -301,6 +302,14 @@ mod tests {
         }
         sleep(TTL).await;
         assert_eq!(token_and_wait(&client, false).await, (None, latency));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_token_that_expired_during_a_suspend_is_not_sent() {
+        let latency = Duration::from_secs(10);
+        let client = with_due_token(latency).await;
+        hyperion_vault_calendar::simulate_suspend(TTL);
+        assert_eq!(token_and_wait(&client, false).await, (Some(1), latency));
     }
 
     #[tokio::test(start_paused = true)]

@@ -5,9 +5,10 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hyperion_vault_calendar::Instant;
 use hyperion_vault_core::auth::{JwtConfig, JwtKeys};
 use tokio::sync::Mutex as AsyncMutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::claims::Claims;
 use super::discovery::ProviderMetadata;
