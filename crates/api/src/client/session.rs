@@ -235,6 +235,9 @@ mod tests {
         let current = CachedToken::new(&given).unwrap();
         assert_eq!(current.expires_at - current.renew_at, Duration::from_secs(3_600 * 34 / 100));
         assert_eq!(current.authorization, "Bearer hvt_x");
+        assert!(current.is_live());
+        hyperion_vault_calendar::simulate_suspend(Duration::from_secs(3_600));
+        assert!(!current.is_live(), "a token also ages during a suspend");
     }
 
     const TTL: Duration = Duration::from_secs(300);
