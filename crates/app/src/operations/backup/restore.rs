@@ -35,6 +35,9 @@ use crate::operations::progress;
 /// How long to retry each step while the cluster is unavailable.
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// From this level on, the rows of engines and auth methods can have fields that an older member would ignore. The state
+/// machine cannot see those, so a full restore needs the level of its backup.
+const FIELD_LEVELS_SINCE: u32 = 16;
 const STAGING: &str = "restoring records";
 /// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
@@ -123,6 +126,10 @@ impl Backups {
         progress::report("verifying the backup", 0, None);
         let checked = check(file, self, request, now).await?;
         self.refuse_other_cluster(&checked, request)?;
+        let level = checked.verified.header.feature_level;
+        if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
+            self.dependencies.replica.require_level(level).await?;
+        }
         let needs = checked.readability.required(&checked.verified.trailer.kms_keys);
         Ok((checked, needs))
     }

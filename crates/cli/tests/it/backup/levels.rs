@@ -1,0 +1,16 @@
+//! Restoring into a cluster that has older members.
+
+use super::{backup, put, refusal, restore};
+use crate::vault::Vault;
+
+/// An older member would ignore a newer restriction in a restored role.
+#[tokio::test]
+async fn full_restore_waits_for_the_feature_level_of_the_backup() {
+    let source = Vault::start(&[]);
+    put(&source, "shop/key", "value").await;
+    let file = backup(&source).await;
+    let older = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "15")]);
+    let message = refusal(restore(&older, "", file.clone()).await, 409).await;
+    assert!(message.contains("the cluster is at feature level 15"), "{message}");
+    assert_eq!(restore(&older, "?prefix=shop/", file).await.status(), 204);
+}
