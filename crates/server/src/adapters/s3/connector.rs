@@ -137,16 +137,13 @@ impl HttpService for Connector {
         let url = request.uri().to_string();
         let is_download = request.method() == Method::GET && request.uri().query().is_none();
         let is_listing = request.uri().query().is_some_and(|query| query.contains("list-type="));
-        let is_transfer = is_download || request.method() == Method::PUT;
-        let send = |http| async move {
-            if is_transfer {
-                transfer::send(http, request, self.0.stall_max).await
-            } else {
-                HttpService::call(&http, request).await
-            }
+        let sent = if is_download || request.method() == Method::PUT {
+            transfer::send(&self.0.http, request, self.0.stall_max).await
+        } else {
+            let lent =
+                self.0.http.lend(&url, |http| async move { HttpService::call(&http, request).await }).await;
+            lent.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?
         };
-        let sent = self.0.http.lend(&url, send).await;
-        let sent = sent.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
         let response = sent.map_err(|error| HttpError::new_boxed(error.kind(), cause(&error).into()))?;
         if !response.status().is_success() {
             self.note_region(response.status().as_u16(), response.headers()).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use http_body_util::BodyExt;
-use hyperion_vault_outbound::cause;
+use hyperion_vault_outbound::{Client, cause};
 use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpResponseBody};
 use reqwest::Body;
 use tokio::sync::watch;
@@ -20,20 +20,21 @@ const PIECE_BYTES: usize = 16 * 1024;
 const BUFFERED_MIB_MAX: u32 = 8;
 
 pub(super) async fn send(
-    http: reqwest::Client,
+    http: &Client,
     request: HttpRequest,
     stall_max: Duration,
 ) -> Result<HttpResponse, HttpError> {
     let (head, body) = request.into_parts();
     let (sent_bytes, progress) = watch::channel(0);
-    let mut request =
-        http.request(head.method, head.uri.to_string()).headers(head.headers).timeout(TRANSFER_MAX);
+    let request = http.request(head.method, &head.uri.to_string());
+    let request = request.map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
+    let mut request = request.headers(head.headers).timeout(TRANSFER_MAX);
     if body.content_length() > 0 {
         request = request.body(counted(body.into_data_stream().try_collect().await?, sent_bytes.clone()));
     }
     let response = tokio::select! {
         biased;
-        response = request.send() => response.map_err(|error| failed(&error))?,
+        response = http.send(request) => response.map_err(|error| failed(&error))?,
         () = stall(progress, stall_max) => return Err(stalled()),
     };
     Ok(http::Response::<Body>::from(response).map(|body| until_stalled(body, stall_max)))
