@@ -173,7 +173,7 @@ impl Content {
             }
             ("POST", Some(upload)) => {
                 let parts = self.open_uploads.remove(&upload).unwrap();
-                self.objects.insert(key.to_owned(), parts.into_values().flatten().collect());
+                self.objects.insert(key.to_owned(), Vec::from_iter(parts.into_values()).concat());
                 (StatusCode::OK, xml("CompleteMultipartUploadResult", "<ETag>\"tag\"</ETag>"))
             }
             ("DELETE", Some(upload)) => {
