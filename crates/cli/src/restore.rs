@@ -55,7 +55,7 @@ pub(crate) struct RestoreArgs {
     /// Restore only secrets with this prefix, such as shop/ or /payroll/; leave roles and tokens unchanged
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<String>,
-    /// Reactivate tokens that were revoked after the backup, and roll back second factors
+    /// Reactivate tokens that were revoked after the backup, and roll back second factors and imported CRLs
     #[arg(long)]
     revive_tokens: bool,
     /// Restore values even if their master key is unavailable

@@ -9,6 +9,7 @@ mod chronology;
 mod directory;
 mod engines;
 mod grants;
+mod imported_crls;
 mod mount_keys;
 mod needed_keys;
 mod offline;

@@ -1,6 +1,7 @@
 //! Backup and restore over HTTP, into the same server or a different one.
 
 mod damage;
+mod imported_crls;
 mod levels;
 mod replacement;
 mod schedule;

@@ -23,6 +23,7 @@ use super::check::{CheckedBackup, RequiredKmsKey, refused};
 use super::engines::disable_displaced_mounts;
 use super::format::{BackupReader, FormatError, Header};
 use super::grants::relist;
+use super::imported_crls::LiveCrls;
 use super::mount_keys::MountKeys;
 use super::restore::is_restored;
 use super::{BackupDependencies, RestoreRequest};
@@ -129,6 +130,7 @@ fn compute(
     }))?;
     let mut secrets = SecretComparison::new(&*view);
     let mut factors = LiveFactors::default();
+    let mut crls = LiveCrls::default();
     let mut mount_keys = MountKeys::new(dependencies, request, &checked.readability.branch_keys);
     let runtime = tokio::runtime::Handle::current();
     let input = checked.file.reader().map_err(FormatError::Io);
@@ -140,6 +142,7 @@ fn compute(
             checked.retention.restart(&mut record, &*view)?;
             if !request.revive_tokens {
                 factors.keep(&mut record, &*view, &dependencies.grants)?;
+                crls.keep(&mut record, &*view, &dependencies.grants)?;
             }
             let records = runtime.block_on(mount_keys.convert(vec![record]))?;
             relist(&records, request.revive_tokens, &*view)?.map_or(Ok(()), |command| run.apply(&command))?;
@@ -152,7 +155,8 @@ fn compute(
     if prefix.is_none() {
         let displaced = disable_displaced_mounts(&run.rows, now, &dependencies.grants)?;
         let enrolled = factors.newer_entities(&*view, &dependencies.grants)?;
-        enrolled.into_iter().chain(displaced).try_for_each(|record| run.stage(record))?;
+        let added = crls.added_since(&*view, &dependencies.grants)?;
+        enrolled.into_iter().chain(added).chain(displaced).try_for_each(|record| run.stage(record))?;
     }
     run.apply(&Command::SwitchRestore(SwitchRestore { id, chunks: run.chunks, caller: caller.fingerprint }))?;
 

@@ -22,6 +22,7 @@ use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
 use super::engines::disable_displaced_mounts;
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::{adopt, relist};
+use super::imported_crls::LiveCrls;
 use super::mount_keys::MountKeys;
 use super::plan::{Plan, plan};
 use super::rotations::{RotationSummary, rescheduled};
@@ -270,6 +271,7 @@ impl Backups {
         let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
         let mut count = 0;
         let mut factors = LiveFactors::default();
+        let mut crls = LiveCrls::default();
         while let Some(chunk) = chunks.recv().await {
             progress::advance(STAGING, chunk.len());
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
@@ -278,7 +280,9 @@ impl Backups {
             let records = records.map(|record| self.restart_retention(record?, retention));
             let mut records = records.collect::<Result<Vec<_>, _>>()?;
             for record in records.iter_mut().filter(|_| !revives) {
-                factors.keep(record, &*self.dependencies.replica.view(), &self.dependencies.grants)?;
+                let view = self.dependencies.replica.view();
+                factors.keep(record, &*view, &self.dependencies.grants)?;
+                crls.keep(record, &*view, &self.dependencies.grants)?;
             }
             let records = mount_keys.convert(records).await?;
             let relisting = relist(&records, revives, &*self.dependencies.replica.view())?;
@@ -293,27 +297,32 @@ impl Backups {
         }
         let read_again = reading.await.map_err(AppError::internal)?.map_err(refused)?;
         match read_again {
-            Some(again) if again == verified => self.stage_enrolled(id, count, factors).await,
+            Some(again) if again == verified => self.stage_newer(id, count, factors, crls).await,
             _ => Err(AppError::internal("the uploaded backup changed on disk during staging")),
         }
     }
 
-    /// Stages the newer entities that have second factors, starting at `chunk`. Returns the total number of chunks.
-    async fn stage_enrolled(
+    /// Stages the newer CRLs and entities with second factors, starting at `chunk`. Returns the total number of chunks.
+    async fn stage_newer(
         &self,
         id: RestoreId,
         mut chunk: u64,
         factors: LiveFactors,
+        crls: LiveCrls,
     ) -> Result<u64, AppError> {
         let view = self.dependencies.replica.view();
         let grants = self.dependencies.grants.clone();
-        let finding = tokio::task::spawn_blocking(move || factors.newer_entities(&*view, &grants));
-        let enrolled = finding.await.map_err(AppError::internal)??;
+        let finding = tokio::task::spawn_blocking(move || {
+            Ok::<_, AppError>(
+                [factors.newer_entities(&*view, &grants)?, crls.added_since(&*view, &grants)?].concat(),
+            )
+        });
+        let newer = finding.await.map_err(AppError::internal)??;
         let mut largest = 1_usize;
-        for record in &enrolled {
+        for record in &newer {
             largest = largest.max(record.encode()?.len());
         }
-        for records in enrolled.chunks((STAGED_BYTES_MAX / largest).clamp(1, STAGED_RECORDS_MAX)) {
+        for records in newer.chunks((STAGED_BYTES_MAX / largest).clamp(1, STAGED_RECORDS_MAX)) {
             self.step(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() })).await?;
             chunk += 1;
         }
