@@ -91,7 +91,7 @@ pub trait Consensus: Send + Sync + 'static {
         CompactionStatus::default()
     }
 
-    /// Fails if this node is worse off than another voter, which clients should use instead.
+    /// Fails if this node was removed, or is worse off than another voter, which clients should use instead.
     fn check_standing(&self) -> Result<(), String> {
         Ok(())
     }

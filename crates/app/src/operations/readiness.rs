@@ -44,7 +44,8 @@ impl Readiness {
     /// Checks that this node can serve reads from its own state, which needs no quorum.
     pub fn check_local_reads(&self) -> Result<(), String> {
         self.replica.check_prepared()?;
-        self.check_components()
+        self.check_components()?;
+        self.replica.check_standing()
     }
 
     fn check_without_kms(&self) -> Result<(), String> {

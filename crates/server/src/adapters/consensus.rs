@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::ports::{CompactionStatus, Consensus, KmsFinding, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
-use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT, Standing};
+use hyperion_vault_raft::{CatchUpStatus, ClusterStatus, Node, PROPOSE_TIMEOUT, Standing};
 use tracing::Instrument;
 
 pub struct RaftConsensus(pub Arc<Node>);
@@ -96,17 +96,14 @@ impl Consensus for RaftConsensus {
         if !self.0.is_ready() {
             return Err("no leader is known".to_owned());
         }
-        let cluster = self.0.cluster();
-        if cluster.members.iter().all(|member| member.node_id != self.0.node_id()) {
-            return Err("this node is not a member of the cluster".to_owned());
-        }
-        if !cluster.quorum {
+        if !own_cluster(&self.0)?.quorum {
             return Err("no quorum: a majority of the members can't be reached".to_owned());
         }
         Ok(self.0.check_progress()?)
     }
 
     fn check_standing(&self) -> Result<(), String> {
+        own_cluster(&self.0)?;
         match self.0.standing() {
             Standing::Worse(impairment) => {
                 Err(format!("this node {}; use another node", impairment.description()))
@@ -127,4 +124,13 @@ impl Consensus for RaftConsensus {
     fn is_any_node_without_kms(&self) -> bool {
         self.0.is_any_node_without_kms()
     }
+}
+
+/// Fails if the node is not a member.
+fn own_cluster(node: &Node) -> Result<ClusterStatus, String> {
+    let cluster = node.cluster();
+    if cluster.members.iter().all(|member| member.node_id != node.node_id()) {
+        return Err("this node is not a member of the cluster".to_owned());
+    }
+    Ok(cluster)
 }

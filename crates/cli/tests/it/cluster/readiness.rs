@@ -51,6 +51,12 @@ async fn removed_node_is_not_ready_and_enforces_staleness_bound() {
         expect(cluster.admin(kept, Method::GET, path), 200).await;
     }
     assert!(cluster.status(removed).await.is_some(), "diagnostics remain available");
+
+    // Regression: without a quorum, the load balancer fell back to the removed node and its old data.
+    cluster.kill(leader);
+    expect_unready_in_time(&cluster, kept).await;
+    let refusal = cluster.request(removed, Method::GET, "/servingz?consistency=local").send().await.unwrap();
+    assert!(refusal.text().await.unwrap().contains("not a member"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
