@@ -140,6 +140,13 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "cluster::rolling_upgrade"],
     },
     Soak {
+        name: "released",
+        description: "every node of each release's cluster gives every recorded response",
+        needs: NEEDS,
+        step: LONG_TESTS,
+        args: &["--package", "hyperion-vault", "released::opens_data_of_cluster"],
+    },
+    Soak {
         name: "snapshot",
         description: "a follower that missed 5,500 writes installs a snapshot and can then lead",
         needs: &[],

@@ -39,6 +39,7 @@ use serde_json::{Value, json};
 use stored::{Manifest, ready, recordings, unpack};
 
 use crate::backup::restore;
+use crate::test_env;
 use crate::vault::{ADMIN, Vault};
 
 const STORED: &str = "data stored by a release must open intact and produce the same responses";
@@ -179,7 +180,11 @@ async fn opens_data_of_cluster() {
         nodes.unpack(&release);
         nodes.start().await;
         let checks = nodes.all().iter().zip(1..).map(async |(node, id)| {
-            assert_reads_replay(&release, &manifest, node).await;
+            // The nodes take turns at the reads, except in `cargo xtask soak released`.
+            let turns = manifest.exchanges.iter().zip((1..=3).cycle());
+            let own = turns.filter(|(_, turn)| *turn == id || test_env::long());
+            let reads: Vec<_> = own.map(|(exchange, _)| exchange.clone()).collect();
+            assert_compatible(STORED, &release, &manifest.client(node).repeat(&reads).await);
             assert_audit_log_intact(node, id).await;
         });
         join_all(checks).await;
