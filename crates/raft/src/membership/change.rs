@@ -71,13 +71,15 @@ impl MembershipChanger {
 
     /// See [`Node::change_members`](crate::Node::change_members).
     pub(crate) async fn change(&self, change: MemberChange) -> Result<(), MembershipError> {
-        let deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut deadline = Instant::now() + LEADER_TIMEOUT;
+        let deadline_max = deadline + DRAIN_TIME_MAX;
         let mut leadership = self.consensus.leadership();
         loop {
             let known = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
             let Ok(Ok(now)) = known.map(|known| known.map(|now| *now)) else {
                 return Err(MembershipError::NoLeader);
             };
+            let attempted_at = Instant::now();
             let response = match now.leader {
                 Some(leader) if !now.is_local() => self.forward(leader, change.clone()).await,
                 _ => self.change_as_leader(change.clone()).await,
@@ -87,6 +89,10 @@ impl MembershipChanger {
                 MemberChangeResponse::Refused(error) => return Err(error),
                 MemberChangeResponse::Unavailable(_) => return Err(MembershipError::Unconfirmed),
                 MemberChangeResponse::NotLeader { .. } => {}
+            }
+            if matches!(change, MemberChange::Remove { .. }) {
+                // The leader may have changed while it waited for the member's clients.
+                deadline = deadline_max.min(deadline + attempted_at.elapsed());
             }
             if Instant::now() >= deadline {
                 return Err(MembershipError::NoLeader);
