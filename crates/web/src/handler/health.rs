@@ -320,6 +320,9 @@ fn node_alerts(member: &MemberStatus, now: Timestamp) -> Vec<Alert> {
     let round_trip = round_trip_ms(member).filter(|ms| *ms > ROUND_TRIP_MS_MAX);
     let lag = member.lag.filter(|entries| *entries > LAG_ENTRIES_MAX);
     let alerts = [
+        member
+            .severe_impairment()
+            .map(|found| Alert::NodeImpaired { node, description: found.description() }),
         (member.disk_nearly_full == Some(true)).then_some(Alert::DiskNearlyFull { node }),
         member
             .lacks_kms()

@@ -58,6 +58,10 @@ pub enum Alert {
     DiskNearlyFull {
         node: u64,
     },
+    NodeImpaired {
+        node: u64,
+        description: &'static str,
+    },
     KmsUnusable {
         node: u64,
         is_leader: bool,

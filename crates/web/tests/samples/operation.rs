@@ -175,6 +175,7 @@ fn alerts(text: Text) -> Vec<Alert> {
         Alert::QuorumAtRisk,
         Alert::CommitsFailing,
         Alert::DiskNearlyFull { node: 2 },
+        Alert::NodeImpaired { node: 2, description: "cannot write its audit log" },
         Alert::KmsUnusable { node: 2, is_leader: true },
         Alert::SlowLink { node: 3, round_trip_ms: 420 },
         Alert::NodeLagging { node: 3, entries: 18_250 },
