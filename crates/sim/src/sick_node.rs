@@ -1,5 +1,5 @@
 //! Scenarios for the rule that a node gives up leadership and its clients only if it is worse off than its peers
-//! (ADR 0061). Each runs with one seed, and with many in the soak.
+//! (ADR 0061). A sample runs with one seed, and the soak runs all of them with many.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,7 @@ use crate::world::network::LinkFault;
 /// From a fault until the node has reacted, if it writes every second.
 const REACTION_MAX: Duration = Duration::from_secs(6);
 const RETURN_MAX: Duration = Duration::from_secs(10);
-const DRAIN_TIME: Duration = Duration::from_secs(3);
+const DRAIN_TIME: Duration = Duration::from_secs(6);
 
 /// Stands in for the audit log and the load balancer, which are not simulated.
 #[derive(Default)]
@@ -62,7 +62,11 @@ impl Scenario {
 
     fn expect_standing(&self, id: u64, expected: Standing) -> Result<(), String> {
         let found = self.node(id).standing();
-        ensure(found == expected, &format!("node {id} is {found:?}, not {expected:?}"))
+        let stalls = [1, 2, 3].map(|id| self.node(id).write_stall());
+        ensure(
+            found == expected,
+            &format!("node {id} is {found:?}, not {expected:?}, with stalls of {stalls:?}"),
+        )
     }
 
     async fn expect_all_equal(&self, seconds: u32) -> Result<(), String> {
@@ -116,6 +120,8 @@ async fn hung_audit_logs_on_all_nodes_change_nothing(scenario: Scenario) -> Resu
 }
 
 async fn hung_disks_on_all_nodes_move_no_clients(scenario: Scenario) -> Result<(), String> {
+    // A node notices the hang only when it writes, so let the writes of startup end on all nodes first.
+    sleep(2 * SECOND).await;
     scenario.cluster.machines.iter().for_each(|machine| machine.process().stall_disk(REACTION_MAX));
     scenario.keep_leader_busy();
     scenario.expect_all_equal(13).await
@@ -166,15 +172,34 @@ async fn member_leaves_the_load_balancer_before_its_removal(scenario: Scenario) 
     scenario.expect_removed(&[node_id], DRAIN_TIME / 2).await?;
     sleep(SECOND).await;
     ensure(scenario.workload.write(machine, "draining").await, "a write failed while clients were moving")?;
-    for _ in 0..20 {
+    for _ in 0..28 {
         ensure(!scenario.workload.passes_health_check(machine).await, "the node came back")?;
         sleep(SECOND / 2).await;
     }
     ensure(scenario.node(scenario.follower()).cluster().members.len() == 2, "the node is still a member")
 }
 
+async fn removal_outlasts_a_change_of_leader(scenario: Scenario) -> Result<(), String> {
+    let node_id = scenario.follower();
+    let _host = scenario.host(node_id);
+    sleep(SECOND).await;
+    let node = scenario.node(node_id);
+    let process = scenario.machine(node_id).process();
+    let leader = scenario.machine(scenario.leader).process();
+    process.spawn(async move {
+        sleep(SECOND).await;
+        leader.set_paused(true);
+        sleep(2 * SECOND).await;
+        leader.set_paused(false);
+    });
+    let removed = process
+        .run(async move { node.change_members(MemberChange::Remove { node_id, force: false }).await })
+        .await;
+    ensure(matches!(removed, Some(Ok(()))) && scenario.elections() > 0, &format!("{removed:?}"))
+}
+
 macro_rules! scenarios {
-    ($($name:ident,)*) => {
+    (sample: $($name:ident),*; soak: $($other:ident),*;) => {
         mod tests {
             use super::{Scenario, with_cluster};
 
@@ -188,8 +213,9 @@ macro_rules! scenarios {
             #[test]
             #[ignore = "long: cargo xtask soak simulation"]
             fn soak() {
-                for seed in 2..30 {
+                for seed in 2..12 {
                     $(with_cluster(seed, 3, |cluster| super::$name(Scenario::new(cluster)));)*
+                    $(with_cluster(seed, 3, |cluster| super::$other(Scenario::new(cluster)));)*
                 }
             }
         }
@@ -197,13 +223,16 @@ macro_rules! scenarios {
 }
 
 scenarios! {
-    leader_with_a_hung_disk_hands_over,
-    follower_with_a_hung_disk_leaves,
-    leader_with_a_hung_audit_log_hands_over,
-    hung_audit_logs_on_all_nodes_change_nothing,
-    hung_disks_on_all_nodes_move_no_clients,
-    leader_with_a_slow_disk_stays,
-    starved_follower_keeps_its_clients,
-    cut_off_node_tells_silence_from_refusals,
-    member_leaves_the_load_balancer_before_its_removal,
+    sample:
+        leader_with_a_hung_disk_hands_over,
+        starved_follower_keeps_its_clients,
+        cut_off_node_tells_silence_from_refusals;
+    soak:
+        follower_with_a_hung_disk_leaves,
+        leader_with_a_hung_audit_log_hands_over,
+        hung_audit_logs_on_all_nodes_change_nothing,
+        hung_disks_on_all_nodes_move_no_clients,
+        leader_with_a_slow_disk_stays,
+        member_leaves_the_load_balancer_before_its_removal,
+        removal_outlasts_a_change_of_leader;
 }

@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
+use hyperion_vault_fixtures::prerequisite::command;
 
 use super::Cluster;
 
@@ -57,7 +58,7 @@ impl Cluster {
             let source = node.home().join("hung_disk.c");
             let library = source.with_extension("so");
             fs::write(&source, LIBRARY).unwrap();
-            let mut compiler = Command::new("cc");
+            let mut compiler = command("cc");
             compiler.arg(format!("-DSWITCH=\"{}\"", switch(node.home()).display()));
             compiler.args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl");
             assert!(compiler.status().unwrap().success());

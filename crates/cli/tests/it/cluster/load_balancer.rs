@@ -99,7 +99,8 @@ async fn cached_reads_survive_a_kms_outage() {
         expect(cluster.request(id, Method::GET, "/v1/secrets/hot/0"), 200).await;
     }
     let config = documented_config()
-        .replace("inter 2s", "inter 200ms")
+        .replacen("inter 2s", "inter 200ms", 1)
+        .replace("inter 2s", "inter 1s")
         .replace("listen", "  timeout check 2s\nlisten");
     let by_serving = HaProxy::start(&cluster, &config).await;
     let by_ready = HaProxy::start(&cluster, &config.replace("/servingz", "/readyz")).await;

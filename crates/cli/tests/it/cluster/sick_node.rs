@@ -16,15 +16,6 @@ use crate::test_env;
 use crate::vault::{ADMIN, expect};
 use crate::watch::stream::Stream;
 
-/// The manual's configuration. Only the long variant keeps its interval between checks.
-async fn start_balancer(cluster: &Cluster) -> HaProxy {
-    let mut config = documented_config();
-    if !test_env::long() {
-        config = config.replace("inter 2s", "inter 500ms").replace("listen", "  timeout check 2s\nlisten");
-    }
-    HaProxy::start(cluster, &config).await
-}
-
 /// Makes a load balancer's health check, and returns whether the node asks its clients to reconnect.
 async fn turns_clients_away(cluster: &Cluster, id: u64) -> bool {
     cluster.request(id, Method::GET, "/servingz").send().await.unwrap();
@@ -91,7 +82,7 @@ async fn clients_of_a_lone_node_reconnect_and_still_read() {
     let Some(mut cluster) = Cluster::prepare_for_haproxy(3) else { return };
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
-    let proxy = start_balancer(&cluster).await;
+    let proxy = HaProxy::start(&cluster, &documented_config()).await;
     expect(cluster.admin(1, Method::POST, "/v1/secret/data/a").json(&json!({"data": {}})), 200).await;
     cluster.kill(2);
     cluster.kill(3);
@@ -112,11 +103,11 @@ async fn clients_of_a_lone_node_reconnect_and_still_read() {
 async fn removal_behind_haproxy_fails_no_requests() {
     let Some(mut cluster) = Cluster::prepare_for_haproxy(3) else { return };
     if !test_env::long() {
-        (1..=3).for_each(|id| cluster.set(id, "VAULT_SHUTDOWN_DELAY_SECS", "2"));
+        (1..=3).for_each(|id| cluster.set(id, "VAULT_SHUTDOWN_DELAY_SECS", "5"));
     }
     cluster.start_all().await;
     cluster.expect_one_cluster().await;
-    let proxy = start_balancer(&cluster).await;
+    let proxy = HaProxy::start(&cluster, &documented_config()).await;
     let stop = CancellationToken::new();
     let mut clients = JoinSet::new();
     for host in 2..5 {
