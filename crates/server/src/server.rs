@@ -64,6 +64,8 @@ pub use keys::{check_keys, current_provider, recover_admin};
 
 /// How long shutdown waits for running workers.
 const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a write has hung for this long, a stopping node leaves its files as a crash would.
+const STOP_STALL_MAX: Duration = Duration::from_secs(3);
 /// How long shutdown waits for the leadership transfer.
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long shutdown waits to anchor the audit log head.
@@ -246,6 +248,9 @@ impl Server {
             tls_watcher.abort();
         }
         anchor_audit(&self.audit_anchor).await;
+        if self.node.write_stall() >= STOP_STALL_MAX {
+            return Err(StopError::Storage("the disk is not completing writes".to_owned()));
+        }
         let storage = stop_node(&self.node).await;
         let audit = self.audit_log.close().await;
         storage.map_err(|fault| StopError::Storage(fault.to_string()))?;

@@ -126,3 +126,17 @@ async fn removal_behind_haproxy_fails_no_requests() {
     stop.cancel();
     assert!(clients.join_all().await.iter().all(|count| *count > 3), "too little load");
 }
+
+/// Regression test: the node waited forever to close its files.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_with_a_hung_disk_still_stops() {
+    let mut cluster = Cluster::prepare(1);
+    cluster.allow_hung_disks();
+    cluster.start_all().await;
+    let disk = cluster.hang_disk(1, "vault.raft");
+    expect(cluster.admin(1, Method::POST, "/v1/secret/data/a").json(&json!({"data": {}})), 503).await;
+    until("the node notices", async || (!cluster.is_ready(1).await).then_some(())).await;
+    assert_eq!(cluster.terminate(1).await.code(), Some(1));
+    drop(disk);
+    cluster.start_node(1).await;
+}
