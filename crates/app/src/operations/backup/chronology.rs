@@ -68,10 +68,11 @@ pub(super) fn is_postdated(name: &BackupName, now: &BackupName) -> bool {
 /// damage that is not repaired yet. Those of a lost cluster do count, because they have its newest data.
 pub(super) fn latest(now: &BackupName, mut names: Vec<&BackupName>) -> Result<BackupName, NoLatest> {
     let counts = |name: &&BackupName| name.is_scheduled() || !name.is_same_cluster(now);
-    if names.iter().any(counts) {
+    let was_recovered = names.iter().any(|name| is_other_lineage(name, now));
+    if names.iter().any(counts) && !was_recovered {
         names.retain(counts);
     }
-    let newest = match newest_of_each_cluster(&names).as_slice() {
+    let newest = match newest_of_each_cluster(&names, now).as_slice() {
         [] => return Err(NoLatest::Empty),
         [newest] => *newest,
         several => {
@@ -93,13 +94,19 @@ pub(super) fn latest(now: &BackupName, mut names: Vec<&BackupName>) -> Result<Ba
     }
 }
 
-fn newest_of_each_cluster<'a>(names: &[&'a BackupName]) -> Vec<&'a BackupName> {
+/// Whether `cluster recover` separates the backup from this cluster.
+fn is_other_lineage(name: &BackupName, now: &BackupName) -> bool {
+    name.cluster() == now.cluster() && !name.is_same_cluster(now)
+}
+
+fn newest_of_each_cluster<'a>(names: &[&'a BackupName], now: &BackupName) -> Vec<&'a BackupName> {
     let mut newest: Vec<&BackupName> = Vec::new();
     for name in names {
         // A lineage continues older names that have none. A newer name without one is from a copy that was not upgraded.
         let continues = |newer: &&BackupName| {
             newer.cluster() == name.cluster()
-                && (name.lineage().is_none() || name.lineage() == newer.lineage())
+                && ((name.lineage().is_none() && !is_other_lineage(newer, now))
+                    || name.lineage() == newer.lineage())
         };
         if newest.len() < CANDIDATES_MAX && !newest.iter().any(continues) {
             newest.push(name);

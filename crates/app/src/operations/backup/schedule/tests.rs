@@ -180,3 +180,12 @@ fn latest_never_chooses_between_clusters() {
     }
     assert_eq!(DAY.surplus(&files(&[daily(1, 3), daily(1, 4), daily(1, 5)]), &recovered), files(&[]));
 }
+
+/// Regression test: the other lineage was chosen while this one had no scheduled backup under its own name.
+#[test]
+fn latest_never_chooses_between_lineages() {
+    let recovered = name(1, 6).labelled(&[9; 16], Reason::Restore);
+    for (older, now) in [(daily(1, 5), recovered.clone()), (name(1, 5), daily(1, 6))] {
+        assert!(matches!(chosen(&[older, recovered.clone()], &now), Err(NoLatest::SeveralClusters(_))));
+    }
+}
