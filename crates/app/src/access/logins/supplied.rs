@@ -5,6 +5,7 @@ use hyperion_vault_audit::{Action, AuditContext, Record};
 use hyperion_vault_auth::{Purpose, Route, Verb};
 use hyperion_vault_core::auth::{AppRole, AuthKind};
 use hyperion_vault_engine::fields::Fields;
+use hyperion_vault_engine::pem;
 use zeroize::Zeroizing;
 
 use super::manage::kind_of;
@@ -24,7 +25,7 @@ const ROLE_ID: &str = "role/{}/role-id";
 /// Tells whether a write repeats a value, as Terraform's do. It is 16 bits that identify the integrity key, followed by 32
 /// bits of a MAC under that key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Fingerprint(u64);
+pub(crate) struct Fingerprint(pub(in crate::access) u64);
 
 impl Fingerprint {
     /// `None` if the key was replaced in between.
@@ -198,9 +199,11 @@ impl Logins {
     }
 
     fn fingerprint(&self, path: &str, value: &str) -> Result<u64, AppError> {
+        // A private key stays the same when its line breaks change, or the certificate beside it is renewed.
+        let private_key = pem::find(value, "PRIVATE KEY");
+        let secret = private_key.as_ref().map_or(value.as_bytes(), |der| der.as_slice());
         let key = self.grants.mac(LABEL)?;
-        let value =
-            self.grants.mac(&Zeroizing::new([LABEL, path.as_bytes(), b"\0", value.as_bytes()].concat()))?;
+        let value = self.grants.mac(&Zeroizing::new([LABEL, path.as_bytes(), b"\0", secret].concat()))?;
         let bytes = key.as_bytes().iter().take(2).chain(value.as_bytes().iter().take(4));
         Ok(bytes.fold(0, |number, byte| (number << 8) | u64::from(*byte)))
     }

@@ -256,14 +256,23 @@ impl Holdings {
     /// Returns how they held the value that a credential had at a time.
     fn at(&self, credential: &Credential, time: Stamp) -> Option<Holding> {
         let writes = self.writes.get(credential).into_iter().flatten();
-        let last = writes.filter(|(at, _)| !time.precedes(*at)).max_by_key(|(at, _)| *at);
+        let writes = writes.filter(|(at, _)| !time.precedes(*at));
+        let last = writes.clone().max_by_key(|(at, _)| *at);
         let held = self.held.get(credential)?.iter().filter(|holding| !time.precedes(holding.at));
         let judge = |holding: &Holding| {
             let Some(&(written, fingerprint)) = last.filter(|(at, _)| *at > holding.at) else {
                 return Some(holding.clone());
             };
-            let is_same =
-                holding.fingerprint.zip(fingerprint).map_or(Some(false), |(own, other)| own.is_same(other));
+            let is_same = match (holding.fingerprint, fingerprint) {
+                (Some(own), Some(last)) => own.is_same(last),
+                // An older release recorded no fingerprint, so only a change between later writes shows a new value.
+                (None, Some(last)) => {
+                    let mut later =
+                        writes.clone().filter(|(at, _)| *at > holding.at).filter_map(|(_, value)| *value);
+                    later.any(|value| value.is_same(last) == Some(false)).then_some(false)
+                }
+                (_, None) => Some(false),
+            };
             let is_undone =
                 self.restores.iter().any(|restore| !restore.precedes(written) && !time.precedes(*restore));
             match is_same {
@@ -313,6 +322,23 @@ mod tests {
             (Some(stamp(200, 1)), Some(stamp(300, 1)), Stamp::NOW, Some(false)),
         ] {
             assert_eq!(certainty(reissued, restored, used), expected, "{reissued:?} {restored:?} {used:?}");
+        }
+    }
+
+    /// Regression test: a key from before an upgrade counted as replaced when the same key was written again.
+    #[test]
+    fn a_value_without_a_fingerprint_is_uncertain_until_a_change_is_seen() {
+        let key = Credential::Setting("/auth/ldap/config#client_tls_key".to_owned());
+        let holding = Holding { at: stamp(100, 1), is_certain: false, fingerprint: None, source: None };
+        let mut holdings = Holdings::default();
+        holdings.hold_all([key.clone()], &holding);
+        for (second, value, expected) in [(200, 7, Some(false)), (300, 7, Some(false)), (400, 8, None)] {
+            holdings
+                .writes
+                .entry(key.clone())
+                .or_default()
+                .push((stamp(second, 1), Some(Fingerprint(value))));
+            assert_eq!(holdings.at(&key, Stamp::NOW).map(|holding| holding.is_certain), expected);
         }
     }
 

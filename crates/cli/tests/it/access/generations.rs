@@ -178,7 +178,11 @@ async fn tracks_each_credential_of_a_setting() {
     post_as(&vault, &ada, CONFIG, hers.clone(), 204).await;
     assert_eq!(listed().await, ["/auth/ldap/config current manual", KEY]);
     post(&vault, CONFIG, json!({"bindpass": "new"})).await;
-    post(&vault, CONFIG, hers).await;
+    post(&vault, CONFIG, hers.clone()).await;
+    assert_eq!(listed().await, [KEY]);
+    let mut trimmed = hers.clone();
+    trimmed["client_tls_key"] = hers["client_tls_key"].as_str().unwrap().trim_end().into();
+    post(&vault, CONFIG, trimmed).await;
     assert_eq!(listed().await, [KEY]);
     post(&vault, CONFIG, json!({"client_tls_cert": "", "client_tls_key": ""})).await;
     assert_eq!(listed().await, [KEY.replace("current", "missing")]);
