@@ -61,12 +61,13 @@ pub use vault_path::PathVerb;
 pub use watch::Watch;
 
 use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
+use crate::cluster::STALE_HEADER;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite};
 use path::Path;
 use refusal::refusal;
 use response::{next_chunk, read, read_json, read_list};
-use retry::{RetryPolicy, RetryState, TimeoutClass};
+use retry::{FRESHER_READ_TIMEOUT, RetryPolicy, RetryState, TimeoutClass};
 use session::Session;
 
 const JSON_MEDIA_TYPE: &str = "application/json";
@@ -429,7 +430,7 @@ impl Client {
         }
     }
 
-    /// Tries each node once, stopping at the first usable response.
+    /// Tries each node once, stopping at the first usable response. A stale read counts only if no node has a better one.
     async fn round(
         &self,
         call: &RetryableRequest<'_>,
@@ -440,6 +441,7 @@ impl Client {
         let addresses = &self.shared.addresses;
         let mut failed = RoundFailure::default();
         let first = self.shared.preferred.load(Ordering::Relaxed);
+        let mut stale = None;
         for turn in 0..addresses.len() {
             let at = (first + turn) % addresses.len();
             let Some(address) = addresses.get(at) else { continue };
@@ -447,7 +449,11 @@ impl Client {
             if call.keyed.is_some_and(KeyedWrite::is_expired) {
                 return Err(ClientError::Unreachable(failed.unreached));
             }
-            let time_limit = retries.response_timeout(call.timeout_class);
+            let time_limit = if stale.is_some() {
+                FRESHER_READ_TIMEOUT
+            } else {
+                retries.response_timeout(call.timeout_class)
+            };
             let attempt = self.attempt(address, call, freshness, (time_limit, authorization)).await;
             failed.is_reached |= !matches!(attempt, AttemptOutcome::NotSent(_));
             if let (AttemptOutcome::Unconfirmed(why), Some(keyed)) = (&attempt, call.keyed) {
@@ -456,7 +462,10 @@ impl Client {
             match attempt {
                 AttemptOutcome::Response(response) => {
                     self.shared.preferred.store(at, Ordering::Relaxed);
-                    return Ok(Round::Response(response));
+                    if !(call.takes_consistency && response.headers().contains_key(STALE_HEADER)) {
+                        return Ok(Round::Response(response));
+                    }
+                    stale = Some(response);
                 }
                 AttemptOutcome::Unconfirmed(why) if !call.is_idempotent && call.keyed.is_none() => {
                     return Err(ClientError::Unconfirmed { address: address.clone(), why });
@@ -474,7 +483,7 @@ impl Client {
                 }
             }
         }
-        Ok(Round::Failed(failed))
+        Ok(stale.map_or(Round::Failed(failed), Round::Response))
     }
 
     async fn attempt(

@@ -10,6 +10,8 @@ use tokio::time::{Instant, sleep};
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum read timeout near the deadline, so that every node is tried.
 const READ_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// Timeout for a read that already has a stale response to fall back on.
+pub(super) const FRESHER_READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// A rotation that waits for a database can take up to 25 s.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Exceeds the time that a node gives a directory.

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 
 use super::Components;
 
+/// Outlasts an election.
+const STALE_AFTER: Duration = Duration::from_secs(5);
 /// Covers two failed checks at an interval of 2 s.
 const DELAY_DEFAULT: Duration = Duration::from_secs(5);
 /// The longest interval at which a load balancer is assumed to check. Those of AWS default to 30 s.
@@ -110,6 +112,11 @@ impl Drain {
             self.shed.notify_waiters();
             self.watches.shed();
         }
+    }
+
+    /// Whether a client that knows other nodes should read from one of them.
+    pub(super) fn is_stale(&self) -> bool {
+        self.node.staleness() > STALE_AFTER && !self.node.is_single_node()
     }
 
     /// Whether a client should reconnect after its current request.

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use http::request::Parts;
-use http::{Method, Uri};
+use http::{HeaderValue, Method, Uri};
+use hyperion_vault_api::cluster::STALE_HEADER;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::auth_settings::AuthSettings;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard};
@@ -144,6 +145,9 @@ impl Handler for Frontends {
             Some(responder) => progress::report(responder, request, |request| self.dispatch(request)).await,
             None => self.dispatch(request).await,
         };
+        if self.drain.is_stale() {
+            response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+        }
         if self.drain.should_reconnect(response.status().is_server_error()) {
             close_after(&mut response, version);
         }

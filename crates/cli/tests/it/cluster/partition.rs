@@ -39,7 +39,18 @@ async fn isolated_leader_acknowledges_nothing() {
     assert!(started.elapsed() < RESPONSE_TIME_MAX, "responded after {:?}", started.elapsed());
     let local = cluster.request(cut_off, Method::GET, &format!("{path}?consistency=local"));
     assert_eq!(expect(local, 200).await["version"], 1, "stale local reads remain available");
+    super::until("the node marks its responses", async || {
+        let response = cluster.request(cut_off, Method::GET, "/healthz").send().await.unwrap();
+        response.headers().contains_key("x-vault-stale").then_some(())
+    })
+    .await;
     assert!(!cluster.status(cut_off).await.unwrap().quorum());
+
+    // Regression: a client that knew the other nodes kept reading the old value.
+    for (ids, is_current) in [(vec![cut_off, new], true), (vec![cut_off, cut_off], false)] {
+        let (code, value) = super::terminal::run_at(&cluster, &ids, &["secret", "get", "before/0"]);
+        assert_eq!((code, value.contains("overtaking")), (Some(0), is_current), "{value}");
+    }
 
     cluster.heal();
     cluster.wait_ready(cut_off).await;

@@ -15,7 +15,12 @@ use super::{Cluster, until};
 use crate::vault::{ADMIN, expect};
 
 pub(super) fn run(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String) {
-    let addresses: Vec<_> = (1..=3).map(|id| cluster.url(id)).collect();
+    run_at(cluster, &[1, 2, 3], args)
+}
+
+/// Tries the nodes in this order.
+pub(super) fn run_at(cluster: &Cluster, ids: &[u64], args: &[&str]) -> (Option<i32>, String) {
+    let addresses: Vec<_> = ids.iter().map(|id| cluster.url(*id)).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"));
     command.args(args).env_clear().env("VAULT_ADDR", addresses.join(",")).env("VAULT_TOKEN", ADMIN);
     let output = command.output().unwrap();
