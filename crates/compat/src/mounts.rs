@@ -275,8 +275,9 @@ pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Ca
         MountPath::Secrets(name) => api.kv_mount_at(name)?,
         MountPath::Auth(name) => api.mounts.login(name)?.as_ref().map(auth_mount),
     };
-    let mount =
-        mount.ok_or_else(|| invalid("cannot fetch sysview for this path: nothing is mounted there"))?;
+    let mount = mount.ok_or_else(|| {
+        rejected(ErrorCode::MountNotFound, "cannot fetch sysview for this path: nothing is mounted there")
+    })?;
     let inherited = match MountPath::new(&matched.path) {
         MountPath::Auth(name) if name != TOKEN_MOUNT => LOGIN_TTL_DEFAULT,
         _ => SYSTEM_TTL_MAX,

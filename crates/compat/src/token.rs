@@ -77,7 +77,7 @@ pub(crate) async fn look_up_accessor(api: &VaultApi, matched: &RouteMatch, call:
     let accessor = required_field(&Fields::parse(&body)?, "accessor")?;
     // Terraform matches "invalid accessor" to detect an expired token.
     let found = api.token_view(&caller, TokenSelector::Accessor(&accessor)).await?;
-    let found = found.ok_or_else(|| invalid("invalid accessor"))?;
+    let found = found.ok_or_else(|| AppError::missing("invalid accessor"))?;
     Ok(Reply::data(found.lookup_json("", api.service_tokens.now()?)))
 }
 

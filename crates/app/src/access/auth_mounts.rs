@@ -94,7 +94,10 @@ impl AuthMounts {
         self.entropy.fill(&mut accessor);
         let make = |found: Option<AuthSetting>| {
             if found.is_some() {
-                return Err(AppError::Invalid(format!("path is already in use at {name}/")));
+                return Err(AppError::Rejected(
+                    ErrorCode::Conflict,
+                    format!("path is already in use at {name}/"),
+                ));
             }
             let accessor = Accessor::from_bytes(accessor);
             let new = AuthMount {

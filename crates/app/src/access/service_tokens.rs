@@ -115,9 +115,7 @@ impl<'a> TokenRef<'a> {
         if let Some(accessor) = Accessor::parse(text) {
             return Ok(TokenRef::Accessor(accessor));
         }
-        TokenName::parse(text)
-            .map(TokenRef::Name)
-            .map_err(|_| AppError::Invalid("invalid accessor".to_owned()))
+        TokenName::parse(text).map(TokenRef::Name).map_err(|_| AppError::missing("invalid accessor"))
     }
 }
 

@@ -105,3 +105,19 @@ async fn client_returns_code_of_each_refusal() {
         assert_code(refusal(&limited, path, &[], "").await, ErrorCode::InvalidToken);
     }
 }
+
+/// Regression test: these had the code of a malformed request.
+#[tokio::test]
+async fn missing_and_taken_names_are_not_invalid_requests() {
+    let vault = Vault::start(&[]);
+    let client = client(&vault, ADMIN);
+    vault.expect(reqwest::Method::POST, "/v1/sys/auth/jwt", json!({"type": "jwt"}), 204).await;
+    for (path, body, code) in [
+        ("sys/mounts/absent/tune", "", ErrorCode::MountNotFound),
+        ("sys/auth/absent/tune", "", ErrorCode::MountNotFound),
+        ("sys/auth/jwt", r#"{"type":"jwt"}"#, ErrorCode::Conflict),
+        ("auth/token/lookup-accessor", r#"{"accessor":"absent"}"#, ErrorCode::NotFound),
+    ] {
+        assert_eq!(refusal(&client, path, &[], body).await.code(), Some(code), "{path}");
+    }
+}
