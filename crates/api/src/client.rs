@@ -28,6 +28,7 @@ mod path;
 mod permissions;
 mod progress;
 mod refusal;
+mod request;
 mod response;
 mod retry;
 mod row_keys;
@@ -66,6 +67,7 @@ use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite};
 use path::Path;
 use refusal::refusal;
+use request::ApiRequest;
 use response::{next_chunk, read, read_json, read_list};
 use retry::{FRESHER_READ_TIMEOUT, RetryPolicy, RetryState, TimeoutClass};
 use session::Session;
@@ -106,71 +108,6 @@ struct Shared {
     index: AtomicU64,
     key_support: KeySupport,
     mounts: locate::KnownMounts,
-}
-
-/// A request with an optional JSON body.
-struct ApiRequest {
-    method: Method,
-    path: Path,
-    is_idempotent: bool,
-    takes_key: bool,
-    takes_consistency: bool,
-    timeout_class: TimeoutClass,
-    body: Option<Zeroizing<Vec<u8>>>,
-}
-
-impl ApiRequest {
-    /// A GET request that does not take `?consistency=`.
-    fn get(path: Path) -> ApiRequest {
-        ApiRequest { takes_consistency: false, ..ApiRequest::read(path) }
-    }
-
-    /// A read of replicated state.
-    fn read(path: Path) -> ApiRequest {
-        let method = Method::GET;
-        let timeout_class = TimeoutClass::Read;
-        ApiRequest {
-            method,
-            path,
-            is_idempotent: true,
-            takes_key: false,
-            takes_consistency: true,
-            timeout_class,
-            body: None,
-        }
-    }
-
-    /// A request that is not retried if it may have been applied.
-    fn once(method: Method, path: Path) -> ApiRequest {
-        let timeout_class = TimeoutClass::Change;
-        ApiRequest {
-            method,
-            path,
-            is_idempotent: false,
-            takes_key: false,
-            takes_consistency: false,
-            timeout_class,
-            body: None,
-        }
-    }
-
-    /// A write whose endpoint honours idempotency keys.
-    fn keyed(method: Method, path: Path) -> ApiRequest {
-        ApiRequest { takes_key: true, ..ApiRequest::once(method, path) }
-    }
-
-    /// Allows retries of a write that is harmless to repeat.
-    fn repeatable_if(self, is_idempotent: bool) -> ApiRequest {
-        ApiRequest { is_idempotent, ..self }
-    }
-
-    fn allow_long(self) -> ApiRequest {
-        ApiRequest { timeout_class: TimeoutClass::Long, ..self }
-    }
-
-    fn with(self, body: Zeroizing<Vec<u8>>) -> ApiRequest {
-        ApiRequest { body: Some(body), ..self }
-    }
 }
 
 /// A body that is wiped once it is sent.
