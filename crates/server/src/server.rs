@@ -333,7 +333,7 @@ impl Components {
         let metrics = Metrics::new(observed).with(|registry| kms_metrics.register(registry));
         metrics.expect_requests(ROUTES.iter().map(|route| (route.name, route.success)));
         Ok(Components {
-            backups: Arc::new(backups.with_stores(backup_stores.clone())),
+            backups: Arc::new(backups.with_stores(backup_stores.clone(), settings.backup.schedule)),
             backup_stores,
             secrets: Arc::new(secrets.with_engines(Arc::clone(&engines))),
             metrics: Arc::new(metrics),

@@ -88,6 +88,7 @@ pub struct Backups {
     retention: Seconds,
     /// The destinations of scheduled backups.
     stores: Vec<Arc<dyn BackupStore>>,
+    schedule: Option<Schedule>,
 }
 
 /// The scope and options of a restore.
@@ -168,6 +169,7 @@ impl Backups {
             restoring: Mutex::new(()),
             retention: Seconds::ZERO,
             stores: Vec::new(),
+            schedule: None,
         }
     }
 
@@ -179,8 +181,8 @@ impl Backups {
 
     /// Sets the destinations from which backups can be listed and restored.
     #[must_use]
-    pub fn with_stores(self, stores: Vec<Arc<dyn BackupStore>>) -> Backups {
-        Backups { stores, ..self }
+    pub fn with_stores(self, stores: Vec<Arc<dyn BackupStore>>, schedule: Schedule) -> Backups {
+        Backups { stores, schedule: Some(schedule), ..self }
     }
 
     /// Whether this node is checking or staging a restore.

@@ -61,7 +61,7 @@ pub(super) async fn resolve(client: &Client, name: &str) -> anyhow::Result<Chose
     line(&printable(&format!("the latest backup is {name}")))?;
     if first.name != *name {
         line(&printable(&format!(
-            "{} is newer, but was not scheduled and may hold the damage that you are repairing",
+            "{} is newer, but was taken off schedule and may hold the damage that you are repairing",
             first.name
         )))?;
     }

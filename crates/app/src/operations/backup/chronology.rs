@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use hyperion_vault_core::state::table::timeline::AHEAD_MS_MAX;
 use hyperion_vault_core::time::Timestamp;
 
-use super::BackupName;
+use super::{BackupName, Schedule, StoredBackup};
 
+/// Backups that are due together reach their destinations within this time.
+const LATE_COPY_MS: u64 = 60_000;
 /// Limits the names in an error message.
 const CANDIDATES_MAX: usize = 10;
 
@@ -60,6 +62,24 @@ pub(super) fn newest_first<T>(
 /// Whether the clocks were ahead when the backup was taken.
 pub(super) fn is_postdated(name: &BackupName, now: &BackupName) -> bool {
     name.at().ms_since(now.at()) > AHEAD_MS_MAX
+}
+
+/// Omits a scheduled backup of this cluster if another destination has a much earlier one for the same period. A new
+/// leader fills its own directory in the middle of the day, perhaps after the damage. `backups` are newest first.
+pub(super) fn without_late_copies<'a>(
+    backups: &'a [StoredBackup],
+    schedule: &Schedule,
+) -> Vec<&'a BackupName> {
+    let is_scheduled = |backup: &StoredBackup| backup.is_own && backup.name.is_scheduled();
+    let mut newest = BTreeMap::new();
+    for backup in backups.iter().filter(|backup| is_scheduled(backup)) {
+        newest.entry(&backup.location).or_insert(backup.name.at());
+    }
+    let is_late = |at: Timestamp| {
+        newest.values().any(|other| at.ms_since(*other) > LATE_COPY_MS && at < schedule.period_end(*other))
+    };
+    let timely = backups.iter().filter(|backup| !(is_scheduled(backup) && is_late(backup.name.at())));
+    timely.map(|backup| &backup.name).collect()
 }
 
 /// Chooses among names that are sorted by [`newest_first`].

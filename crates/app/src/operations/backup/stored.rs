@@ -8,7 +8,7 @@ use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::timeout;
 
-use super::chronology::{NoLatest, latest, newest_first};
+use super::chronology::{NoLatest, latest, newest_first, without_late_copies};
 use super::{BackupName, BackupStore, Backups, SpooledBackup, StoreError, StoredFile};
 use crate::error::AppError;
 
@@ -112,7 +112,10 @@ impl Backups {
         let dated = newest_first(&own, backups, |backup: &StoredBackup| &backup.name);
         let mut backups: Vec<_> = dated.into_iter().map(|(_, backup)| backup).collect();
         let latest = if errors.is_empty() {
-            latest(&own, backups.iter().map(|backup| &backup.name).collect())
+            latest(
+                &own,
+                self.schedule.map(|schedule| without_late_copies(&backups, &schedule)).unwrap_or_default(),
+            )
         } else {
             Err(NoLatest::Incomplete(errors.clone()))
         };

@@ -135,7 +135,7 @@ async fn destination_that_hangs_hides_no_other() {
     let file = StoredFile { name: vault.run_on_day(0).await.remove(0), bytes: 1 };
     let stores: Vec<Arc<dyn BackupStore>> =
         vec![Arc::new(ListingStore(None)), Arc::new(ListingStore(Some(vec![file])))];
-    let backups = Arc::into_inner(vault.worker.backups).unwrap().with_stores(stores);
+    let backups = Arc::into_inner(vault.worker.backups).unwrap().with_stores(stores, vault.worker.schedule);
     tokio::time::pause();
     let listing = backups.list_stored(permit()).await.unwrap();
     assert_eq!(listing.backups.len(), 1);

@@ -1,7 +1,8 @@
 //! The schedule, retention and the choice of the latest backup, over the names in a store.
 
 use super::*;
-use crate::operations::backup::chronology::{NoLatest, latest};
+use crate::operations::backup::StoredBackup;
+use crate::operations::backup::chronology::{NoLatest, latest, without_late_copies};
 
 const DAY: Schedule = Schedule { interval: Seconds::new(86_400), keep: 2 };
 const HOUR_MS: u64 = 3_600_000;
@@ -187,5 +188,17 @@ fn latest_never_chooses_between_lineages() {
     let recovered = name(1, 6).labelled(&[9; 16], Reason::Restore);
     for (older, now) in [(daily(1, 5), recovered.clone()), (name(1, 5), daily(1, 6))] {
         assert!(matches!(chosen(&[older, recovered.clone()], &now), Err(NoLatest::SeveralClusters(_))));
+    }
+}
+
+/// Regression test: after a failover, the new leader's directory got a backup of the damage, which became the latest.
+#[test]
+fn a_late_copy_does_not_replace_the_backup_of_the_night() {
+    let stored =
+        |name, location: &str| StoredBackup { name, location: location.to_owned(), bytes: 1, is_own: true };
+    let late = taken(1, 5, 14, Reason::Scheduled);
+    for (in_bucket, expected) in [(daily(1, 5), daily(1, 5)), (daily(1, 4), late.clone())] {
+        let backups = [stored(late.clone(), "directory"), stored(in_bucket, "bucket")];
+        assert_eq!(latest(&daily(1, 6), without_late_copies(&backups, &DAY)), Ok(expected));
     }
 }
