@@ -219,7 +219,8 @@ impl Node {
         let leadership = self.consensus.known_leadership();
         let own = self.peer_service.local_heartbeat();
         let is_cut_off = *self.consensus.progress.is_cut_off.borrow();
-        self.peer_service.peers.cluster_status(membership.membership(), leadership, own, is_cut_off)
+        let is_blocked = is_cut_off || self.proposer.fitness.is_any_write_hanging();
+        self.peer_service.peers.cluster_status(membership.membership(), leadership, own, is_blocked)
     }
 
     /// Changes the membership through the leader.

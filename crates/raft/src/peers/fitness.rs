@@ -180,6 +180,11 @@ impl Fitness {
         self.samples().log.hangs_now()
     }
 
+    pub(crate) fn is_any_write_hanging(&self) -> bool {
+        let samples = self.samples();
+        samples.log.hangs_now() || samples.state.hangs_now() || samples.audit_log.hangs_now()
+    }
+
     pub(crate) fn is_disk_hung(&self) -> bool {
         let samples = self.samples();
         samples.log.hung_recently() || samples.state.hung_recently()

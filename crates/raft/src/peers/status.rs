@@ -16,19 +16,18 @@ use crate::types::{MemberNode, Membership};
 pub(super) const QUORUM_WITHIN: Duration = Duration::from_secs(2);
 
 impl PeerTable {
-    /// Builds the cluster status. `own` is the local node's current heartbeat response, and `is_cut_off` says that
-    /// its read barriers fail.
+    /// Builds the cluster status. `own` is the local node's current heartbeat response, and `is_blocked` says that
+    /// its read barriers fail or its writes hang.
     pub(crate) fn cluster_status(
         &self,
         members: &Membership,
         leadership: Leadership,
         own: HeartbeatResponse,
-        is_cut_off: bool,
+        is_blocked: bool,
     ) -> ClusterStatus {
         let observed = self.observed_within(Duration::MAX).into_iter();
         let mut heartbeats: BTreeMap<u64, (HeartbeatResponse, Duration)> =
             observed.map(|(id, peer)| (id, (peer.heartbeat, peer.received_at.elapsed()))).collect();
-        let takes_writes = !is_cut_off && can_write(&own);
         heartbeats.insert(self.local.node_id, (own, Duration::ZERO));
         let leader = leadership.leader.and_then(|leader| heartbeats.get(&leader));
         let leader_log_index = leader.and_then(|(heartbeat, _)| last_log_index(heartbeat));
@@ -64,7 +63,7 @@ impl PeerTable {
             leader: leadership.leader,
             term: leadership.term,
             quorum,
-            committing: quorum && leader_commits && takes_writes,
+            committing: quorum && leader_commits && !is_blocked,
             members: members.nodes().map(member_status).collect(),
         }
     }
