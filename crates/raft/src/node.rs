@@ -331,6 +331,13 @@ impl Node {
         self.proposer.free_space.is_full()
     }
 
+    /// Whether this node is a member, according to both its own state and the leader's last answer.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.consensus.membership().membership().get_node(&self.node_id()).is_some()
+            && !self.consensus.progress.is_removed()
+    }
+
     /// Compares this node with the other voters.
     #[must_use]
     pub fn standing(&self) -> Standing {

@@ -1,6 +1,6 @@
 //! Evidence that this node keeps applying the leader's commits.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ const STALL_MAX: Duration = Duration::from_secs(3);
 pub(crate) struct Progress {
     times: Mutex<Times>,
     highest_read_index: AtomicU64,
+    is_removed: AtomicBool,
     /// Whether repeated probes obtained no read index.
     pub(crate) is_cut_off: watch::Sender<bool>,
 }
@@ -29,6 +30,16 @@ struct Times {
 impl Progress {
     pub(crate) fn note_read_index(&self, index: u64) {
         self.highest_read_index.fetch_max(index, Ordering::Relaxed);
+        self.is_removed.store(false, Ordering::Relaxed);
+    }
+
+    /// The leader refused this node as a stranger. A removed node may never receive the entry that removes it.
+    pub(crate) fn note_removed(&self) {
+        self.is_removed.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Relaxed)
     }
 
     pub(crate) fn highest_read_index(&self) -> u64 {

@@ -13,8 +13,9 @@ use super::{LEADER_CALL_TIMEOUT, ProposeError, RETRY_PAUSE, probe};
 use crate::consensus::Consensus;
 use crate::executor::TaskSet;
 use crate::limits::PROPOSE_TIMEOUT;
-use crate::message::LeaderResponse;
+use crate::message::{LeaderResponse, Rejection};
 use crate::peers::PeerTable;
+use crate::transport::connection::CallError;
 
 /// Capacity of the request queue. Callers wait when it is full.
 const WAITING_READS_MAX: usize = 4_096;
@@ -118,6 +119,10 @@ async fn request_index(consensus: &Consensus, peers: &PeerTable, leader: Option<
     let route = peers.route(leader).ok()?;
     match route.connection.read_index(route.caller, LEADER_CALL_TIMEOUT).await {
         Ok(LeaderResponse::Done(index)) => Some(index),
+        Err(CallError::Rejected(Rejection::NotAMember(_))) => {
+            consensus.progress.note_removed();
+            None
+        }
         _ => None,
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::ports::{CompactionStatus, Consensus, KmsFinding, ProposeError, View};
 use hyperion_vault_core::state::{Command, Outcome};
-use hyperion_vault_raft::{CatchUpStatus, ClusterStatus, Node, PROPOSE_TIMEOUT, Standing};
+use hyperion_vault_raft::{CatchUpStatus, Node, PROPOSE_TIMEOUT, Standing};
 use tracing::Instrument;
 
 pub struct RaftConsensus(pub Arc<Node>);
@@ -96,14 +96,15 @@ impl Consensus for RaftConsensus {
         if !self.0.is_ready() {
             return Err("no leader is known".to_owned());
         }
-        if !own_cluster(&self.0)?.quorum {
+        check_member(&self.0)?;
+        if !self.0.cluster().quorum {
             return Err("no quorum: a majority of the members can't be reached".to_owned());
         }
         Ok(self.0.check_progress()?)
     }
 
     fn check_standing(&self) -> Result<(), String> {
-        own_cluster(&self.0)?;
+        check_member(&self.0)?;
         match self.0.standing() {
             Standing::Worse(impairment) => {
                 Err(format!("this node {}; use another node", impairment.description()))
@@ -126,11 +127,6 @@ impl Consensus for RaftConsensus {
     }
 }
 
-/// Fails if the node is not a member.
-fn own_cluster(node: &Node) -> Result<ClusterStatus, String> {
-    let cluster = node.cluster();
-    if cluster.members.iter().all(|member| member.node_id != node.node_id()) {
-        return Err("this node is not a member of the cluster".to_owned());
-    }
-    Ok(cluster)
+fn check_member(node: &Node) -> Result<(), String> {
+    if node.is_member() { Ok(()) } else { Err("this node is not a member of the cluster".to_owned()) }
 }
