@@ -64,7 +64,7 @@ use hyperion_vault_app::secrets::watch::Watches;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError, Route};
 use hyperion_vault_telemetry::metrics::Metrics;
-pub use probes::LOCAL_READS_QUERY;
+pub use probes::{LOCAL_READS_QUERY, mark_stale};
 
 type HandlerResult = Result<Response, RequestError>;
 

@@ -2,6 +2,8 @@
 
 use axum::http::header::RETRY_AFTER;
 use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use hyperion_vault_api::cluster::STALE_HEADER;
 use hyperion_vault_app::error::{self, AppError};
 use hyperion_vault_app::operations::readiness::Readiness;
 use hyperion_vault_pipeline::{Call, respond};
@@ -11,6 +13,11 @@ use crate::HandlerResult;
 
 /// The query with which `/servingz` checks only that the node can serve reads from its own state.
 pub const LOCAL_READS_QUERY: &str = "consistency=local";
+
+/// Tells a client that makes no health checks to prefer another node.
+pub fn mark_stale(response: &mut Response) {
+    response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+}
 
 /// The liveness probe.
 pub(crate) async fn health(_: &mut Call) -> HandlerResult {

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use http::request::Parts;
-use http::{HeaderValue, Method, Uri};
-use hyperion_vault_api::cluster::STALE_HEADER;
+use http::{Method, Uri};
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::auth_settings::AuthSettings;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard};
@@ -37,7 +36,7 @@ use hyperion_vault_compat::{CaApi, EngineApi, VaultApi};
 use hyperion_vault_core::mount::NATIVE_ROOTS;
 use hyperion_vault_http::serve::{ConnectionLimits, Handler, close_after};
 use hyperion_vault_http::tls::ReloadableTls;
-use hyperion_vault_native::{LOCAL_READS_QUERY, NativeApi};
+use hyperion_vault_native::{LOCAL_READS_QUERY, NativeApi, mark_stale};
 use hyperion_vault_pipeline::{Frontend, Guard, HostNames, Pipeline, RequestError, Stopping, progress};
 use hyperion_vault_web::{FailureCount, WebUi};
 use tokio_util::sync::CancellationToken;
@@ -146,7 +145,7 @@ impl Handler for Frontends {
             None => self.dispatch(request).await,
         };
         if self.drain.is_stale() {
-            response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+            mark_stale(&mut response);
         }
         if self.drain.should_reconnect(response.status().is_server_error()) {
             close_after(&mut response, version);
