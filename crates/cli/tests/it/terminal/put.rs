@@ -94,7 +94,12 @@ async fn rotation_never_loses_a_supplied_value() {
     expect_code(&secret("set a --no-rotation"), 0, "updated");
     expect_code(&secret("rotate a"), 1, "automatic secrets only");
     expect_code(&secret("rollback a --to 1"), 0, "");
-    expect_code(&secret("set a --rotate-every 1d --keep 0"), 0, "rotation will replace this value");
+    expect_code(&secret("set a --rotate-every 1d --keep 1"), 0, "rotation will replace this value");
     expect_code(&secret("rotate a"), 0, "");
     expect_code(&secret("get a --version 6"), 0, "first");
+
+    // Only an explicit limit of zero drops it.
+    expect_code(&secret("set a --keep 0"), 0, "updated");
+    expect_code(&secret("rotate a"), 0, "");
+    expect_code(&secret("get a --version 6"), 3, "");
 }
