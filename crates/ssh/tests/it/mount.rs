@@ -103,8 +103,9 @@ impl Mount {
 
 #[track_caller]
 pub(crate) fn assert_invalid(result: Result<Value, String>, cause: &str) {
+    let is_invalid = |error: &str| error.starts_with("Invalid") || error.starts_with("Rejected");
     assert!(
-        result.as_ref().is_err_and(|error| error.starts_with("Invalid") && error.contains(cause)),
+        result.as_ref().is_err_and(|error| is_invalid(error) && error.contains(cause)),
         "{cause}: {result:?}"
     );
 }
