@@ -165,11 +165,12 @@ fn write_takes_one_round_trip_to_nearest_majority() {
     });
 }
 
+/// A follower's barrier takes a single round trip, because its vote confirms the leader.
 #[test]
 fn barrier_does_not_wait_for_earlier_ones() {
     run(defaults, |Scenario { cluster, leader, followers, .. }| async move {
         for _ in 0..10 {
-            for (machine, round_trips) in [(&leader, 2), (&followers[0], 3)] {
+            for (machine, round_trips) in [(&leader, 2), (&followers[0], 1)] {
                 sleep(cluster.world.random.millis(0..300)).await;
                 let server = machine.server().unwrap();
                 let started = Instant::now();

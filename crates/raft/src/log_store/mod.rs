@@ -98,6 +98,10 @@ impl<G: PurgeGate> LogStore<G> {
         Ok((LogStore { reader, commands, gate, latch }, writer))
     }
 
+    pub(crate) fn reader(&self) -> LogReader {
+        self.reader.clone()
+    }
+
     pub(crate) fn lineage_store(&self, recovered: Option<LineageId>) -> LineageStore {
         LineageStore::new(recovered, self.commands.clone())
     }
@@ -126,7 +130,7 @@ impl<G: PurgeGate> RaftLogStorage<TypeConfig> for LogStore<G> {
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
-        self.reader.clone()
+        self.reader()
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {

@@ -38,6 +38,11 @@ impl LogReader {
         &self.memory
     }
 
+    /// Returns the stored vote, without waiting for the disk. Raft acts on a vote only after it appears here.
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        self.memory.vote()
+    }
+
     /// Halts the node, unless it is already stopping: openraft's replication tasks can outlive its shutdown.
     fn report(&self, fault: Fault) -> io::Error {
         if self.file.is_closed() { fault } else { self.latch.raise(fault) }.into_io()

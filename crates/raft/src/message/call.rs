@@ -2,6 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::encoding::VoteRecord;
 use crate::identity::{Boot, LineageId};
 
 /// An RPC method between nodes.
@@ -71,4 +72,7 @@ pub(crate) struct Caller {
     /// The target's expected boot. Absent in heartbeats, which are used to discover it.
     #[n(4)]
     pub(crate) to_boot: Option<Boot>,
+    /// In a request for a read index, the sender's stored vote from after its reads began.
+    #[n(5)]
+    pub(crate) vote: Option<VoteRecord>,
 }

@@ -71,7 +71,14 @@ pub(crate) fn fresh(node_id: u64) -> HeartbeatResponse {
 
 /// A caller header that uses [`node_boot`] for both nodes.
 pub(crate) fn caller(from: u64, to: u64) -> Caller {
-    Caller { lineage_id: Some(CLUSTER), from, boot: node_boot(from), to, to_boot: Some(node_boot(to)) }
+    Caller {
+        lineage_id: Some(CLUSTER),
+        from,
+        boot: node_boot(from),
+        to,
+        to_boot: Some(node_boot(to)),
+        vote: None,
+    }
 }
 
 /// A membership that uses [`node_boot`] for each node. All learners are marked for promotion.

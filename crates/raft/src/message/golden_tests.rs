@@ -26,6 +26,7 @@ fn caller() -> Caller {
         boot: BOOT,
         to: 2,
         to_boot: Some(Boot { disk_id: [0xd2; 16], count: 1, nonce: 300 }),
+        vote: None,
     }
 }
 
@@ -102,6 +103,25 @@ fn request_without_lineage_encoding() {
     let frame = call(fresh.clone(), ()).unwrap();
     assert_eq!(hex::encode(&frame), golden!("call_fresh_1").trim());
     assert_eq!(read_call::<()>(&frame).unwrap(), (fresh, ()));
+}
+
+/// The vote follows the fields of earlier releases, whose decoders skip it.
+#[test]
+fn request_with_vote_encoding() {
+    #[derive(Debug, PartialEq, minicbor::Decode)]
+    struct ReleasedCaller(
+        #[n(0)] Option<LineageId>,
+        #[n(1)] u64,
+        #[n(2)] Boot,
+        #[n(3)] u64,
+        #[n(4)] Option<Boot>,
+    );
+    let voted = Caller { vote: Some(Vote::new_committed(3, 2).to_record()), ..caller() };
+    let frame = call(voted.clone(), ()).unwrap();
+    assert_eq!(hex::encode(&frame), golden!("call_2").trim());
+    let released = ReleasedCaller(voted.lineage_id, voted.from, voted.boot, voted.to, voted.to_boot);
+    assert_eq!(minicbor::decode::<(ReleasedCaller, ())>(&frame[1..]).unwrap(), (released, ()));
+    assert_eq!(read_call::<()>(&frame).unwrap(), (voted, ()));
 }
 
 #[test]

@@ -217,8 +217,7 @@ impl PeerService for LocalPeerService {
         if !self.consensus.is_leader() {
             return Ok(self.not_leader());
         }
-        // Batched with local reads. If leadership changes meanwhile, the new leader's index is equally valid.
-        Ok(match self.read_index.get().await {
+        Ok(match self.read_index.get_for(&caller).await {
             Ok(index) => LeaderResponse::Done(index),
             Err(error) => LeaderResponse::Unavailable(error.to_string()),
         })

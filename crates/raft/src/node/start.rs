@@ -23,7 +23,7 @@ use crate::consensus::{Consensus, Raft, wait_for_stop};
 use crate::disk::Disk;
 use crate::executor::TaskSet;
 use crate::fault::{Fault, FaultLatch, OnFault};
-use crate::log_store::{LineageStore, LogStore, LogWriter};
+use crate::log_store::{LineageStore, LogReader, LogStore, LogWriter};
 use crate::membership::{MembershipChanger, failover, form, reconciler, update_eligibility};
 use crate::peers::{ClusterClock, Fitness, LocalNode, PeerTable, heartbeat, replacement};
 use crate::proposal::{Proposer, ReadIndex};
@@ -102,6 +102,7 @@ struct Core {
     state: StateHandle,
     snapshots: Arc<SnapshotDir>,
     lineage: LineageStore,
+    log: LogReader,
     pending: Arc<PendingProposals>,
     peers: Arc<PeerTable>,
     clock: Arc<ClusterClock>,
@@ -136,6 +137,7 @@ impl Core {
             LogStore::start(storage.log, recovered, gate, Arc::clone(stats), Arc::clone(latch))
                 .map_err(spawn_error)?;
         let lineage = log.lineage_store(lineage_id);
+        let log_reader = log.reader();
         let clock = Arc::new(ClusterClock::new(config.node_id, clock));
         let local = LocalNode::new(config, storage.boot);
         let peers = PeerTable::new(local, Connector::new(config), lineage.clone(), Arc::clone(&clock));
@@ -176,6 +178,7 @@ impl Core {
             state,
             snapshots,
             lineage,
+            log: log_reader,
             pending,
             peers,
             clock,
@@ -301,7 +304,7 @@ impl Services {
         });
         let changer = MembershipChanger::new(consensus.clone(), Arc::clone(peers), Arc::clone(&proposer));
         let changer = Arc::new(changer);
-        let read_index = ReadIndex::start(consensus.clone(), Arc::clone(peers), tasks);
+        let read_index = ReadIndex::start(consensus.clone(), Arc::clone(peers), core.log.clone(), tasks);
         let peer_service = Arc::new(LocalPeerService {
             consensus: consensus.clone(),
             state: state.clone(),

@@ -297,7 +297,8 @@ impl PeerTable {
     }
 
     pub(super) fn caller(&self, to: u64, to_boot: Option<Boot>) -> Caller {
-        Caller { lineage_id: self.lineage_id(), from: self.local.node_id, boot: self.local.boot, to, to_boot }
+        let LocalNode { node_id: from, boot, .. } = self.local;
+        Caller { lineage_id: self.lineage_id(), from, boot, to, to_boot, vote: None }
     }
 
     /// Records the response to a heartbeat request sent at `sent_at`.

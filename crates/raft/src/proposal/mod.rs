@@ -1,5 +1,6 @@
 //! Operations that go through the leader: proposals and read indexes.
 
+mod follower_vote;
 mod probe;
 mod proposer;
 mod read_index;

@@ -86,7 +86,7 @@ async fn wait_for_peers(config: &NodeConfig) -> Result<(), RebuildBlocker> {
 
 async fn probe(config: &NodeConfig, peers: &BTreeMap<u64, Connection>) -> Result<(), RebuildBlocker> {
     let boot = Boot { disk_id: config.random_ids.disk_id, count: 0, nonce: config.random_ids.boot_nonce };
-    let caller = |to| Caller { lineage_id: None, from: config.node_id, boot, to, to_boot: None };
+    let caller = |to| Caller { lineage_id: None, from: config.node_id, boot, to, to_boot: None, vote: None };
     let requests: Vec<_> =
         peers.iter().map(|(id, peer)| peer.heartbeat(caller(*id), PROBE_TIMEOUT)).collect();
     let heartbeats: Vec<HeartbeatResponse> = join_all(requests).await.into_iter().flatten().collect();

@@ -61,6 +61,7 @@ fn caller() -> Caller {
         boot: boot(CALLER_ID),
         to: CALLEE_ID,
         to_boot: Some(boot(CALLEE_ID)),
+        vote: None,
     }
 }
 
