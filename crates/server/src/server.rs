@@ -16,6 +16,7 @@ mod plain_listeners;
 mod problems;
 mod projects;
 mod request_limits;
+mod worker_thread;
 mod workers;
 
 use std::net::SocketAddr;
@@ -40,7 +41,7 @@ use hyperion_vault_app::secrets::mounts::SecretMounts;
 use hyperion_vault_app::state::bootstrap::{BootstrapError, ClusterBootstrap};
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_app::worker::{AuditAnchor, JobOutcomes, Supervisor};
+use hyperion_vault_app::worker::{AuditAnchor, JobOutcomes};
 use hyperion_vault_audit::{AuditLog, AuditOpenError};
 use hyperion_vault_core::ports::{Clock, Entropy};
 use hyperion_vault_core::token::TokenFingerprint;
@@ -92,7 +93,7 @@ pub struct Server {
     serve_tasks: Vec<JoinHandle<Drained>>,
     /// The background bootstrap task, or `None` if bootstrap finished before serving began.
     bootstrap: Option<JoinHandle<()>>,
-    workers: Supervisor,
+    workers: worker_thread::WorkerThread,
     key_maintenance: JoinHandle<()>,
     tls: Option<Arc<ReloadableTls>>,
     /// Reloads the certificate when its files change. `None` without TLS.
@@ -478,7 +479,7 @@ impl Components {
             stop,
             serve_tasks,
             bootstrap,
-            workers,
+            workers: worker_thread::WorkerThread::start(workers.into_tasks()),
             key_maintenance,
             tls,
             tls_watcher,

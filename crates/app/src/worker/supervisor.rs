@@ -9,12 +9,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::FutureExt;
-use futures::future::join;
+use futures::future::{BoxFuture, join};
 use hyperion_vault_calendar::{Instant, sleep, sleep_until};
 use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_telemetry::metrics::JobMetrics;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::agenda::Agenda;
@@ -68,13 +67,13 @@ pub trait Job: Send + Sync + 'static {
 /// The index of the last applied entry while this node leads.
 type LeaderProgress = Option<u64>;
 
-/// Runs each job in its own task.
+/// Turns each job into a task that runs its rounds.
 pub struct Supervisor {
     replica: Arc<Replica>,
     /// Maximum delay between rounds.
     sleep_max: Duration,
     stop: CancellationToken,
-    running: JoinSet<()>,
+    tasks: Vec<BoxFuture<'static, ()>>,
     progress: watch::Receiver<LeaderProgress>,
     metrics: JobMetrics,
     outcomes: Arc<JobOutcomes>,
@@ -84,14 +83,13 @@ impl Supervisor {
     #[must_use]
     pub fn new(replica: Arc<Replica>, sleep_max: Duration, stop: CancellationToken) -> Supervisor {
         let (sender, progress) = watch::channel(None);
-        let mut running = JoinSet::new();
         let following = follow_log(Arc::clone(&replica), sender);
-        running.spawn(stop.clone().run_until_cancelled_owned(following).map(drop));
+        let tasks = vec![stop.clone().run_until_cancelled_owned(following).map(drop).boxed()];
         Supervisor {
             replica,
             sleep_max,
             stop,
-            running,
+            tasks,
             progress,
             metrics: JobMetrics::default(),
             outcomes: Arc::default(),
@@ -116,19 +114,21 @@ impl Supervisor {
         let stop = self.stop.clone();
         let sleep_max = self.sleep_max;
         let series = self.metrics.series(job.name());
-        self.running.spawn(failures::tracked(job.name(), series, Arc::clone(&self.outcomes), async move {
+        let task = failures::tracked(job.name(), series, Arc::clone(&self.outcomes), async move {
             while stop.run_until_cancelled(timer.until_eligible(&job)).await.is_some() && !stop.is_cancelled()
             {
                 let term = stop.child_token();
                 join(run_queued(&job, &term), timer.run_rounds(&job, sleep_max, &term)).await;
             }
             tracing::debug!(worker = job.name(), "stopped");
-        }));
+        });
+        self.tasks.push(task.boxed());
     }
 
-    /// Waits until all jobs have ended.
-    pub async fn ended(mut self) {
-        while self.running.join_next().await.is_some() {}
+    /// Returns the tasks for the caller to spawn. They end after shutdown.
+    #[must_use]
+    pub fn into_tasks(self) -> Vec<BoxFuture<'static, ()>> {
+        self.tasks
     }
 }
 

@@ -12,6 +12,7 @@ use hyperion_vault_app::worker::{Agenda, Job, RunsOn, Supervisor, report};
 use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel};
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_fixtures::clock::MockClock;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -51,7 +52,7 @@ struct TestEnv {
     member: Arc<Member>,
     rounds: Arc<AtomicU64>,
     deadline: Arc<AtomicU64>,
-    supervisor: Supervisor,
+    tasks: JoinSet<()>,
     stop: CancellationToken,
 }
 
@@ -59,12 +60,19 @@ impl TestEnv {
     fn with_job(runs_on: RunsOn) -> TestEnv {
         let (member, stop) = (Arc::new(Member::default()), CancellationToken::new());
         member.set_follower(true);
-        let replica = Arc::new(Replica::new(member.clone(), MockClock::new()));
-        let mut supervisor = Supervisor::new(replica, SLEEP_MAX, stop.clone());
         let rounds = Arc::new(AtomicU64::new(0));
         let deadline = Arc::new(AtomicU64::new(0));
-        supervisor.run(CountingJob { runs_on, rounds: Arc::clone(&rounds), deadline: Arc::clone(&deadline) });
-        TestEnv { member, rounds, deadline, supervisor, stop }
+        let job = CountingJob { runs_on, rounds: Arc::clone(&rounds), deadline: Arc::clone(&deadline) };
+        let mut env = TestEnv { member, rounds, deadline, tasks: JoinSet::new(), stop };
+        env.run(job);
+        env
+    }
+
+    fn run(&mut self, job: impl Job) {
+        let replica = Arc::new(Replica::new(self.member.clone(), MockClock::new()));
+        let mut supervisor = Supervisor::new(replica, SLEEP_MAX, self.stop.clone());
+        supervisor.run(job);
+        self.tasks.extend(supervisor.into_tasks());
     }
 
     /// Applies a write that changes the job's agenda.
@@ -149,7 +157,7 @@ impl Job for UnconfirmedJob {
 async fn returning_quorum_wakes_the_job_that_lacked_it() {
     let mut env = TestEnv::with_job(RunsOn::Leader);
     let rounds = Arc::new(AtomicU64::new(0));
-    env.supervisor.run(UnconfirmedJob(Arc::clone(&rounds)));
+    env.run(UnconfirmedJob(Arc::clone(&rounds)));
     // A job that starts on a leader takes the first report of progress for a write.
     sleep(TICK).await;
     env.lead(true);
@@ -199,7 +207,7 @@ async fn shutdown_stops_idle_workers() {
             env.lead(is_leader);
             sleep(TICK).await;
             env.stop.cancel();
-            tokio::time::timeout(TICK, env.supervisor.ended()).await.expect("an idle worker should stop");
+            tokio::time::timeout(TICK, env.tasks.join_all()).await.expect("an idle worker should stop");
         }
     }
 }
@@ -244,7 +252,7 @@ impl Job for QueueingJob {
 async fn queued_work_outlasts_rounds_and_ends_with_the_term() {
     let mut env = TestEnv::with_job(RunsOn::Leader);
     let events = Arc::new(AtomicU64::new(0));
-    env.supervisor.run(QueueingJob(Arc::clone(&events)));
+    env.run(QueueingJob(Arc::clone(&events)));
     for (is_leader, pause, expected) in
         [(false, TICK, 0), (true, 3 * SLEEP_MAX + TICK, 1), (false, TICK, 2), (true, TICK, 3)]
     {
@@ -253,6 +261,6 @@ async fn queued_work_outlasts_rounds_and_ends_with_the_term() {
         assert_eq!(events.load(Ordering::Relaxed), expected);
     }
     env.stop.cancel();
-    env.supervisor.ended().await;
+    env.tasks.join_all().await;
     assert_eq!(events.load(Ordering::Relaxed), 4, "shutdown should wait for the queued work");
 }
