@@ -50,7 +50,7 @@ pub struct NodeConfig {
     pub rebuild_wait: Duration,
     /// Entries retained after a snapshot, so that lagging members can catch up from the log.
     pub log_entries_kept: u64,
-    /// Size of the state file's page cache.
+    /// Size of the state file's page cache. Every scan fills it, and the kernel caches the same pages, so it is small.
     pub state_cache_bytes: usize,
 }
 
@@ -101,7 +101,7 @@ impl NodeConfig {
             scrub_interval: Duration::from_secs(60),
             rebuild_wait: Duration::from_secs(60),
             log_entries_kept: 1_000,
-            state_cache_bytes: 128 * 1024 * 1024,
+            state_cache_bytes: 16 * 1024 * 1024,
         }
     }
 

@@ -15,7 +15,7 @@ use crate::vault::{Vault, expect, resident_bytes};
 /// Allowed memory growth once the page cache is full, regardless of the number of secrets.
 const GROWTH_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// Size limit of the page cache. With few secrets, the copy staged by a restore can still grow the cache.
-const CACHE_BYTES: u64 = 128 * 1024 * 1024;
+const CACHE_BYTES: u64 = 16 * 1024 * 1024;
 const SECRETS: usize = 5_000;
 const SECRETS_LONG: usize = 1_000_000;
 
@@ -50,7 +50,7 @@ async fn backup_and_restore_use_bounded_memory() {
     let path = vault.home().join("backup.jsonl");
     let (cache, _) = growth(&vault, save(&vault, &path)).await;
     println!("page cache grew by {cache} bytes");
-    assert!(cache < CACHE_BYTES, "the first backup took {cache} bytes");
+    assert!(cache < GROWTH_BYTES_MAX + CACHE_BYTES, "the first backup took {cache} bytes");
     let started = Instant::now();
     let (grown, bytes) = growth(&vault, save(&vault, &path)).await;
     println!("backup of {count}: {bytes} bytes in {:?}, memory grew by {grown}", started.elapsed());
