@@ -3,8 +3,12 @@
 use std::fs::{self, File};
 use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use super::SpooledBackup;
 use super::format::{FormatError, read_all};
@@ -13,29 +17,54 @@ use super::store::{BackupStore, StoreError, StoredFile};
 
 /// File name prefix of incomplete backups.
 const PARTIAL_PREFIX: &str = ".partial-hyperion-vault-";
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Storing a file gets another second for each this many bytes, because a sync shows no progress.
+const BYTES_PER_SECOND_MIN: u64 = 100_000;
+/// A call to a hung mount can't be cancelled, and keeps its thread.
+const CALLS_MAX: usize = 8;
 
 pub struct BackupDirectory {
     directory: PathBuf,
     is_created_on_demand: bool,
     holds_backups: bool,
+    calls: Arc<Semaphore>,
 }
 
 impl BackupDirectory {
     #[must_use]
     pub fn new(directory: PathBuf) -> BackupDirectory {
-        BackupDirectory { directory, is_created_on_demand: true, holds_backups: true }
+        let calls = Arc::new(Semaphore::new(CALLS_MAX));
+        BackupDirectory { directory, is_created_on_demand: true, holds_backups: true, calls }
     }
 
     /// Reports a missing directory instead of creating it.
     #[must_use]
     pub fn existing(directory: PathBuf) -> BackupDirectory {
-        BackupDirectory { directory, is_created_on_demand: false, holds_backups: true }
+        BackupDirectory { is_created_on_demand: false, ..BackupDirectory::new(directory) }
     }
 
     /// Verifies a stored file by comparing it with the original, instead of reading it as a backup.
     #[must_use]
     pub fn for_other_files(self) -> BackupDirectory {
         BackupDirectory { holds_backups: false, ..self }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        limit: Duration,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let call = async {
+            let permit = Arc::clone(&self.calls).acquire_owned().await.map_err(StoreError::of)?;
+            let done = tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                work()
+            });
+            done.await.map_err(StoreError::of)?.map_err(explain)
+        };
+        timeout(limit, call).await.map_err(|_| {
+            StoreError(format!("the directory did not respond within {} s; check its mount", limit.as_secs()))
+        })?
     }
 }
 
@@ -48,7 +77,7 @@ impl BackupStore for BackupDirectory {
     async fn list(&self) -> Result<Vec<StoredFile>, StoreError> {
         let directory = self.directory.clone();
         let is_created_on_demand = self.is_created_on_demand;
-        blocking(move || {
+        self.blocking(CALL_TIMEOUT, move || {
             if is_created_on_demand {
                 fs::create_dir_all(&directory)?;
             }
@@ -61,7 +90,9 @@ impl BackupStore for BackupDirectory {
         let directory = self.directory.clone();
         let path = self.directory.join(name);
         let is_backup = self.holds_backups;
-        blocking(move || {
+        let bytes = file.bytes().map_err(StoreError::of)?;
+        let limit = CALL_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
+        self.blocking(limit, move || {
             remove_partial(&directory)?;
             write(&directory, &path, &file, is_backup)
         })
@@ -70,12 +101,21 @@ impl BackupStore for BackupDirectory {
 
     async fn get(&self, name: &str, _: &Path) -> Result<SpooledBackup, StoreError> {
         let path = self.directory.join(name);
-        blocking(move || SpooledBackup::open(&path)).await
+        self.blocking(CALL_TIMEOUT, move || SpooledBackup::open(&path)).await
     }
 
     async fn remove(&self, name: &str) -> Result<(), StoreError> {
         let path = self.directory.join(name);
-        blocking(move || fs::remove_file(path)).await
+        self.blocking(CALL_TIMEOUT, move || fs::remove_file(path)).await
+    }
+}
+
+fn explain(error: io::Error) -> StoreError {
+    match error.kind() {
+        io::ErrorKind::ReadOnlyFilesystem => StoreError(format!(
+            "{error}; check that its volume is mounted and, under systemd, that the unit lists it in ReadWritePaths"
+        )),
+        _ => StoreError::of(error),
     }
 }
 
@@ -127,13 +167,26 @@ fn remove_partial(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, StoreError> {
-    tokio::task::spawn_blocking(work).await.map_err(StoreError::of)?.map_err(|error| match error.kind() {
-        io::ErrorKind::ReadOnlyFilesystem => StoreError(format!(
-            "{error}; check that its volume is mounted and, under systemd, that the unit lists it in ReadWritePaths"
-        )),
-        _ => StoreError::of(error),
-    })
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    /// Regression test: a hung mount stopped all backups without reporting a failure.
+    #[tokio::test]
+    async fn hung_calls_fail_and_hold_few_threads() {
+        let directory = BackupDirectory::new(PathBuf::new());
+        let hung = Arc::new(Barrier::new(CALLS_MAX + 1));
+        for _ in 0..2 * CALLS_MAX {
+            let hung = Arc::clone(&hung);
+            let error =
+                directory.blocking(Duration::from_millis(5), move || Ok(hung.wait())).await.unwrap_err();
+            assert!(error.0.contains("did not respond"), "{}", error.0);
+        }
+        assert_eq!(Arc::strong_count(&hung), CALLS_MAX + 1);
+        hung.wait();
+        assert_eq!(directory.blocking(CALL_TIMEOUT, || Ok(7)).await.unwrap(), 7);
+    }
 }
