@@ -11,7 +11,7 @@
 
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt, stream};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::servers::VALUE;
 use crate::vault_api::{VaultApi, text};
@@ -29,35 +29,93 @@ const MACHINE_READS: usize = 4_650;
 pub(crate) const AUDIT_RECORDS_MIN: u32 = 5_000;
 
 const PASSWORD: &str = "the password of a measured person";
-const CONCURRENCY: usize = 32;
+/// [`PASSWORD`] under bcrypt at the lowest cost that the peers accept.
+const PASSWORD_HASH: &str = "$2a$05$abcdefghijklmnopqrstuuYPp3I06NWdh6po0DXEMts43uTCW558e";
+pub(crate) const CONCURRENCY: usize = 32;
 /// The server hashes only a few passwords at a time.
 const PASSWORD_CONCURRENCY: usize = 2;
 
+/// The server that gets the data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Host {
+    Own,
+    /// Gets ordinary tokens instead of named ones. To save half an hour, it also gets cheap password hashes, and none of
+    /// the reads, which would only fill its audit file.
+    Peer,
+}
+
 pub(crate) struct Company {
     pub(crate) teams: u32,
+    services: Vec<Service>,
+}
+
+/// The AppRole of a team, and its logins.
+struct Service {
+    team: String,
+    credentials: Value,
+    logins: Vec<VaultApi>,
+}
+
+/// A machine that has logged in, and one of its team's secrets.
+pub(crate) struct Machine<'a> {
+    pub(crate) api: &'a VaultApi,
+    pub(crate) credentials: &'a Value,
+    pub(crate) secret: String,
 }
 
 impl Company {
     /// At 100 percent: 20,000 secrets, 2,000 people, 1,000 policies, 30,000 tokens and a million audit records.
-    pub(crate) async fn create(admin: &VaultApi, percent: u32) -> anyhow::Result<Company> {
-        let company = Company { teams: percent * TEAMS_PER_PERCENT };
+    pub(crate) async fn create(admin: &VaultApi, host: Host, percent: u32) -> anyhow::Result<Company> {
+        let count = percent * TEAMS_PER_PERCENT;
         let teams: Vec<_> =
-            (0..company.teams).map(|number| Team { admin, name: format!("t{number:03}") }).collect();
+            (0..count).map(|number| Team { admin, host, name: format!("t{number:03}") }).collect();
         for method in ["userpass", "approle"] {
             admin.post(&format!("sys/auth/{method}"), &json!({"type": method})).await?;
         }
         run_all(teams.iter().map(Team::add_secrets_and_policies), CONCURRENCY).await?;
         let people = run_all(teams.iter().map(Team::add_people), PASSWORD_CONCURRENCY).await?;
         admin.post("identity/group", &json!({"name": "staff", "member_entity_ids": people.concat()})).await?;
-        let machines = run_all(teams.iter().map(Team::add_machines), CONCURRENCY).await?;
-        // The teams take turns, so that the records of each are spread over the whole log.
-        let reads = (0..MACHINE_READS).flat_map(|turn| {
-            teams.iter().zip(&machines).map(move |(team, logins)| team.read_as_machine(logins, turn))
-        });
-        run_all(reads, CONCURRENCY).await?;
+        let services = run_all(teams.iter().map(Team::add_service), CONCURRENCY).await?;
+        if host == Host::Own {
+            // The teams take turns, so that the records of each are spread over the whole log.
+            let reads =
+                (0..MACHINE_READS).flat_map(|turn| services.iter().map(move |service| service.read(turn)));
+            run_all(reads, CONCURRENCY).await?;
+        }
         run_all(teams.iter().map(Team::add_recent_changes), CONCURRENCY).await?;
-        Ok(company)
+        Ok(Company { teams: count, services })
     }
+
+    /// Consecutive numbers cycle through the teams, and within each through its machines and their secrets.
+    pub(crate) fn machine(&self, number: usize) -> anyhow::Result<Machine<'_>> {
+        let turn = number / self.services.len();
+        let service = self.services.get(number % self.services.len()).context("the company has no teams")?;
+        service.machine(turn % MACHINE_LOGINS, turn % MACHINE_SECRETS)
+    }
+
+    pub(crate) fn people(&self) -> impl Iterator<Item = String> + Clone {
+        self.services.iter().flat_map(|service| (0..APPS).map(|number| person(&service.team, number)))
+    }
+}
+
+impl Service {
+    fn machine(&self, login: usize, secret: usize) -> anyhow::Result<Machine<'_>> {
+        let api = self.logins.get(login).context("the team has too few machines")?;
+        Ok(Machine { api, credentials: &self.credentials, secret: secret_path(&self.team, secret) })
+    }
+
+    async fn read(&self, turn: usize) -> anyhow::Result<()> {
+        let machine = self.machine(turn * MACHINE_LOGINS / MACHINE_READS, turn % MACHINE_SECRETS)?;
+        machine.api.read(&machine.secret).await
+    }
+}
+
+fn person(team: &str, number: usize) -> String {
+    format!("{team}-user{number}")
+}
+
+fn secret_path(team: &str, number: usize) -> String {
+    format!("secret/data/{team}/app{}/key{}", number / KEYS, number % KEYS)
 }
 
 /// Returns the token and the entity ID of a person.
@@ -68,7 +126,7 @@ pub(crate) async fn log_in(api: &VaultApi, person: &str) -> anyhow::Result<(Stri
     Ok((text(&login, "/auth/client_token")?, text(&login, "/auth/entity_id")?))
 }
 
-async fn run_all<T>(
+pub(crate) async fn run_all<T>(
     work: impl Iterator<Item = impl Future<Output = anyhow::Result<T>>>,
     concurrency: usize,
 ) -> anyhow::Result<Vec<T>> {
@@ -77,12 +135,13 @@ async fn run_all<T>(
 
 struct Team<'a> {
     admin: &'a VaultApi,
+    host: Host,
     name: String,
 }
 
 impl Team<'_> {
     fn secret(&self, number: usize) -> String {
-        format!("secret/data/{}/app{}/key{}", self.name, number / KEYS, number % KEYS)
+        secret_path(&self.name, number)
     }
 
     fn policies(&self) -> Vec<String> {
@@ -90,7 +149,7 @@ impl Team<'_> {
     }
 
     async fn add_secrets_and_policies(&self) -> anyhow::Result<()> {
-        let Team { admin, name } = self;
+        let Team { admin, name, .. } = self;
         for number in 0..APPS * KEYS {
             admin.post(&self.secret(number), &json!({"data": {"ACCOUNT": name, "API_KEY": VALUE}})).await?;
         }
@@ -106,24 +165,32 @@ impl Team<'_> {
                 ("auth/token/create", ["update"].as_slice()),
             ];
             admin.write_policy(policy, &rules).await?;
-            admin
-                .post_native(
-                    "tokens",
-                    &json!({"name": format!("{name}-token{number}"), "policies": [policy]}),
-                )
-                .await?;
+            let token = format!("{name}-token{number}");
+            match self.host {
+                Host::Own => {
+                    admin.post_native("tokens", &json!({"name": token, "policies": [policy]})).await?
+                }
+                Host::Peer => {
+                    admin
+                        .post("auth/token/create", &json!({"display_name": token, "policies": [policy]}))
+                        .await?
+                }
+            };
         }
         Ok(())
     }
 
     /// Returns their entity IDs.
     async fn add_people(&self) -> anyhow::Result<Vec<String>> {
-        let Team { admin, name } = self;
+        let Team { admin, name, .. } = self;
         let mut ids = Vec::new();
         let mut logins = Vec::new();
         for number in 0..APPS {
-            let person = format!("{name}-user{number}");
-            let user = json!({"password": PASSWORD, "token_ttl": "24h"});
+            let person = person(name, number);
+            let user = match self.host {
+                Host::Own => json!({"password": PASSWORD, "token_ttl": "24h"}),
+                Host::Peer => json!({"password_hash": PASSWORD_HASH, "token_ttl": "24h"}),
+            };
             admin.post(&format!("auth/userpass/users/{person}"), &user).await?;
             let (token, id) = log_in(admin, &person).await?;
             logins.push(admin.with_token(token));
@@ -132,7 +199,7 @@ impl Team<'_> {
         let group =
             json!({"name": format!("{name}-team"), "policies": self.policies(), "member_entity_ids": ids});
         admin.post("identity/group", &group).await?;
-        for (app, login) in logins.iter().enumerate() {
+        for (app, login) in logins.iter().enumerate().filter(|_| self.host == Host::Own) {
             for key in 0..KEYS - 1 {
                 login.read(&self.secret(app * KEYS + key)).await?;
             }
@@ -143,8 +210,8 @@ impl Team<'_> {
         Ok(ids)
     }
 
-    async fn add_machines(&self) -> anyhow::Result<Vec<VaultApi>> {
-        let Team { admin, name } = self;
+    async fn add_service(&self) -> anyhow::Result<Service> {
+        let Team { admin, name, .. } = self;
         let role = format!("auth/approle/role/{name}-service");
         admin.post(&role, &json!({"token_policies": self.policies(), "token_ttl": "24h"})).await?;
         let role_id = text(&admin.get(&format!("{role}/role-id")).await?, "/data/role_id")?;
@@ -152,16 +219,12 @@ impl Team<'_> {
             text(&admin.post(&format!("{role}/secret-id"), &json!({})).await?, "/data/secret_id")?;
         let credentials = json!({"role_id": role_id, "secret_id": secret_id});
         let anonymous = admin.with_token(String::new());
-        run_all((0..MACHINE_LOGINS).map(|_| anonymous.log_in(&credentials)), 1).await
-    }
-
-    async fn read_as_machine(&self, logins: &[VaultApi], turn: usize) -> anyhow::Result<()> {
-        let login = logins.get(turn * logins.len() / MACHINE_READS).context("the team has no machines")?;
-        login.read(&self.secret(turn % MACHINE_SECRETS)).await
+        let logins = run_all((0..MACHINE_LOGINS).map(|_| anonymous.log_in(&credentials)), 1).await?;
+        Ok(Service { team: name.clone(), credentials, logins })
     }
 
     async fn add_recent_changes(&self) -> anyhow::Result<()> {
-        let Team { admin, name } = self;
+        let Team { admin, name, .. } = self;
         admin.post(&self.secret(0), &json!({"data": {"ACCOUNT": name, "API_KEY": "replaced"}})).await?;
         let metadata = json!({"custom_metadata": {"vendor_expires": "2020-01-01"}});
         admin.post(&format!("secret/metadata/{name}/app9/key9"), &metadata).await.map(drop)

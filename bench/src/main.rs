@@ -33,8 +33,8 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 use part::headline::Headline;
 use part::{
-    builds, certificates, connections, counts, greedy, growth, key_modes, leases, one_node, remote_kms,
-    three_nodes, transit, watch,
+    builds, certificates, connections, counts, greedy, growth, key_modes, leases, mixed, one_node,
+    remote_kms, three_nodes, transit, watch,
 };
 use peers::Product;
 use report::Report;
@@ -78,7 +78,7 @@ struct RunArguments {
     #[arg(long)]
     folder: PathBuf,
     /// Parts to run
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "headline,key-modes,certificates")]
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "headline,mixed,key-modes,certificates")]
     only: Vec<Part>,
     /// Fail if a goal is missed
     #[arg(long)]
@@ -100,7 +100,7 @@ struct RunArguments {
     /// Number of leases in the `leases` part
     #[arg(long, default_value_t = 100_000)]
     leases: u32,
-    /// Size of the data set in the `company` part, in percent
+    /// Size of the data set in the parts `company` and `mixed`, in percent
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=500))]
     scale: u32,
 }
@@ -108,6 +108,7 @@ struct RunArguments {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Part {
     Headline,
+    Mixed,
     KeyModes,
     Certificates,
     Counts,
@@ -144,6 +145,9 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     if is_wanted(Part::Headline) {
         let headline = Headline { environment: &environment, peers: &peers, schedule };
         report.add(headline.run(&arguments.json.with_extension("svg")).await.context("headline")?)?;
+    }
+    if is_wanted(Part::Mixed) {
+        report.add(mixed::run(&environment, &peers, arguments.scale, schedule).await.context("mixed")?)?;
     }
     if is_wanted(Part::KeyModes) {
         let peer = arguments.hashicorp_vault.as_deref();

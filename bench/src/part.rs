@@ -10,6 +10,7 @@ pub(crate) mod growth;
 pub(crate) mod headline;
 pub(crate) mod key_modes;
 pub(crate) mod leases;
+pub(crate) mod mixed;
 pub(crate) mod one_node;
 pub(crate) mod remote_kms;
 pub(crate) mod three_nodes;

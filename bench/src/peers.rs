@@ -119,9 +119,11 @@ fn start_node(
         }
         Product::HashiCorp(_) => "disable_mlock = true".to_owned(),
     };
+    // By default, OpenBao refuses a group with more than 1,000 members in one request.
+    let limits = if let Product::OpenBao(_) = product { "max_request_json_strings = 10000" } else { "" };
     let configuration = format!(
         "storage \"raft\" {{ path = {home:?}\n node_id = {api:?}\n {join} }}
-         listener \"tcp\" {{ address = {api:?}\n cluster_address = {cluster:?}\n {listener} }}
+         listener \"tcp\" {{ address = {api:?}\n cluster_address = {cluster:?}\n {listener}\n {limits} }}
          api_addr = \"{scheme}://{api}\"\n cluster_addr = \"https://{cluster}\"\n log_level = \"warn\"\n {own}
          {seal}",
         seal = kms.map(SlowKms::seal).unwrap_or_default(),

@@ -182,14 +182,13 @@ impl Vault {
     }
 
     fn start_node(&self, environment: &Environment, id: usize, port: u16) -> anyhow::Result<Server> {
-        let is_tls = self.settings.iter().any(|(name, _)| *name == "VAULT_TLS_CERT");
         let mut command = environment.command(self.home.path(), &format!("node{id}"))?;
         command
             .env("NODE_ID", id.to_string())
             .env("VAULT_PEERS", &self.peers)
             .env("VAULT_API_LISTEN", format!("127.0.0.1:{port}"))
             .envs(self.settings.iter().map(|(name, value)| (name, value)));
-        let scheme = if is_tls { "https" } else { "http" };
+        let scheme = if self.certificate_path().is_some() { "https" } else { "http" };
         Server::start(&mut command, format!("{scheme}://127.0.0.1:{port}"))
     }
 
@@ -280,9 +279,12 @@ impl Vault {
         Ok(())
     }
 
+    fn certificate_path(&self) -> Option<&str> {
+        self.settings.iter().find(|(name, _)| *name == "VAULT_TLS_CERT").map(|(_, path)| path.as_str())
+    }
+
     fn ca_certificate(&self) -> anyhow::Result<Option<Vec<u8>>> {
-        let certificate = self.settings.iter().find(|(name, _)| *name == "VAULT_TLS_CERT");
-        Ok(certificate.map(|(_, path)| fs::read(path)).transpose()?)
+        Ok(self.certificate_path().map(fs::read).transpose()?)
     }
 
     pub(crate) fn client(&self) -> anyhow::Result<Client> {
@@ -304,6 +306,7 @@ impl Vault {
         let address = &self.nodes.first().context("the cluster has no nodes")?.address;
         let mut command = Command::new(&environment.vault);
         command.env_clear().env("VAULT_ADDR", address).env("VAULT_TOKEN", TOKEN).kill_on_drop(true);
+        command.envs(self.certificate_path().map(|path| ("VAULT_CACERT", path)));
         Ok(command)
     }
 

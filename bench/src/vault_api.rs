@@ -58,6 +58,20 @@ impl VaultApi {
         self.send(Method::GET, path, String::new()).await.map(drop)
     }
 
+    /// Like [`VaultApi::read`], but never holds the whole response.
+    pub(crate) async fn download(&self, path: &str) -> anyhow::Result<()> {
+        let mut response = self.request(Method::GET, path).send().await?.error_for_status()?;
+        while response.chunk().await?.is_some() {}
+        Ok(())
+    }
+
+    /// Returns the value of one of the vault's metrics that has no labels.
+    pub(crate) async fn metric(&self, name: &str) -> anyhow::Result<f64> {
+        let metrics = self.http.get(format!("{}/metrics", self.address)).send().await?.text().await?;
+        let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+        value.with_context(|| format!("the metrics have no {name}"))
+    }
+
     /// `path` excludes `/v1/`.
     pub(crate) async fn get(&self, path: &str) -> anyhow::Result<Value> {
         parse(&self.send(Method::GET, path, String::new()).await?)
@@ -133,11 +147,12 @@ impl VaultApi {
     }
 
     async fn send(&self, method: Method, path: &str, body: String) -> anyhow::Result<String> {
-        let mut request = self.http.request(method, format!("{}/v1/{path}", self.address));
-        if !self.token.is_empty() {
-            request = request.header("X-Vault-Token", &self.token);
-        }
-        send_json(request, body).await
+        send_json(self.request(method, path), body).await
+    }
+
+    fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
+        let request = self.http.request(method, format!("{}/v1/{path}", self.address));
+        if self.token.is_empty() { request } else { request.header("X-Vault-Token", &self.token) }
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use self::tasks::{AS_ADMIN, AS_MEMBER, Check, MEMBER};
 use crate::aim::Verdict;
 use crate::browser::Browser;
-use crate::company::{AUDIT_RECORDS_MIN, Company, log_in};
+use crate::company::{AUDIT_RECORDS_MIN, Company, Host, log_in};
 use crate::process::{MIB, Usage, peak_resident_bytes, wait_until_idle};
 use crate::report::{Measurement, Part};
 use crate::servers::{Environment, TOKEN, Vault};
@@ -25,7 +25,7 @@ pub(crate) async fn run(environment: &Environment, percent: u32) -> anyhow::Resu
     let pid = vault.node(0)?.pid()?;
     let admin = vault.api().await?;
     let start = Instant::now();
-    let company = Company::create(&admin, percent).await?;
+    let company = Company::create(&admin, Host::Own, percent).await?;
     let setup = Measurement { what: "setup".to_owned(), value: start.elapsed().as_secs_f64(), unit: "s" };
     let records_min = f64::from(company.teams * AUDIT_RECORDS_MIN);
     let mut aims =
