@@ -50,6 +50,13 @@ impl ClusterTime {
     /// [`AppError::Conflict`] if cluster time is not ahead.
     pub async fn rewind(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<TimeReport, AppError> {
         self.replica.require_level(TIMELINE_SINCE).await?;
+        // Without the latest jump, the rewind would blame an earlier one.
+        if self.replica.time_ahead_ms()? > 0
+            && let Some(settled) = self.replica.settled_to_store()?
+        {
+            self.replica.change(Command::Time(TimeCommand::Settle(settled)), audit).await?;
+            audit.continue_change();
+        }
         let Plan { mut report, leases, command } = self.plan().await?;
         let planned = report.rewind.take().ok_or(Refusal::TimeNotAhead)?;
         audit.set_reserve_use(ReserveUse::Administration);

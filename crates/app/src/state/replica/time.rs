@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::table::timeline::{self, AHEAD_MS_MAX, Settled};
+use hyperion_vault_core::state::table::timeline::{self, AHEAD_MS_MAX, STEP_MS_MAX, Settled};
 use hyperion_vault_core::state::{StateFault, TIMELINE_SINCE};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use tokio::time::Instant;
@@ -83,7 +83,13 @@ impl Replica {
         let seen_at = seen.filter(|(row, _)| *row == stored).map_or_else(Instant::now, |(_, at)| at);
         *seen = Some((stored, seen_at));
         let elapsed_ms = u64::try_from(seen_at.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let settled = stored.advanced(elapsed_ms, present, self.settling.hold);
+        let hold = self.settling.hold;
+        let mut settled = stored.advanced(elapsed_ms, present, hold);
+        // A write may be the only trace of a jump that was over before the leader could store it.
+        let written_at = meta::clock(&*view)?;
+        if written_at.ms_since(settled.reached) > STEP_MS_MAX {
+            settled = stored.advanced(elapsed_ms, written_at, hold).advanced(0, present, hold);
+        }
         Ok((settled, settled.outdates(stored)))
     }
 }
