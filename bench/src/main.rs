@@ -138,7 +138,7 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     let environment = servers::Environment::new(arguments.vault.clone(), arguments.folder.clone())?;
     let schedule = Schedule { rounds: arguments.rounds, seconds: arguments.seconds };
     let is_wanted = |part| arguments.only.contains(&part);
-    let mut report = Report::default();
+    let mut report = Report::new(arguments.json.clone());
     let openbao = arguments.openbao.as_deref().map(Product::OpenBao);
     let peers: Vec<_> =
         openbao.into_iter().chain(arguments.hashicorp_vault.as_deref().map(Product::HashiCorp)).collect();
@@ -200,7 +200,6 @@ async fn run(arguments: &RunArguments) -> anyhow::Result<()> {
     if is_wanted(Part::Company) {
         report.add(part::company::run(&environment, arguments.scale).await.context("company")?)?;
     }
-    report.write(&arguments.json)?;
     ensure!(!arguments.check || report.reaches_all_aims(), "a goal was missed");
     Ok(())
 }

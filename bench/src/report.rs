@@ -1,7 +1,7 @@
 //! Reports results as a table and as JSON.
 
 use std::io::Write;
-use std::path::Path;
+use std::path::PathBuf;
 
 use serde::Serialize;
 
@@ -25,8 +25,10 @@ pub(crate) struct Measurement {
     pub(crate) unit: &'static str,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct Report {
+    #[serde(skip)]
+    path: PathBuf,
     parts: Vec<Part>,
 }
 
@@ -41,19 +43,19 @@ impl Part {
 }
 
 impl Report {
-    /// Adds a part and prints it immediately to show progress.
+    pub(crate) fn new(path: PathBuf) -> Report {
+        Report { path, parts: Vec::new() }
+    }
+
+    /// Prints and saves a part at once, so that a later failure does not lose it.
     pub(crate) fn add(&mut self, part: Part) -> anyhow::Result<()> {
         print(&part)?;
         self.parts.push(part);
-        Ok(())
+        Ok(std::fs::write(&self.path, serde_json::to_vec_pretty(self)?)?)
     }
 
     pub(crate) fn reaches_all_aims(&self) -> bool {
         self.parts.iter().flat_map(|part| &part.aims).all(|aim| aim.is_reached)
-    }
-
-    pub(crate) fn write(&self, path: &Path) -> anyhow::Result<()> {
-        Ok(std::fs::write(path, serde_json::to_vec_pretty(self)?)?)
     }
 }
 

@@ -47,6 +47,10 @@ pub(crate) async fn run(
     let tls = Tls::generate(home.path()).await?;
     let schedule = Schedule { seconds: schedule.seconds * ROUND_FACTOR, ..schedule };
     let plan = Plan { environment, tls, percent, schedule };
+    let mut peers = Vec::new();
+    for product in products {
+        peers.push(plan.measure_peer(*product).await.context(product.name())?);
+    }
     let (own, removed_tokens) = plan.measure_own().await.context(VAULT)?;
     let mut aims = vec![
         Verdict::at_most("failed requests", own.failures(), 0.0),
@@ -56,14 +60,11 @@ pub(crate) async fn run(
         let what = format!("p99 of reads, {phase} / {QUIET}");
         aims.push(Verdict::at_most(&what, own.p99(phase) / own.p99(QUIET), P99_TO_QUIET_MAX));
     }
-    let mut peers = Vec::new();
-    for product in products {
-        let peer = plan.measure_peer(*product).await.context(product.name())?;
+    for (product, peer) in products.iter().zip(&peers) {
         if let Product::OpenBao(_) = product {
             let ratio = own.peak_bytes() / peer.peak_bytes();
             aims.push(Verdict::at_most("peak anonymous memory / OpenBao", ratio, MEMORY_TO_OPENBAO_MAX));
         }
-        peers.push(peer);
     }
     for phase in [QUIET, BACKUP, EXPIRY] {
         let fastest = peers.iter().map(|peer| peer.p99(phase)).fold(f64::INFINITY, f64::min);

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use serde_json::json;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use crate::company::Company;
@@ -50,7 +51,7 @@ impl Traffic {
         let failures = Arc::clone(&self.failures);
         let pace = move || {
             let start = Instant::now();
-            let mut requests = JoinSet::new();
+            let mut requests = Vec::new();
             for (turn, kind) in (0..count).zip(CYCLE.into_iter().cycle()) {
                 let planned = start + Duration::from_secs(turn.into()) / per_second;
                 #[expect(
@@ -60,19 +61,17 @@ impl Traffic {
                 std::thread::sleep(planned.duration_since(Instant::now()));
                 let company = Arc::clone(&company);
                 let failures = Arc::clone(&failures);
-                requests.spawn(async move {
+                requests.push(tokio::spawn(async move {
                     let has_failed = send(&company, kind, first + turn as usize).await.is_err();
                     failures.fetch_add(has_failed.into(), Ordering::Relaxed);
                     let time_us =
                         if has_failed { f64::INFINITY } else { planned.elapsed().as_secs_f64() * 1e6 };
-                    (kind == Kind::Read).then_some((turn, time_us))
-                });
+                    (kind == Kind::Read).then_some(time_us)
+                }));
             }
             requests
         };
-        let mut reads: Vec<_> = spawn_blocking(pace).await?.join_all().await.into_iter().flatten().collect();
-        reads.sort_unstable_by_key(|(turn, _)| *turn);
-        Ok(reads.into_iter().map(|(_, time_us)| time_us).collect())
+        Ok(try_join_all(spawn_blocking(pace).await?).await?.into_iter().flatten().collect())
     }
 }
 
