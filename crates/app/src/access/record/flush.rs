@@ -26,6 +26,8 @@ pub(super) struct Unstored {
     pub left_at: Option<tokio::time::Instant>,
     /// Whether the stored progress may be that of this process, from an attempt whose outcome is unknown.
     has_begun: bool,
+    /// Whether the last digest had no room for some records. Only another flush reads them from the files.
+    has_overflowed: bool,
     entries: Vec<DigestEntry>,
     /// The digest that the entries complete, and when it was taken.
     digest: Option<(Digest, Timestamp)>,
@@ -44,6 +46,7 @@ impl AccessRecord {
             let now = self.parts.replica.present_time();
             let mut digest = self.parts.audit_log.take_digest();
             let is_complete = digest.is_complete();
+            unstored.has_overflowed = !is_complete;
             unstored.entries = digest.take_entries();
             let at = if is_complete { now } else { unstored.progress.map_or(now, |progress| progress.at) };
             unstored.digest = Some((digest, at));
@@ -57,9 +60,8 @@ impl AccessRecord {
 
     /// Like [`flush`](Self::flush), but skips the repeated reads if there are many.
     pub(super) async fn refresh(&self) -> Result<(), AppError> {
-        let log = &self.parts.audit_log;
-        let is_busy =
-            log.repeated_entries() > REFRESH_REPEATS_MAX && log.digest_backlog() != Backlog::NearlyFull;
+        let is_busy = self.backlog().await != Backlog::NearlyFull
+            && self.parts.audit_log.repeated_entries() > REFRESH_REPEATS_MAX;
         if is_busy { self.flush_new().await } else { self.flush().await }
     }
 
@@ -71,11 +73,14 @@ impl AccessRecord {
         self.finish(unstored).await
     }
 
-    /// The digest also counts as nearly full if retention is about to delete records that a crash would need.
+    /// The digest also counts as nearly full if the last one overflowed, or if retention is about to delete records that
+    /// a crash would need.
     pub(crate) async fn backlog(&self) -> Backlog {
-        let folded = self.unstored.lock().await.progress.map_or(0, |progress| progress.seq);
+        let unstored = self.unstored.lock().await;
+        let folded = unstored.progress.map_or(0, |progress| progress.seq);
         let log = &self.parts.audit_log;
-        if log.kept_from() > folded.max(1) { Backlog::NearlyFull } else { log.digest_backlog() }
+        let is_urgent = unstored.has_overflowed || log.kept_from() > folded.max(1);
+        if is_urgent { Backlog::NearlyFull } else { log.digest_backlog() }
     }
 
     async fn finish(&self, unstored: &mut Unstored) -> Result<(), AppError> {

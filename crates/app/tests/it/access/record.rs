@@ -8,7 +8,8 @@ use futures::future::join_all;
 use hyperion_vault_app::access::auth_settings::AuthSettings;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::record::{
-    AccessRecord, Credential, Disclosed, GapCause, REPORT_WAIT, Reader, RecordDependencies, Recorded,
+    AccessRecord, Credential, Disclosed, GapCause, PAGE_WAIT, REPORT_WAIT, Reader, RecordDependencies,
+    Recorded,
 };
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::Peers;
@@ -112,6 +113,17 @@ impl Process {
         self.request(actor, Action::SecretRead, name, |audit| audit.version(1)).await;
     }
 
+    async fn fill_digest(&self) {
+        let names = vec![SecretName::parse("x").unwrap(); 256];
+        let batch = async |number: u32| {
+            self.request("other", Action::SecretBatchRead, &number.to_string(), |audit| {
+                audit.set_secrets(&names)
+            })
+            .await;
+        };
+        join_all((0..1_500).map(batch)).await;
+    }
+
     async fn current(&self) -> Recorded {
         self.record.current(REPORT_WAIT).await.unwrap()
     }
@@ -207,16 +219,33 @@ async fn keeps_its_facts_while_there_is_no_quorum() {
 async fn reads_from_the_files_what_did_not_fit_in_memory() {
     let machine = Machine::new().await;
     let process = machine.start();
-    let names = vec![SecretName::parse("x").unwrap(); 256];
-    let batch = async |number: u32| {
-        process
-            .request("other", Action::SecretBatchRead, &number.to_string(), |audit| audit.set_secrets(&names))
-            .await;
-    };
-    join_all((0..1_500).map(batch)).await;
+    process.fill_digest().await;
     process.read(ADA, "late").await;
     assert_eq!(process.seen_by_ada().await, ["/secret/late"]);
     assert_eq!(process.current().await.coverage.gaps, []);
+}
+
+/// Regression test: until the next periodic flush, a busy node's pages lacked these reads and did not say so.
+#[tokio::test]
+async fn a_page_does_not_overlook_what_did_not_fit_in_memory() {
+    let machine = Machine::new().await;
+    let process = machine.start();
+    process.record.flush().await.unwrap();
+    process.fill_digest().await;
+    process.read(ADA, "late").await;
+    machine.env.disk.set_quorum(false);
+    process.record.flush().await.unwrap_err();
+    machine.env.disk.set_quorum(true);
+    let names: Vec<_> = (0..300).map(|number| format!("repeated-{number}")).collect();
+    for _ in 0..2 {
+        join_all(names.iter().map(|name| process.read("other", name))).await;
+        process.record.flush_new().await.unwrap();
+    }
+
+    let page = process.record.current(PAGE_WAIT).await.unwrap();
+    // A slow machine may not have read the files in time.
+    let admits_doubt = !page.coverage.unreachable.is_empty();
+    assert!(admits_doubt || page.sightings(&ada()).unwrap().len() == 1);
 }
 
 /// Regression test: a report folded every read of the last minutes again.
