@@ -3,7 +3,7 @@
 use hyperion_vault_api::error::ErrorCode;
 use hyperion_vault_auth::{Declaration, Purpose};
 use hyperion_vault_auth_methods::DECLARATIONS;
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -63,12 +63,12 @@ impl AuthTuning {
 impl AuthMethod {
     /// Whether the vault stores its users and their passwords.
     pub(crate) fn has_users(&self) -> bool {
-        folder_of(&self.kind, AuthKind::User).is_some()
+        folder_of(&self.kind, SettingKind::User).is_some()
     }
 
     /// Whether its users are accounts in a directory.
     pub(crate) fn has_directory(&self) -> bool {
-        folder_of(&self.kind, AuthKind::UserMapping).is_some()
+        folder_of(&self.kind, SettingKind::UserMapping).is_some()
     }
 
     fn new(path: &str, entry: &Fields) -> AuthMethod {
@@ -101,10 +101,10 @@ pub fn auth_contents(kind: &str) -> &'static str {
         return "login roles and secret IDs";
     }
     let contents = [
-        (AuthKind::User, "users and their passwords"),
-        (AuthKind::Crl, "configuration, login roles and CRLs"),
-        (AuthKind::UserMapping, "configuration and its group and user mappings"),
-        (AuthKind::Group, "configuration, login roles and group mappings"),
+        (SettingKind::User, "users and their passwords"),
+        (SettingKind::Crl, "configuration, login roles and CRLs"),
+        (SettingKind::UserMapping, "configuration and its group and user mappings"),
+        (SettingKind::Group, "configuration, login roles and group mappings"),
     ];
     let found = contents.into_iter().find(|(rows, _)| folder_of(kind, *rows).is_some());
     found.map_or("configuration and login roles", |(_, text)| text)
@@ -115,7 +115,7 @@ fn declaration(kind: &str) -> Option<&'static Declaration> {
 }
 
 /// Returns where a method of this type keeps such rows, or `None` if it has none.
-pub(crate) fn folder_of(kind: &str, rows: AuthKind) -> Option<&'static str> {
+pub(crate) fn folder_of(kind: &str, rows: SettingKind) -> Option<&'static str> {
     Some(declaration(kind)?.route_for(rows)?.folder())
 }
 

@@ -1,6 +1,6 @@
 //! Locates login roles, whose folder depends on the type of the auth method.
 
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 
 use crate::auth_methods::{auth_path, folder_of};
 use crate::error::{invalid, unless_denied};
@@ -34,12 +34,12 @@ impl Admin {
         let Some(kind) = self.auth_type(method).await? else {
             return Ok(if self.has_certificate_roles(method, name).await? { CERTIFICATES } else { ROLES });
         };
-        for (rows, instead) in [(AuthKind::User, "users"), (AuthKind::UserMapping, "group mappings")] {
+        for (rows, instead) in [(SettingKind::User, "users"), (SettingKind::UserMapping, "group mappings")] {
             if folder_of(&kind, rows).is_some() {
                 return Err(invalid(format!("auth method {method} has {instead} instead of login roles")));
             }
         }
-        Ok(folder_of(&kind, AuthKind::CertificateRole).unwrap_or(ROLES))
+        Ok(folder_of(&kind, SettingKind::CertificateRole).unwrap_or(ROLES))
     }
 
     /// For a token that cannot read the method's type: infers it from the routes that exist or are permitted.

@@ -4,9 +4,9 @@
 
 pub(crate) mod app_role_paths;
 pub mod auth_mounts;
-pub mod auth_settings;
 pub mod authentication;
 pub mod client_setup;
+pub mod cluster_settings;
 pub mod identity;
 pub mod logins;
 pub mod owners;

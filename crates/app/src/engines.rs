@@ -47,7 +47,7 @@ pub use worker::EngineWorker;
 use self::blocking::BlockingJobs;
 use self::published::KeptResponses;
 use self::store::EngineStore;
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::ports::BlockingExecutor;
 use crate::secrets::mounts::{KvMountChange, SecretMounts};
@@ -62,7 +62,7 @@ pub struct EngineDependencies {
     pub replica: Arc<Replica>,
     pub store: Arc<EngineStore>,
     pub secret_mounts: Arc<SecretMounts>,
-    pub auth_settings: Arc<AuthSettings>,
+    pub cluster_settings: Arc<ClusterSettings>,
     pub entropy: Arc<dyn Entropy>,
     pub executor: Arc<dyn BlockingExecutor>,
     /// How many CPU-intensive jobs may run at once.
@@ -81,7 +81,7 @@ pub struct Engines {
     replica: Arc<Replica>,
     store: Arc<EngineStore>,
     secret_mounts: Arc<SecretMounts>,
-    auth_settings: Arc<AuthSettings>,
+    cluster_settings: Arc<ClusterSettings>,
     entropy: Arc<dyn Entropy>,
     blocking: BlockingJobs,
     kept: KeptResponses,
@@ -123,7 +123,7 @@ impl Engines {
             replica: dependencies.replica,
             store: dependencies.store,
             secret_mounts: dependencies.secret_mounts,
-            auth_settings: dependencies.auth_settings,
+            cluster_settings: dependencies.cluster_settings,
             entropy: dependencies.entropy,
             readers: dependencies.readers,
             changes_outside: dependencies.changes_outside,

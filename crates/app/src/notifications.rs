@@ -18,7 +18,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthSetting, GuardedBytes};
+use hyperion_vault_core::auth::{ClusterSetting, GuardedBytes, SettingKind};
 use hyperion_vault_core::name::Author;
 use hyperion_vault_core::notification::{
     Destination, Format, Incident, NOTIFICATIONS_SINCE, Progress, Subscription,
@@ -34,7 +34,7 @@ pub use self::input::NewDestination;
 use self::store::{DESTINATIONS_MAX, is_paused};
 pub use self::transport::{Outgoing, Transport, Undelivered};
 pub use self::worker::{Notifier, ProblemFeed};
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::problems::ProblemList;
 use crate::state::grants::GrantVerifier;
@@ -130,16 +130,16 @@ impl Notifications {
         };
         let make = |old| {
             let progress = self.first_progress(old, &destination.subscription, new.replace)?;
-            Ok(AuthSetting::Destination(Box::new(Destination { progress, ..destination.clone() })))
+            Ok(ClusterSetting::Destination(Box::new(Destination { progress, ..destination.clone() })))
         };
-        self.settings().put(&Destination::namespace(), AuthKind::Destination, &name, make, audit).await?;
+        self.settings().put(&Destination::namespace(), SettingKind::Destination, &name, make, audit).await?;
         Ok(destination.signing_key.as_ref().map(printed_key))
     }
 
     /// A replacement in the same format gets the messages that are still waiting.
     fn first_progress(
         &self,
-        old: Option<AuthSetting>,
+        old: Option<ClusterSetting>,
         new: &Subscription,
         may_replace: bool,
     ) -> Result<Progress, AppError> {
@@ -150,7 +150,7 @@ impl Notifications {
             Some(_) if !may_replace => Err(AppError::Conflict(
                 "a destination with this name exists; replace it, or choose another name".to_owned(),
             )),
-            Some(AuthSetting::Destination(old)) if old.subscription.format == new.format => {
+            Some(ClusterSetting::Destination(old)) if old.subscription.format == new.format => {
                 let cursor =
                     if old.subscription.changes.is_some() { old.progress.cursor } else { fresh.cursor };
                 Ok(Progress { revision: fresh.revision, cursor, ..old.progress })
@@ -168,7 +168,7 @@ impl Notifications {
         if !store::names(&*self.replica.view())?.contains(&name) {
             return Err(NO_SUCH_DESTINATION);
         }
-        self.settings().remove(&Destination::namespace(), AuthKind::Destination, &name, audit).await
+        self.settings().remove(&Destination::namespace(), SettingKind::Destination, &name, audit).await
     }
 
     /// Sends a test from this node. If it arrives, waiting messages are retried at once and a gap is acknowledged.
@@ -205,8 +205,8 @@ impl Notifications {
         Ok(sent)
     }
 
-    fn settings(&self) -> AuthSettings {
-        AuthSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants))
+    fn settings(&self) -> ClusterSettings {
+        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants))
     }
 
     fn new_signing_key(&self) -> GuardedBytes {

@@ -17,7 +17,7 @@ mod warnings;
 
 use std::sync::Arc;
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::mount::{Mount, MountId};
@@ -25,8 +25,8 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::{PROJECTS_MAX, Project};
-use hyperion_vault_core::state::command::PutAuthSetting;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::command::PutClusterSetting;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{Bearer, Command, find_bearer};
 
 pub use model::{
@@ -92,7 +92,7 @@ impl Projects {
     /// Returns the projects of all mounts. One whose row was altered is omitted.
     pub fn all(&self, view: &View) -> Result<Vec<Project>, AppError> {
         let rows =
-            auth_settings::page(&**view, &Project::namespace(), AuthKind::Project, None, PROJECTS_MAX)?;
+            cluster_settings::page(&**view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?;
         rows.into_iter().filter_map(|row| self.open(row).transpose()).collect()
     }
 
@@ -100,10 +100,11 @@ impl Projects {
     pub(crate) fn put_command(&self, view: &View, project: &Project) -> Result<Command, AppError> {
         let mount = Project::namespace();
         let name = row_name(&project.folder)?;
-        let setting = AuthSetting::Project(Box::new(project.clone()));
-        let mac = self.grants.mac(&auth_settings::mac_input(&mount, &name, &setting)?)?;
-        let replaces = auth_settings::get(&**view, &mount, AuthKind::Project, &name)?.map(|old| old.mac);
-        Ok(Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac, replaces }))
+        let setting = ClusterSetting::Project(Box::new(project.clone()));
+        let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
+        let replaces =
+            cluster_settings::get(&**view, &mount, SettingKind::Project, &name)?.map(|old| old.mac);
+        Ok(Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac, replaces }))
     }
 
     /// Returns the mount of a project's folder, unless it is disabled.
@@ -118,13 +119,14 @@ impl Projects {
     }
 
     fn find(&self, view: &View, folder: &SecretName) -> Result<Option<Project>, AppError> {
-        let row = auth_settings::get(&**view, &Project::namespace(), AuthKind::Project, &row_name(folder)?)?;
+        let row =
+            cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row_name(folder)?)?;
         row.map_or(Ok(None), |row| self.open(row))
     }
 
     fn open(&self, row: StoredSetting) -> Result<Option<Project>, AppError> {
         Ok(match self.grants.authentic(row)? {
-            Some(StoredSetting { setting: AuthSetting::Project(project), .. }) => Some(*project),
+            Some(StoredSetting { setting: ClusterSetting::Project(project), .. }) => Some(*project),
             _ => None,
         })
     }

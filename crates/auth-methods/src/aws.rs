@@ -16,7 +16,7 @@ use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
     Verified,
 };
-use hyperion_vault_core::auth::{AuthName, AuthSetting, MethodRole};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, MethodRole};
 use hyperion_vault_core::service_token::TokenGrant;
 
 use hyperion_vault_aws::AwsApi;
@@ -70,11 +70,11 @@ impl Method for AwsMethod {
     async fn check_renewal(
         &self,
         host: &dyn Host,
-        role: &AuthSetting,
+        role: &ClusterSetting,
         grant: &TokenGrant,
         _: &PresentedCertificates,
     ) -> Result<(), AuthError> {
-        let AuthSetting::MethodRole(stored) = role else { return Err(AuthError::undeclared()) };
+        let ClusterSetting::MethodRole(stored) = role else { return Err(AuthError::undeclared()) };
         let principal = grant.metadata.get(PRINCIPAL_KEY).and_then(Principal::parse);
         let recorded = principal.zip(grant.metadata.get(UNIQUE_ID_KEY));
         let (principal, id) = recorded.ok_or_else(|| AuthError::internal("an AWS login has no principal"))?;

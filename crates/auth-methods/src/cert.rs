@@ -18,7 +18,7 @@ use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
     Verified,
 };
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, CertificateConfig, CertificateRole};
+use hyperion_vault_core::auth::{AuthName, CertificateConfig, CertificateRole, ClusterSetting, SettingKind};
 use hyperion_vault_core::service_token::{TokenGrant, TokenText};
 use hyperion_vault_core::time::Timestamp;
 use rustls::RootCertStore;
@@ -81,11 +81,11 @@ impl Method for CertificateMethod {
     async fn check_renewal(
         &self,
         host: &dyn Host,
-        role: &AuthSetting,
+        role: &ClusterSetting,
         grant: &TokenGrant,
         presented: &PresentedCertificates,
     ) -> Result<(), AuthError> {
-        let AuthSetting::CertificateRole(role) = role else { return Err(AuthError::undeclared()) };
+        let ClusterSetting::CertificateRole(role) = role else { return Err(AuthError::undeclared()) };
         if host
             .setting::<CertificateConfig>(&AuthName::default())?
             .is_some_and(|config| config.disables_binding)
@@ -215,7 +215,7 @@ async fn certificate_role(
             "no client certificate was presented, or its chain is too long",
         ));
     }
-    for name in host.names(AuthKind::CertificateRole)?.iter().take(ROLES_TRIED_MAX) {
+    for name in host.names(SettingKind::CertificateRole)?.iter().take(ROLES_TRIED_MAX) {
         let name = AuthName::parse(name).map_err(AuthError::internal)?;
         let Some(role) = host.setting::<CertificateRole>(&name)? else { continue };
         match check(host, &role, presented, &mut revoked).await {

@@ -12,7 +12,7 @@ use hyperion_vault_auth::{
     Alias, AuthError, Credential, Declaration, Host, Method, PresentedCertificates, Request, Response,
     Verified, required,
 };
-use hyperion_vault_core::auth::{AuthName, AuthSetting, KubernetesConfig, KubernetesRole};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, KubernetesConfig, KubernetesRole};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_engine::{glob, secret_json};
 use jsonwebtoken::dangerous::insecure_decode_claims;
@@ -62,11 +62,11 @@ impl Method for KubernetesMethod {
     async fn check_renewal(
         &self,
         _: &dyn Host,
-        role: &AuthSetting,
+        role: &ClusterSetting,
         grant: &TokenGrant,
         _: &PresentedCertificates,
     ) -> Result<(), AuthError> {
-        let AuthSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
+        let ClusterSetting::KubernetesRole(role) = role else { return Err(AuthError::undeclared()) };
         let value = |key| grant.metadata.get(key).unwrap_or_default();
         Account { namespace: value("service_account_namespace"), name: value("service_account_name") }
             .check(role)

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use hyperion_vault_core::auth::{
-    AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, GuardedBytes, MethodSetting,
+    AppRole, AppRoleSecretId, AuthName, ClusterSetting, GuardedBytes, MethodSetting, SettingKind,
 };
 use hyperion_vault_core::identity::AccountId;
 use hyperion_vault_core::ports::Entropy;
@@ -31,17 +31,17 @@ pub trait Host: Send + Sync {
     fn entropy(&self) -> &dyn Entropy;
 
     /// Fails if the row was altered.
-    fn get(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthSetting>, AuthError>;
+    fn get(&self, kind: SettingKind, name: &AuthName) -> Result<Option<ClusterSetting>, AuthError>;
 
     /// Returns the spelling under which a role is stored: `name` itself, or else the only one that differs in case. Returns
     /// `None` if that is ambiguous.
-    fn stored_name(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthName>, AuthError>;
+    fn stored_name(&self, kind: SettingKind, name: &AuthName) -> Result<Option<AuthName>, AuthError>;
 
     /// Returns the sorted names of all rows of one kind.
-    fn names(&self, kind: AuthKind) -> Result<Vec<String>, AuthError>;
+    fn names(&self, kind: SettingKind) -> Result<Vec<String>, AuthError>;
 
     /// Returns all rows of one kind.
-    fn all(&self, kind: AuthKind) -> Result<Vec<AuthSetting>, AuthError>;
+    fn all(&self, kind: SettingKind) -> Result<Vec<ClusterSetting>, AuthError>;
 
     /// Whether a directory account had this name at its latest login.
     fn has_name(&self, _: &AccountId, _name: &AuthName) -> Result<bool, AuthError> {
@@ -93,12 +93,12 @@ impl dyn Host + '_ {
 /// The row that a request was authorized for. A method can change no other.
 #[async_trait]
 pub trait Target: SecretIds {
-    fn read(&self) -> Result<Option<AuthSetting>, AuthError>;
+    fn read(&self) -> Result<Option<ClusterSetting>, AuthError>;
 
     /// Checks the fields, and replaces the row with the result of `change`, which runs again after a concurrent write.
     async fn change(
         &mut self,
-        change: &(dyn Fn(Option<AuthSetting>) -> Result<AuthSetting, AuthError> + Sync),
+        change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
     ) -> Result<(), AuthError>;
 
     /// Rejects or warns about the fields that have not been read. Call it before contacting another system.

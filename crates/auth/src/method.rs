@@ -1,7 +1,7 @@
 //! What an auth method declares and implements.
 
 use async_trait::async_trait;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, GuardedBytes};
+use hyperion_vault_core::auth::{AuthMethod, ClusterSetting, GuardedBytes, SettingKind};
 use hyperion_vault_core::identity::{Alias, DirectoryId};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_engine::Field;
@@ -27,16 +27,16 @@ pub struct Declaration {
     pub refuses_as_denied: bool,
     /// Returns false only if what is known about a client rules out a login with `role`. `last_role` is that of their
     /// last login.
-    pub may_admit: fn(role: &AuthSetting, alias: &Alias, last_role: Option<&AuthSetting>) -> bool,
+    pub may_admit: fn(role: &ClusterSetting, alias: &Alias, last_role: Option<&ClusterSetting>) -> bool,
     /// Whether a row has a value for one of its [credentials](Field::is_credential). In doubt, it has.
-    pub has_credential: fn(row: &AuthSetting, field: &str) -> bool,
+    pub has_credential: fn(row: &ClusterSetting, field: &str) -> bool,
     pub federation: Option<Federation>,
     /// Finds the login roles that belong on the list of problems.
     pub risk: Option<RoleRisk>,
 }
 
 /// Says how a role may admit more clients than its author meant, in words that follow "this role".
-type RoleRisk = fn(host: &dyn Host, role: &AuthSetting) -> Result<Option<&'static str>, AuthError>;
+type RoleRisk = fn(host: &dyn Host, role: &ClusterSetting) -> Result<Option<&'static str>, AuthError>;
 
 /// Recognizes people who signed in to another system, and whose logins here share the entity of a role.
 #[derive(Debug, Clone, Copy)]
@@ -85,7 +85,7 @@ impl Declaration {
 
     /// Returns the route that writes a row of this kind.
     #[must_use]
-    pub fn route_for(&self, kind: AuthKind) -> Option<&'static Route> {
+    pub fn route_for(&self, kind: SettingKind) -> Option<&'static Route> {
         self.routes.iter().find(|route| (route.verb, route.purpose) == (Verb::Write, Purpose::Setting(kind)))
     }
 
@@ -116,7 +116,7 @@ pub trait Method: Send + Sync + 'static {
     async fn check_renewal(
         &self,
         _: &dyn Host,
-        _role: &AuthSetting,
+        _role: &ClusterSetting,
         _: &TokenGrant,
         _: &PresentedCertificates,
     ) -> Result<(), AuthError> {

@@ -1,6 +1,6 @@
 //! Route declarations, from which the host authorizes requests and finds the row that they address.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName};
+use hyperion_vault_core::auth::{AuthName, SettingKind};
 use hyperion_vault_engine::Field;
 
 use crate::{AuthError, Verb, groups, inert, name, transition};
@@ -8,7 +8,7 @@ use crate::{AuthError, Verb, groups, inert, name, transition};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Addresses one row of this kind, or lists them.
-    Setting(AuthKind),
+    Setting(SettingKind),
     /// Manages the credentials of a role through [`SecretIds`](crate::SecretIds).
     SecretIds,
     /// Takes a signed or random credential, so a failure is not a guess.
@@ -47,8 +47,8 @@ impl Route {
     const fn of(verb: Verb, pattern: &'static str, purpose: Purpose) -> Route {
         // The host serves these routes itself.
         let fields = match (verb, purpose) {
-            (Verb::Write, Purpose::Setting(AuthKind::Group)) => groups::GROUP_FIELDS,
-            (Verb::Write, Purpose::Setting(AuthKind::UserMapping)) => groups::USER_FIELDS,
+            (Verb::Write, Purpose::Setting(SettingKind::Group)) => groups::GROUP_FIELDS,
+            (Verb::Write, Purpose::Setting(SettingKind::UserMapping)) => groups::USER_FIELDS,
             (Verb::Write, Purpose::Transition) => transition::FIELDS,
             _ => &[],
         };
@@ -65,12 +65,12 @@ impl Route {
     }
 
     #[must_use]
-    pub const fn new(verb: Verb, pattern: &'static str, kind: AuthKind) -> Route {
+    pub const fn new(verb: Verb, pattern: &'static str, kind: SettingKind) -> Route {
         Route::of(verb, pattern, Purpose::Setting(kind))
     }
 
     #[must_use]
-    pub const fn field(verb: Verb, pattern: &'static str, kind: AuthKind) -> Route {
+    pub const fn field(verb: Verb, pattern: &'static str, kind: SettingKind) -> Route {
         Route { is_field: true, ..Route::new(verb, pattern, kind) }
     }
 
@@ -130,14 +130,14 @@ impl Route {
 
     /// Returns the name of the addressed row.
     ///
-    /// A [`AuthKind::MethodData`] row is named by its path, and so is a [`AuthKind::MethodRole`] without a parameter,
+    /// A [`SettingKind::MethodData`] row is named by its path, and so is a [`SettingKind::MethodRole`] without a parameter,
     /// which suits a method whose token settings are part of its configuration.
     pub fn row_name(&self, parameter: &str) -> Result<AuthName, AuthError> {
         let parameter = if self.ignores_case() { parameter.to_lowercase() } else { parameter.to_owned() };
         let given = self.pattern.contains('{').then(|| name("the name", &parameter)).transpose()?;
         match (self.purpose, given) {
-            (Purpose::Setting(AuthKind::MethodData) | Purpose::Transition, _)
-            | (Purpose::Setting(AuthKind::MethodRole), None) => name("the path", &self.path(&parameter)),
+            (Purpose::Setting(SettingKind::MethodData) | Purpose::Transition, _)
+            | (Purpose::Setting(SettingKind::MethodRole), None) => name("the path", &self.path(&parameter)),
             (_, given) => Ok(given.unwrap_or_default()),
         }
     }
@@ -159,17 +159,17 @@ mod tests {
     #[test]
     fn paths_address_rows() {
         for (pattern, kind, path, row) in [
-            ("config", AuthKind::JwtConfig, "config", Some("")),
-            ("config", AuthKind::JwtConfig, "config/a", None),
-            ("config", AuthKind::MethodRole, "config", Some("config")),
-            ("role/{}", AuthKind::MethodRole, "role/Shop", Some("Shop")),
-            ("role/{}", AuthKind::AppRole, "role/a/role-id", None),
-            ("role/{}/role-id", AuthKind::AppRole, "role/role-id", None),
-            ("role/{}/role-id", AuthKind::AppRole, "role//role-id", None),
-            ("users/{}/password", AuthKind::User, "users/Ada/password", Some("ada")),
-            ("users/{}", AuthKind::MethodData, "users/Ada", Some("users/ada")),
-            ("groups/{*}", AuthKind::Group, "groups/Dev Ops/EU", Some("dev ops/eu")),
-            ("group/{*}", AuthKind::Group, "group//a/{}", Some("/a/{}")),
+            ("config", SettingKind::JwtConfig, "config", Some("")),
+            ("config", SettingKind::JwtConfig, "config/a", None),
+            ("config", SettingKind::MethodRole, "config", Some("config")),
+            ("role/{}", SettingKind::MethodRole, "role/Shop", Some("Shop")),
+            ("role/{}", SettingKind::AppRole, "role/a/role-id", None),
+            ("role/{}/role-id", SettingKind::AppRole, "role/role-id", None),
+            ("role/{}/role-id", SettingKind::AppRole, "role//role-id", None),
+            ("users/{}/password", SettingKind::User, "users/Ada/password", Some("ada")),
+            ("users/{}", SettingKind::MethodData, "users/Ada", Some("users/ada")),
+            ("groups/{*}", SettingKind::Group, "groups/Dev Ops/EU", Some("dev ops/eu")),
+            ("group/{*}", SettingKind::Group, "group//a/{}", Some("/a/{}")),
         ] {
             let route = Route::new(Verb::Write, pattern, kind);
             let parameter = route.parameter(path);

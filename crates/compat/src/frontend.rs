@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderName, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::auth_settings::AuthSettings;
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::identity::Identities;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::password_policies::PasswordPolicies;
@@ -63,7 +63,7 @@ pub struct VaultApi {
     pub password_policies: PasswordPolicies,
     pub rate_limits: RateLimits,
     pub service_tokens: Arc<ServiceTokens>,
-    pub auth_settings: Arc<AuthSettings>,
+    pub cluster_settings: Arc<ClusterSettings>,
     pub wrapping: Wrapping,
     pub cluster: Cluster,
     pub backups: Arc<Backups>,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::access::auth_mounts::{MountChange, NamedMount, TOKEN_MOUNT};
-use hyperion_vault_app::access::auth_settings::auth_name;
+use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::access::logins::LOGIN_TTL_DEFAULT;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthMount, InertFields, KvMount, SecretsMount, TokenType};

@@ -1,6 +1,6 @@
 //! `sys/quotas/…`: rate limit quotas and their configuration. A write resets the fields that it omits.
 
-use hyperion_vault_app::access::auth_settings::auth_name;
+use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::operations::rate_limits::{ActiveLimit, RateLimitInput};
 use hyperion_vault_core::auth::{Allowance, QuotaConfig, QuotaPath, Rate};
 use hyperion_vault_core::policy::call::{

@@ -1,7 +1,7 @@
 //! `auth/token/roles/…`: token roles, which constrain the tokens created with them.
 
 use hyperion_vault_app::access::auth_mounts::TOKEN_MOUNT;
-use hyperion_vault_app::access::auth_settings::auth_name;
+use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings, TokenType};
 use hyperion_vault_core::permissions::parse_roles;
@@ -87,20 +87,20 @@ pub(crate) async fn list(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
     }
     let roles = SettingName::<TokenRole>::for_mount(auth_name(TOKEN_MOUNT)?);
     let permit = call.principal()?.permit(ListSettings(roles))?;
-    let keys = api.auth_settings.list(&permit)?;
+    let keys = api.cluster_settings.list(&permit)?;
     Ok(if keys.is_empty() { Reply::not_found() } else { Reply::json(&Keys { keys }) })
 }
 
 pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(ReadSetting(role_name(call)?))?;
-    let role = api.auth_settings.read(&permit)?;
+    let role = api.cluster_settings.read(&permit)?;
     Ok(role
         .map_or_else(Reply::not_found, |role| Reply::json(&RoleResponse::new(permit.target().name(), role))))
 }
 
 pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
-    let permit = api.auth_settings.permit_write(&caller, role_name(call)?)?;
+    let permit = api.cluster_settings.permit_write(&caller, role_name(call)?)?;
     let fields = Fields::parse(&body)?;
     let inert = inert::read(INERT, &fields)?;
     let change = |role: Option<TokenRole>| {
@@ -114,13 +114,13 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     if !warnings.is_empty() {
         call.audit.set_success_status(200);
     }
-    api.auth_settings.write(&permit, &mut call.audit, change).await?;
+    api.cluster_settings.write(&permit, &mut call.audit, change).await?;
     Ok(Reply::no_content().with_warnings(warnings))
 }
 
 pub(crate) async fn delete(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(DeleteSetting(role_name(call)?))?;
-    api.auth_settings.delete(&permit, &mut call.audit).await?;
+    api.cluster_settings.delete(&permit, &mut call.audit).await?;
     Ok(Reply::no_content())
 }
 

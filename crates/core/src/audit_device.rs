@@ -61,11 +61,11 @@ pub struct DeviceRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::auth::AuthSetting;
+    use crate::auth::ClusterSetting;
 
     #[test]
     fn encoding_is_stable() {
-        let setting = AuthSetting::AuditDevice(Box::new(AuditDevice {
+        let setting = ClusterSetting::AuditDevice(Box::new(AuditDevice {
             id: 7,
             sink: Sink::File { path: "p".to_owned(), is_group_readable: true },
             request: DeviceRequest {
@@ -77,6 +77,6 @@ mod tests {
         }));
         let bytes = minicbor::to_vec(&setting).unwrap();
         assert_eq!(hex::encode(&bytes), "82181a8183078202826170f584616b6164f4a161616162");
-        assert_eq!(minicbor::decode::<AuthSetting>(&bytes).unwrap(), setting);
+        assert_eq!(minicbor::decode::<ClusterSetting>(&bytes).unwrap(), setting);
     }
 }

@@ -1,4 +1,5 @@
-//! Stored configuration of mounts and auth methods. Each setting is keyed by mount, kind and name.
+//! Cluster settings: the replicated configuration of mounts, auth methods, projects, quotas, audit devices and
+//! notifications. Each setting is keyed by a namespace, such as a mount, and by kind and name.
 
 mod approle;
 mod certificate;
@@ -52,9 +53,11 @@ use crate::short_text::ShortText;
 /// The name of a mount (`approle`, `team/jwt`), role, user or group. Mount-wide settings have an empty name.
 pub type AuthName = ShortText<AUTH_NAME_BYTES_MAX>;
 
-/// A setting of any auth method. Variant numbers are stored and must never be reused.
+/// One item of replicated configuration. Backups and MACs call it an "auth setting".
+///
+/// Variant numbers are stored and must never be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum AuthSetting {
+pub enum ClusterSetting {
     /// Enables an auth method. Stored under the empty name.
     #[n(0)]
     Mount(#[n(0)] AuthMount),
@@ -114,11 +117,11 @@ pub enum AuthSetting {
     AuditDevice(#[n(0)] Box<AuditDevice>),
 }
 
-/// The kind of an [`AuthSetting`]. Each kind has its own namespace.
+/// The kind of a [`ClusterSetting`]. Each kind has its own namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 #[repr(u8)]
-pub enum AuthKind {
+pub enum SettingKind {
     #[n(0)]
     Mount = 0,
     #[n(1)]
@@ -165,46 +168,46 @@ pub enum AuthKind {
     AuditDevice = 26,
 }
 
-impl AuthSetting {
+impl ClusterSetting {
     /// The settings of the tokens that this role or user gets; `None` for other kinds.
     #[must_use]
     pub const fn token_settings(&self) -> Option<&TokenSettings> {
         match self {
-            AuthSetting::TokenRole(TokenRole { token, .. })
-            | AuthSetting::AppRole(AppRole { token, .. })
-            | AuthSetting::JwtRole(JwtRole { token, .. })
-            | AuthSetting::KubernetesRole(KubernetesRole { token, .. })
-            | AuthSetting::User(User { token, .. })
-            | AuthSetting::MethodRole(MethodRole { token, .. })
-            | AuthSetting::CertificateRole(CertificateRole { token, .. }) => Some(token),
-            AuthSetting::Mount(_)
-            | AuthSetting::JwtConfig(_)
-            | AuthSetting::KubernetesConfig(_)
-            | AuthSetting::Group(_)
-            | AuthSetting::SecretsMount(_)
-            | AuthSetting::KvMount(_)
-            | AuthSetting::CertificateConfig(_)
-            | AuthSetting::Quotas(_)
-            | AuthSetting::PasswordPolicy(_)
-            | AuthSetting::Destination(_)
-            | AuthSetting::Project(_)
-            | AuthSetting::AuditDevice(_)
-            | AuthSetting::MethodData(_)
-            | AuthSetting::UserMapping(_)
-            | AuthSetting::Sealed(_)
-            | AuthSetting::Crl(_) => None,
+            ClusterSetting::TokenRole(TokenRole { token, .. })
+            | ClusterSetting::AppRole(AppRole { token, .. })
+            | ClusterSetting::JwtRole(JwtRole { token, .. })
+            | ClusterSetting::KubernetesRole(KubernetesRole { token, .. })
+            | ClusterSetting::User(User { token, .. })
+            | ClusterSetting::MethodRole(MethodRole { token, .. })
+            | ClusterSetting::CertificateRole(CertificateRole { token, .. }) => Some(token),
+            ClusterSetting::Mount(_)
+            | ClusterSetting::JwtConfig(_)
+            | ClusterSetting::KubernetesConfig(_)
+            | ClusterSetting::Group(_)
+            | ClusterSetting::SecretsMount(_)
+            | ClusterSetting::KvMount(_)
+            | ClusterSetting::CertificateConfig(_)
+            | ClusterSetting::Quotas(_)
+            | ClusterSetting::PasswordPolicy(_)
+            | ClusterSetting::Destination(_)
+            | ClusterSetting::Project(_)
+            | ClusterSetting::AuditDevice(_)
+            | ClusterSetting::MethodData(_)
+            | ClusterSetting::UserMapping(_)
+            | ClusterSetting::Sealed(_)
+            | ClusterSetting::Crl(_) => None,
         }
     }
 
     /// Removes what only affects how a role or user reads back, for a cluster that can't store it yet.
     pub fn clear_inert_token_fields(&mut self) {
-        if let AuthSetting::TokenRole(TokenRole { token, .. })
-        | AuthSetting::AppRole(AppRole { token, .. })
-        | AuthSetting::JwtRole(JwtRole { token, .. })
-        | AuthSetting::KubernetesRole(KubernetesRole { token, .. })
-        | AuthSetting::User(User { token, .. })
-        | AuthSetting::MethodRole(MethodRole { token, .. })
-        | AuthSetting::CertificateRole(CertificateRole { token, .. }) = self
+        if let ClusterSetting::TokenRole(TokenRole { token, .. })
+        | ClusterSetting::AppRole(AppRole { token, .. })
+        | ClusterSetting::JwtRole(JwtRole { token, .. })
+        | ClusterSetting::KubernetesRole(KubernetesRole { token, .. })
+        | ClusterSetting::User(User { token, .. })
+        | ClusterSetting::MethodRole(MethodRole { token, .. })
+        | ClusterSetting::CertificateRole(CertificateRole { token, .. }) = self
         {
             token.inert = None;
         }
@@ -214,38 +217,38 @@ impl AuthSetting {
     #[must_use]
     pub fn roles(&self) -> &[RoleName] {
         match self {
-            AuthSetting::Group(group) => &group.roles,
-            AuthSetting::UserMapping(user) => &user.rights.roles,
+            ClusterSetting::Group(group) => &group.roles,
+            ClusterSetting::UserMapping(user) => &user.rights.roles,
             other => other.token_settings().map_or(&[], |token| &token.roles),
         }
     }
 
     #[must_use]
-    pub const fn kind(&self) -> AuthKind {
+    pub const fn kind(&self) -> SettingKind {
         match self {
-            AuthSetting::Mount(_) => AuthKind::Mount,
-            AuthSetting::TokenRole(_) => AuthKind::TokenRole,
-            AuthSetting::AppRole(_) => AuthKind::AppRole,
-            AuthSetting::JwtConfig(_) => AuthKind::JwtConfig,
-            AuthSetting::JwtRole(_) => AuthKind::JwtRole,
-            AuthSetting::KubernetesConfig(_) => AuthKind::KubernetesConfig,
-            AuthSetting::KubernetesRole(_) => AuthKind::KubernetesRole,
-            AuthSetting::User(_) => AuthKind::User,
-            AuthSetting::CertificateRole(_) => AuthKind::CertificateRole,
-            AuthSetting::Group(_) => AuthKind::Group,
-            AuthSetting::SecretsMount(_) => AuthKind::SecretsMount,
-            AuthSetting::KvMount(_) => AuthKind::KvMount,
-            AuthSetting::CertificateConfig(_) => AuthKind::CertificateConfig,
-            AuthSetting::Crl(_) => AuthKind::Crl,
-            AuthSetting::MethodRole(_) => AuthKind::MethodRole,
-            AuthSetting::MethodData(_) => AuthKind::MethodData,
-            AuthSetting::UserMapping(_) => AuthKind::UserMapping,
-            AuthSetting::Quotas(_) => AuthKind::Quotas,
-            AuthSetting::Destination(_) => AuthKind::Destination,
-            AuthSetting::Project(_) => AuthKind::Project,
-            AuthSetting::AuditDevice(_) => AuthKind::AuditDevice,
-            AuthSetting::Sealed(sealed) => sealed.kind,
-            AuthSetting::PasswordPolicy(_) => AuthKind::PasswordPolicy,
+            ClusterSetting::Mount(_) => SettingKind::Mount,
+            ClusterSetting::TokenRole(_) => SettingKind::TokenRole,
+            ClusterSetting::AppRole(_) => SettingKind::AppRole,
+            ClusterSetting::JwtConfig(_) => SettingKind::JwtConfig,
+            ClusterSetting::JwtRole(_) => SettingKind::JwtRole,
+            ClusterSetting::KubernetesConfig(_) => SettingKind::KubernetesConfig,
+            ClusterSetting::KubernetesRole(_) => SettingKind::KubernetesRole,
+            ClusterSetting::User(_) => SettingKind::User,
+            ClusterSetting::CertificateRole(_) => SettingKind::CertificateRole,
+            ClusterSetting::Group(_) => SettingKind::Group,
+            ClusterSetting::SecretsMount(_) => SettingKind::SecretsMount,
+            ClusterSetting::KvMount(_) => SettingKind::KvMount,
+            ClusterSetting::CertificateConfig(_) => SettingKind::CertificateConfig,
+            ClusterSetting::Crl(_) => SettingKind::Crl,
+            ClusterSetting::MethodRole(_) => SettingKind::MethodRole,
+            ClusterSetting::MethodData(_) => SettingKind::MethodData,
+            ClusterSetting::UserMapping(_) => SettingKind::UserMapping,
+            ClusterSetting::Quotas(_) => SettingKind::Quotas,
+            ClusterSetting::Destination(_) => SettingKind::Destination,
+            ClusterSetting::Project(_) => SettingKind::Project,
+            ClusterSetting::AuditDevice(_) => SettingKind::AuditDevice,
+            ClusterSetting::Sealed(sealed) => sealed.kind,
+            ClusterSetting::PasswordPolicy(_) => SettingKind::PasswordPolicy,
         }
     }
 }

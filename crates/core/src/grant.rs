@@ -19,7 +19,7 @@ use crate::token::TokenFingerprint;
 const ROLE_LABEL: &[u8] = b"hyperion-vault role\0";
 const TOKEN_LABEL: &[u8] = b"hyperion-vault token\0";
 const POLICY_LABEL: &[u8] = b"hyperion-vault policy\0";
-pub(crate) const AUTH_SETTING_LABEL: &[u8] = b"hyperion-vault auth setting\0";
+pub(crate) const CLUSTER_SETTING_LABEL: &[u8] = b"hyperion-vault auth setting\0";
 pub(crate) const IDENTITY_LABEL: &[u8] = b"hyperion-vault identity\0";
 pub(crate) const SECRET_ID_LABEL: &[u8] = b"hyperion-vault secret id\0";
 pub(crate) const SERVICE_TOKEN_LABEL: &[u8] = b"hyperion-vault service token\0";

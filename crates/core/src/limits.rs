@@ -135,7 +135,7 @@ pub const ONE_TIME_RESPONSES_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// Maximum length of an auth mount, role, user or group name.
 pub const AUTH_NAME_BYTES_MAX: usize = 256;
 /// Maximum number of settings (such as roles, users and groups) across all auth methods.
-pub const AUTH_SETTINGS_MAX: u64 = 50_000;
+pub const CLUSTER_SETTINGS_MAX: u64 = 50_000;
 /// Maximum additional KV and engine mounts, including disabled ones that are still recoverable.
 pub const KV_MOUNTS_MAX: usize = 5_000;
 /// Maximum number of leases across all mounts.
@@ -144,12 +144,12 @@ pub const LEASES_MAX: u64 = 1_000_000;
 pub const MOUNT_PATH_BYTES_MAX: usize = 128;
 /// Maximum segments in the path of a KV mount or auth method.
 pub const MOUNT_PATH_SEGMENTS_MAX: usize = 8;
-/// Maximum certificates in the CRLs under one name, which must fit into [`AUTH_SETTING_BYTES_MAX`].
+/// Maximum certificates in the CRLs under one name, which must fit into [`CLUSTER_SETTING_BYTES_MAX`].
 pub const CRL_SERIALS_MAX: usize = 2_500;
 /// Maximum secrets in one token's cubbyhole.
 pub const CUBBYHOLE_SECRETS_MAX: usize = 100;
-/// Maximum encoded size of an auth setting. Fits a certificate chain.
-pub const AUTH_SETTING_BYTES_MAX: usize = 64 * 1024;
+/// Maximum encoded size of a cluster setting. Fits a certificate chain.
+pub const CLUSTER_SETTING_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of secret IDs across all roles.
 pub const SECRET_IDS_MAX: u64 = 1_000_000;
 /// Maximum length of an entity's or group's name.

@@ -1,6 +1,6 @@
 //! The stored form of a destination of notifications.
 //!
-//! It is a [setting](crate::auth::AuthSetting), so it is sealed, authenticated, backed up and moved to new keys like
+//! It is a [setting](crate::auth::ClusterSetting), so it is sealed, authenticated, backed up and moved to new keys like
 //! any other. The state machine never reads it.
 
 use minicbor::{Decode, Encode};
@@ -178,7 +178,7 @@ pub struct Incident {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::auth::AuthSetting;
+    use crate::auth::ClusterSetting;
 
     #[test]
     fn encoding_is_stable() {
@@ -192,7 +192,7 @@ mod tests {
             ..Progress::default()
         };
         progress.note_gap(at, "c");
-        let setting = AuthSetting::Destination(Box::new(Destination {
+        let setting = ClusterSetting::Destination(Box::new(Destination {
             url: GuardedBytes::new(b"u".to_vec()),
             signing_key: Some(GuardedBytes::new(b"k".to_vec())),
             subscription: Subscription {
@@ -208,6 +208,6 @@ mod tests {
         let golden = "82181881854175416b8502f5612f06076161880183030250\
             0909090909090909090909090909090981617081836169056162f6f68205616382056163";
         assert_eq!(hex::encode(minicbor::to_vec(&setting).unwrap()), golden);
-        assert_eq!(minicbor::decode::<AuthSetting>(&hex::decode(golden).unwrap()).unwrap(), setting);
+        assert_eq!(minicbor::decode::<ClusterSetting>(&hex::decode(golden).unwrap()).unwrap(), setting);
     }
 }

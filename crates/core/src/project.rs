@@ -157,13 +157,13 @@ fn is_below(name: &str, folder: &str) -> bool {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::auth::AuthSetting;
+    use crate::auth::ClusterSetting;
     use crate::policy::{PathPattern, Rule};
     use crate::time::Timestamp;
 
     #[test]
     fn encoding_is_stable() {
-        let setting = AuthSetting::Project(Box::new(Project {
+        let setting = ClusterSetting::Project(Box::new(Project {
             id: [1; 16],
             folder: SecretName::parse("a").unwrap(),
             environments: vec![Environment {

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AuthKind, AuthName};
+use crate::auth::{AuthName, SettingKind};
 use crate::identity::IdentityId;
 use crate::name::{RoleName, TokenName};
 use crate::time::Timestamp;
@@ -39,7 +39,7 @@ pub enum CredentialRow {
         #[n(0)]
         mount: AuthName,
         #[n(1)]
-        kind: AuthKind,
+        kind: SettingKind,
         #[n(2)]
         name: AuthName,
     },

@@ -195,7 +195,7 @@ async fn copy_config(run: &Run<'_>, path: &str, kind: &str, config: Fields) -> S
         let next_step = format!("Write the configuration at the destination again, with {credential}.");
         run.report(Category::Manual.at(path, format!("The source does not reveal {credential}."), next_step));
     }
-    let mut resource = Resource::new(Item::at(path), Kind::AuthSettings, settings(config));
+    let mut resource = Resource::new(Item::at(path), Kind::ClusterSettings, settings(config));
     let read = async || run.destination.read::<Fields>(path).await;
     let mut found = read().await?;
     // This configuration exists from the start.
@@ -228,7 +228,7 @@ async fn report_revocation_lists(run: &Run<'_>, mount: &str) -> Result<(), Migra
 
 async fn copy_role(run: &Run<'_>, path: &str, kind: &str, entropy: &dyn Entropy) -> Step<()> {
     let Some(role) = run.source.read::<Fields>(path).await? else { return Ok(()) };
-    let mut resource = Resource::new(Item::at(path), Kind::AuthSettings, settings(role));
+    let mut resource = Resource::new(Item::at(path), Kind::ClusterSettings, settings(role));
     // Vault omits these fields while they are unset.
     let optional: &[_] = match kind {
         "kubernetes" => &[("audience", Value::Null)],
@@ -277,7 +277,7 @@ async fn copy_app_role(run: &Run<'_>, role: Resource) -> Step<()> {
         .await?;
     let id = Resource {
         is_confidential: true,
-        ..Resource::new(Item::dependent(&id_path), Kind::AuthSettings, id)
+        ..Resource::new(Item::dependent(&id_path), Kind::ClusterSettings, id)
     };
     match is_new {
         true => id.adopt(run).await,

@@ -36,7 +36,9 @@ async fn copy_method(run: &Run<'_>, id: String) -> Step<Option<String>> {
     // Otherwise, a password alone would replace the factor that is enrolled at the source.
     wanted.insert("enable_self_enrollment".to_owned(), json!(false));
     let update_extra = fields::object(json!({"method_name": fields::text(&method, "name")}));
-    Resource { update_extra, ..Resource::new(Item::at(&path), Kind::AuthSettings, wanted) }.copy(run).await?;
+    Resource { update_extra, ..Resource::new(Item::at(&path), Kind::ClusterSettings, wanted) }
+        .copy(run)
+        .await?;
     Ok(Some(id))
 }
 
@@ -81,7 +83,7 @@ async fn copy_enforcement(
         "mfa_method_ids": factors, "auth_method_accessors": accessors, "auth_method_types": types,
         "identity_entity_ids": entities, "identity_group_ids": groups,
     });
-    Resource::new(Item::at(&path), Kind::AuthSettings, fields::object(wanted)).copy(run).await?;
+    Resource::new(Item::at(&path), Kind::ClusterSettings, fields::object(wanted)).copy(run).await?;
     run.observed.borrow_mut().mfa_enforcements.insert(name);
     let problem =
         "The logins of these MFA enforcements need new second factors, because the source's can't be read.";

@@ -34,7 +34,7 @@ pub enum Kind {
     Policies,
     AuthMethods,
     /// Configurations, roles, role IDs and users.
-    AuthSettings,
+    ClusterSettings,
     Entities,
     Groups,
     Aliases,

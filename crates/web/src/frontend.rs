@@ -6,8 +6,8 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::auth_settings::AuthSettings;
 use hyperion_vault_app::access::authentication::LockoutGuard;
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::identity::Identities;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::owners::Owners;
@@ -63,7 +63,7 @@ pub struct WebUi {
     pub service_tokens: ServiceTokens,
     pub logins: Arc<Logins>,
     pub auth_methods: AuthMounts,
-    pub auth_settings: Arc<AuthSettings>,
+    pub cluster_settings: Arc<ClusterSettings>,
     pub identities: Identities,
     pub access_review: AccessReview,
     pub people: People,

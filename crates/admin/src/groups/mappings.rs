@@ -1,6 +1,6 @@
 //! The group mappings of auth methods, which appear among the groups as `METHOD/NAME`.
 
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 
 use super::{Group, GroupChange, GroupSummary};
 use crate::auth_methods::folder_of;
@@ -11,7 +11,7 @@ use crate::{Admin, AuthMethod, Fields, Login, Resource, Result, TokenChange};
 
 /// Returns where the mappings are, or `None` if the method's logins report no groups.
 pub(super) fn folder(method: &AuthMethod) -> Option<String> {
-    let segment = folder_of(&method.kind, AuthKind::Group)?;
+    let segment = folder_of(&method.kind, SettingKind::Group)?;
     Some(format!("auth/{}/{segment}", method.path))
 }
 

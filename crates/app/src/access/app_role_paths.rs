@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_core::auth::{AppRoleId, AppRoleSecretId, AuthSetting};
+use hyperion_vault_core::auth::{AppRoleId, AppRoleSecretId, ClusterSetting};
 use hyperion_vault_core::state::Rows;
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::time::Timestamp;
 
 use crate::access::review::scan;
@@ -13,14 +13,14 @@ use crate::error::AppError;
 pub(crate) struct AppRolePaths(BTreeMap<AppRoleId, String>);
 
 impl AppRolePaths {
-    /// Scans all auth settings.
+    /// Scans all cluster settings.
     pub(crate) fn read(rows: &dyn Rows) -> Result<AppRolePaths, AppError> {
         let mut paths = BTreeMap::new();
         scan(
             usize::MAX,
-            |last, limit| auth_settings::page_all(rows, last, limit),
+            |last, limit| cluster_settings::page_all(rows, last, limit),
             |stored| {
-                if let AuthSetting::AppRole(role) = &stored.setting {
+                if let ClusterSetting::AppRole(role) = &stored.setting {
                     paths.insert(role.id, format!("{}/{}", stored.mount, stored.name));
                 }
                 Ok(())

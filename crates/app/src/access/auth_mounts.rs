@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, InertChange};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting, InertChange, SettingKind};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::limits::MOUNT_PATH_SEGMENTS_MAX;
@@ -16,7 +16,7 @@ use hyperion_vault_core::state::command::DeleteAuthMount;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 
-use crate::access::auth_settings::{AuthSettings, auth_name};
+use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::identity::Identities;
 use crate::error::AppError;
 use crate::state::replica::Replica;
@@ -29,7 +29,7 @@ const TOKEN_ACCESSOR_MASK: u8 = 0x5a;
 /// Enables, tunes and disables auth methods.
 pub struct AuthMounts {
     replica: Arc<Replica>,
-    settings: Arc<AuthSettings>,
+    settings: Arc<ClusterSettings>,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -51,14 +51,18 @@ pub struct MountChange {
 
 impl AuthMounts {
     #[must_use]
-    pub fn new(replica: Arc<Replica>, settings: Arc<AuthSettings>, entropy: Arc<dyn Entropy>) -> AuthMounts {
+    pub fn new(
+        replica: Arc<Replica>,
+        settings: Arc<ClusterSettings>,
+        entropy: Arc<dyn Entropy>,
+    ) -> AuthMounts {
         AuthMounts { replica, settings, entropy }
     }
 
     /// Returns all auth methods, sorted by mount name.
     pub fn logins(&self) -> Result<Vec<NamedMount>, AppError> {
         let found = self.settings.mounts()?.into_iter().filter_map(|found| match found.setting {
-            AuthSetting::Mount(mount) => Some(NamedMount { name: found.mount.to_string(), mount }),
+            ClusterSetting::Mount(mount) => Some(NamedMount { name: found.mount.to_string(), mount }),
             _ => None,
         });
         let mut mounts: Vec<_> = found.collect();
@@ -93,7 +97,7 @@ impl AuthMounts {
         check_path(name.as_str())?;
         let mut accessor = [0; 16];
         self.entropy.fill(&mut accessor);
-        let make = |found: Option<AuthSetting>| {
+        let make = |found: Option<ClusterSetting>| {
             if found.is_some() {
                 return Err(AppError::Rejected(
                     ErrorCode::Conflict,
@@ -110,14 +114,14 @@ impl AuthMounts {
                 inert: None,
             };
             let new = if is_oidc { new.as_oidc() } else { new };
-            Ok(AuthSetting::Mount(changed(new, change)?))
+            Ok(ClusterSetting::Mount(changed(new, change)?))
         };
-        if let AuthSetting::Mount(new) =
-            make(self.settings.get(name, AuthKind::Mount, &AuthName::default())?)?
+        if let ClusterSetting::Mount(new) =
+            make(self.settings.get(name, SettingKind::Mount, &AuthName::default())?)?
         {
             Box::pin(self.identities().refuse_leavers_at(&new, None, audit)).await?;
         }
-        self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await
+        self.settings.put(name, SettingKind::Mount, &AuthName::default(), make, audit).await
     }
 
     /// Updates the description and TTLs of an auth mount.
@@ -134,15 +138,15 @@ impl AuthMounts {
         let built_in = if name.as_str() == TOKEN_MOUNT { Some(self.token_mount()?) } else { None };
         let make = |found| {
             let found = match found {
-                Some(AuthSetting::Mount(mount)) => Some(mount),
+                Some(ClusterSetting::Mount(mount)) => Some(mount),
                 _ => built_in.clone(),
             };
             let found = found.ok_or_else(|| {
                 AppError::Rejected(ErrorCode::MountNotFound, format!("no mount at auth/{name}/"))
             })?;
-            Ok(AuthSetting::Mount(changed(found, change)?))
+            Ok(ClusterSetting::Mount(changed(found, change)?))
         };
-        self.settings.put(name, AuthKind::Mount, &AuthName::default(), make, audit).await
+        self.settings.put(name, SettingKind::Mount, &AuthName::default(), make, audit).await
     }
 
     /// Disables an auth method, deletes its settings and invalidates its tokens.
@@ -185,8 +189,8 @@ impl AuthMounts {
         }
         let mount = self.token_mount()?;
         let make =
-            |found: Option<AuthSetting>| Ok(found.unwrap_or_else(|| AuthSetting::Mount(mount.clone())));
-        self.settings.put(&name, AuthKind::Mount, &AuthName::default(), make, audit).await?;
+            |found: Option<ClusterSetting>| Ok(found.unwrap_or_else(|| ClusterSetting::Mount(mount.clone())));
+        self.settings.put(&name, SettingKind::Mount, &AuthName::default(), make, audit).await?;
         Ok(mount)
     }
 

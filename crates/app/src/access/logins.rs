@@ -59,9 +59,9 @@ pub(crate) use renewal::current_login_limits;
 pub(crate) use stored_credentials::reencrypt_credentials;
 pub(crate) use supplied::{Fingerprint, Handled};
 
-use crate::access::auth_settings::AuthSettings;
 use crate::access::authentication::ServiceAcls;
 use crate::access::client_setup::ClientSetup;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::engines::Engines;
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
@@ -78,7 +78,7 @@ pub struct Logins {
     secret_ids: DerivedCache<([u8; 16], [u8; 32]), AppRoleSecretId>,
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
-    settings: Arc<AuthSettings>,
+    settings: Arc<ClusterSettings>,
     envelopes: Arc<Envelopes>,
     entropy: Arc<dyn Entropy>,
     methods: Vec<Arc<dyn Method>>,
@@ -154,7 +154,7 @@ impl Logins {
     pub fn new(
         replica: Arc<Replica>,
         grants: Arc<GrantVerifier>,
-        settings: Arc<AuthSettings>,
+        settings: Arc<ClusterSettings>,
         envelopes: Arc<Envelopes>,
         entropy: Arc<dyn Entropy>,
         methods: Vec<Arc<dyn Method>>,

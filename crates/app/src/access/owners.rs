@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthSetting, TokenSettings};
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind, TokenSettings};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::Identity;
@@ -20,7 +20,7 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX, PROJECTS_MAX, Project};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutPolicy;
-use hyperion_vault_core::state::table::{auth_settings, policies};
+use hyperion_vault_core::state::table::{cluster_settings, policies};
 use hyperion_vault_core::time::Timestamp;
 
 pub use credentials::{ListedCredential, NewCredential, ProjectToken};
@@ -29,7 +29,7 @@ pub use members::{Access, Grantee, Member};
 
 pub(crate) use credentials::revocation;
 
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::access::logins::{Invited, Invitee, Inviter, Logins};
 use crate::access::review::AccessReview;
 use crate::access::tokens::Tokens;
@@ -44,7 +44,7 @@ const BASE_POLICY: &str = "project-default";
 
 pub struct Owners {
     pub replica: Arc<Replica>,
-    pub settings: Arc<AuthSettings>,
+    pub settings: Arc<ClusterSettings>,
     pub entropy: Arc<dyn Entropy>,
     pub projects: Projects,
     pub logins: Arc<Logins>,
@@ -64,7 +64,8 @@ impl Owners {
     /// has no such bound.
     pub(crate) fn visible_since(&self, permit: &ProjectPermit) -> Result<Option<Timestamp>, AppError> {
         let name = Project::row_name(permit.folder()).ok_or(AppError::NO_SUCH_PROJECT)?;
-        let row = auth_settings::get(&*self.replica.view(), &Project::namespace(), AuthKind::Project, &name)?;
+        let row =
+            cluster_settings::get(&*self.replica.view(), &Project::namespace(), SettingKind::Project, &name)?;
         let created_at = row.ok_or(AppError::NO_SUCH_PROJECT)?.created_at;
         Ok((!permit.is_admin()).then_some(created_at))
     }
@@ -100,14 +101,16 @@ impl Owners {
     }
 }
 
-impl AuthSettings {
+impl ClusterSettings {
     /// Returns the projects of all mounts. One whose row was altered has no owners, and is omitted.
     pub(crate) fn projects(&self) -> Result<Vec<Project>, AppError> {
         let view = self.replica().view();
         let mut projects = Vec::new();
-        for row in auth_settings::page(&*view, &Project::namespace(), AuthKind::Project, None, PROJECTS_MAX)?
+        for row in
+            cluster_settings::page(&*view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?
         {
-            if let Some(AuthSetting::Project(project)) = self.grants.authentic(row)?.map(|row| row.setting) {
+            if let Some(ClusterSetting::Project(project)) = self.grants.authentic(row)?.map(|row| row.setting)
+            {
                 projects.push(*project);
             }
         }

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::policy::{PasswordPolicy, Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_crypto::generate_from_sets;
 use zeroize::Zeroizing;
 
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::engines::Engines;
 use crate::error::AppError;
 
-const KIND: AuthKind = AuthKind::PasswordPolicy;
+const KIND: SettingKind = SettingKind::PasswordPolicy;
 const NO_SUCH_POLICY: AppError = AppError::NotFound("no such password policy");
 
 pub struct PasswordPolicies {
-    settings: Arc<AuthSettings>,
+    settings: Arc<ClusterSettings>,
     engines: Arc<Engines>,
     entropy: Arc<dyn Entropy>,
 }
@@ -25,7 +25,7 @@ pub struct PasswordPolicies {
 impl PasswordPolicies {
     #[must_use]
     pub fn new(
-        settings: Arc<AuthSettings>,
+        settings: Arc<ClusterSettings>,
         engines: Arc<Engines>,
         entropy: Arc<dyn Entropy>,
     ) -> PasswordPolicies {
@@ -49,7 +49,7 @@ impl PasswordPolicies {
     ) -> Result<(), AppError> {
         let policy = PasswordPolicy::parse(text)
             .map_err(|error| AppError::Invalid(format!("invalid password policy: {error}")))?;
-        let make = |_| Ok(AuthSetting::PasswordPolicy(policy.text().to_owned()));
+        let make = |_| Ok(ClusterSetting::PasswordPolicy(policy.text().to_owned()));
         self.settings.put(&namespace(), KIND, permit.target(), make, audit).await
     }
 
@@ -79,9 +79,9 @@ impl PasswordPolicies {
     }
 }
 
-pub(crate) fn find(settings: &AuthSettings, name: &str) -> Result<Option<PasswordPolicy>, AppError> {
+pub(crate) fn find(settings: &ClusterSettings, name: &str) -> Result<Option<PasswordPolicy>, AppError> {
     let Ok(name) = AuthName::parse(name) else { return Ok(None) };
-    let Some(AuthSetting::PasswordPolicy(text)) = settings.get(&namespace(), KIND, &name)? else {
+    let Some(ClusterSetting::PasswordPolicy(text)) = settings.get(&namespace(), KIND, &name)? else {
         return Ok(None);
     };
     PasswordPolicy::parse(&text).map(Some).map_err(AppError::internal)

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{IdentityKind, IdentityName, StoredIdentity};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::{policies, roles, service_tokens, tokens};
 use hyperion_vault_core::time::Timestamp;
@@ -57,7 +57,7 @@ pub(crate) enum Name {
 
 impl Name {
     /// Returns the names that a setting occupies.
-    pub(crate) fn of_setting(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Vec<Name> {
+    pub(crate) fn of_setting(mount: &AuthName, name: &AuthName, setting: &ClusterSetting) -> Vec<Name> {
         let login = |kind, alias: &AuthName| Name::Login {
             kind,
             mount: mount.clone(),
@@ -66,16 +66,16 @@ impl Name {
         };
         let role = Name::LoginRole { mount: mount.clone(), name: name.clone() };
         match setting {
-            AuthSetting::User(_) => vec![login("user", name)],
-            AuthSetting::AppRole(app) => vec![login("AppRole", &app.role_id), role],
+            ClusterSetting::User(_) => vec![login("user", name)],
+            ClusterSetting::AppRole(app) => vec![login("AppRole", &app.role_id), role],
             // The token mount always exists, and gets a row when it is first tuned.
-            AuthSetting::Mount(method) if method.method.role_kind().is_some() => {
+            ClusterSetting::Mount(method) if method.method.role_kind().is_some() => {
                 vec![Name::AuthMount(mount.clone())]
             }
-            AuthSetting::KvMount(kv) if kv.purge_at.is_none() => {
+            ClusterSetting::KvMount(kv) if kv.purge_at.is_none() => {
                 vec![Name::SecretsMount(kv.path.to_string())]
             }
-            AuthSetting::TokenRole(_) => vec![role],
+            ClusterSetting::TokenRole(_) => vec![role],
             other => Vec::from_iter(other.token_settings().map(|_| role)),
         }
     }
@@ -194,14 +194,14 @@ impl Name {
     }
 
     /// Returns what a setting is called, if it assigns this role or policy.
-    fn holder_kind(&self, setting: &AuthSetting) -> Option<&'static str> {
+    fn holder_kind(&self, setting: &ClusterSetting) -> Option<&'static str> {
         let (kind, is_listed) = match setting {
-            AuthSetting::Group(group) => ("group mapping", self.is_among(&group.roles, &group.policies)),
-            AuthSetting::UserMapping(user) => {
+            ClusterSetting::Group(group) => ("group mapping", self.is_among(&group.roles, &group.policies)),
+            ClusterSetting::UserMapping(user) => {
                 ("user mapping", self.is_among(&user.rights.roles, &user.rights.policies))
             }
-            AuthSetting::TokenRole(role) => ("token role", self.is_among(&[], &role.allowed_policies)),
-            AuthSetting::User(_) => ("user", false),
+            ClusterSetting::TokenRole(role) => ("token role", self.is_among(&[], &role.allowed_policies)),
+            ClusterSetting::User(_) => ("user", false),
             _ => ("login role", false),
         };
         let is_granted =
@@ -242,7 +242,7 @@ impl References {
     }
 
     async fn add_holders(&mut self, view: &View, name: &Name, now: Timestamp) -> Result<(), StateFault> {
-        let page = |last: Option<&StoredSetting>| auth_settings::page_all(&**view, last, PAGE_ROWS);
+        let page = |last: Option<&StoredSetting>| cluster_settings::page_all(&**view, last, PAGE_ROWS);
         self.scan(page, |found, row| {
             if let Some(kind) = name.holder_kind(&row.setting) {
                 found.add(kind, &format_args!("{}/{}", row.mount, row.name));
@@ -311,8 +311,8 @@ impl References {
         mount: &AuthName,
         alias: &AuthName,
     ) -> Result<Option<String>, StateFault> {
-        let row = auth_settings::get(&**view, mount, AuthKind::Mount, &AuthName::default())?;
-        let Some(AuthSetting::Mount(mount)) = row.map(|row| row.setting) else { return Ok(None) };
+        let row = cluster_settings::get(&**view, mount, SettingKind::Mount, &AuthName::default())?;
+        let Some(ClusterSetting::Mount(mount)) = row.map(|row| row.setting) else { return Ok(None) };
         let key = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name: alias.as_str() };
         let Some(stored) = identities::find(&**view, IdentityKind::Entity, key)? else { return Ok(None) };
         let entity = stored.identity;

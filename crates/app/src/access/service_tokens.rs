@@ -33,7 +33,7 @@ pub(crate) use permissions::role_offers;
 pub(crate) use renew::{latest_expiry, renewal_refused};
 
 use crate::access::auth_mounts::TOKEN_MOUNT;
-use crate::access::auth_settings::{AuthSettings, auth_name};
+use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::state::grants::GrantVerifier;
@@ -47,7 +47,7 @@ pub struct ServiceTokens {
     grants: Arc<GrantVerifier>,
     envelopes: Arc<Envelopes>,
     entropy: Arc<dyn Entropy>,
-    settings: Arc<AuthSettings>,
+    settings: Arc<ClusterSettings>,
 }
 
 /// A newly issued token. Its value cannot be retrieved again.
@@ -126,7 +126,7 @@ impl ServiceTokens {
         grants: Arc<GrantVerifier>,
         envelopes: Arc<Envelopes>,
         entropy: Arc<dyn Entropy>,
-        settings: Arc<AuthSettings>,
+        settings: Arc<ClusterSettings>,
     ) -> ServiceTokens {
         ServiceTokens { replica, grants, envelopes, entropy, settings }
     }
@@ -208,7 +208,7 @@ fn capped_warning(limits: &TokenLimits, now: Timestamp) -> Option<String> {
     ))
 }
 
-fn token_mount_limits(settings: &AuthSettings) -> Result<MountLimits, AppError> {
+fn token_mount_limits(settings: &ClusterSettings) -> Result<MountLimits, AppError> {
     let mount = settings.mount(&auth_name(TOKEN_MOUNT)?)?;
     Ok(mount.as_ref().map(MountLimits::from).unwrap_or_default())
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
-use hyperion_vault_core::auth::{AuthKind, AuthName};
+use hyperion_vault_core::auth::{AuthName, SettingKind};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Action, PathPattern, Principal, Rule, call};
 use serde_json::Value;
@@ -20,8 +20,8 @@ pub use answers::Answers;
 pub use hyperion_vault_core::setup::{Provider, Question, Style};
 
 use crate::access::auth_mounts::{AuthMounts, MountChange};
-use crate::access::auth_settings::auth_name;
 use crate::access::client_setup::ClientSetup;
+use crate::access::cluster_settings::auth_name;
 use crate::access::logins::{Entry, Logins, Mode};
 use crate::access::reused_names::Name;
 use crate::access::roles::{NewRole, Roles};
@@ -180,7 +180,7 @@ impl Run<'_> {
             })?;
             self.remarks += &directory::sample_report(&found.unwrap_or_default(), answers);
         }
-        let route = logins.declaration(mounted.method()).route_for(AuthKind::Group);
+        let route = logins.declaration(mounted.method()).route_for(SettingKind::Group);
         let Some((group, route)) = recipe.group.as_ref().zip(route) else { return Ok(()) };
         let mapping = Entry { pattern: route.pattern, name: answers.get("group"), ..config };
         self.create("group mapping", mapping, group, audit).await

@@ -17,7 +17,7 @@ impl MountHost<'_> {
     }
 
     pub(super) fn enabled_entity(&self, id: IdentityId) -> Result<Option<ResolvedEntity>, AppError> {
-        match IdentityReader::caching(&self.view(), &self.engines.auth_settings.grants).resolve(id) {
+        match IdentityReader::caching(&self.view(), &self.engines.cluster_settings.grants).resolve(id) {
             Ok(resolved) if !resolved.entity.is_disabled => Ok(Some(resolved)),
             Err(ResolveError::Failed(error)) => Err(error),
             _ => Ok(None),
@@ -26,6 +26,6 @@ impl MountHost<'_> {
 
     pub(super) fn caller_value(&self, placeholder: &Placeholder) -> Result<Option<String>, AppError> {
         let Some(entity) = self.caller_entity()? else { return Ok(None) };
-        placeholder_value(placeholder, &entity, &self.view(), &self.engines.auth_settings.grants)
+        placeholder_value(placeholder, &entity, &self.view(), &self.engines.cluster_settings.grants)
     }
 }

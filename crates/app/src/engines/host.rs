@@ -383,7 +383,8 @@ impl Host for MountHost<'_> {
     }
 
     fn password_policy(&self, name: &str) -> Result<Option<PasswordPolicy>, EngineError> {
-        password_policies::find(&self.engines.auth_settings, name).map_err(|error| self.engine_error(error))
+        password_policies::find(&self.engines.cluster_settings, name)
+            .map_err(|error| self.engine_error(error))
     }
 
     fn get(&self, table: &Table, key: &str) -> Result<Option<Row>, EngineError> {

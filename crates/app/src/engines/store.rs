@@ -16,7 +16,7 @@ use hyperion_vault_core::engine_row::LEASE_TABLE;
 use hyperion_vault_core::mount::FixedMount;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::state::command::{EnableEngine, EngineCommand, PutAuthSetting, SetEnginePause};
+use hyperion_vault_core::state::command::{EnableEngine, EngineCommand, PutClusterSetting, SetEnginePause};
 use hyperion_vault_core::state::{Command, ENGINES_SINCE};
 use hyperion_vault_engine::{OnRestore, Table};
 
@@ -75,7 +75,7 @@ impl EngineStore {
 
     async fn create(
         &self,
-        (id, mount): ([u8; 16], PutAuthSetting),
+        (id, mount): ([u8; 16], PutClusterSetting),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         self.replica.require_level(ENGINES_SINCE).await?;

@@ -10,7 +10,7 @@ use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::time::Seconds;
 
 use super::Transport;
-use crate::access::auth_settings::auth_name;
+use crate::access::cluster_settings::auth_name;
 use crate::error::AppError;
 
 const URL_BYTES_MAX: usize = 2_048;

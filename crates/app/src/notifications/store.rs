@@ -1,12 +1,12 @@
 //! Reads destinations and stores their progress. This needs only the integrity key, which a running node keeps in
 //! memory, and neither the KMS nor the audit log.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::notification::{Destination, Progress};
-use hyperion_vault_core::state::command::PutAuthSetting;
+use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::sealed::AsStored;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::engine_state;
 use hyperion_vault_core::state::{Command, Outcome, Refusal, Rows};
 
@@ -25,10 +25,10 @@ pub(super) struct Row {
 }
 
 pub(super) fn names(rows: &dyn Rows) -> Result<Vec<AuthName>, AppError> {
-    let page = auth_settings::page(
+    let page = cluster_settings::page(
         &AsStored(rows),
         &Destination::namespace(),
-        AuthKind::Destination,
+        SettingKind::Destination,
         None,
         Destination::STORED_MAX,
     )?;
@@ -43,12 +43,13 @@ pub(super) fn is_paused(rows: &dyn Rows) -> Result<bool, AppError> {
 impl Notifications {
     /// Returns `None` also for a row that was altered.
     pub(super) fn find(&self, rows: &dyn Rows, name: &AuthName) -> Result<Option<Row>, AppError> {
-        let Some(stored) = auth_settings::get(rows, &Destination::namespace(), AuthKind::Destination, name)?
+        let Some(stored) =
+            cluster_settings::get(rows, &Destination::namespace(), SettingKind::Destination, name)?
         else {
             return Ok(None);
         };
         Ok(match self.grants.authentic(stored)? {
-            Some(StoredSetting { name, setting: AuthSetting::Destination(destination), mac, .. }) => {
+            Some(StoredSetting { name, setting: ClusterSetting::Destination(destination), mac, .. }) => {
                 Some(Row { name, destination: *destination, mac })
             }
             _ => None,
@@ -61,10 +62,13 @@ impl Notifications {
 
     /// Returns `false` if the row has changed since it was read.
     pub(super) async fn store(&self, row: &Row, progress: Progress) -> Result<bool, AppError> {
-        let mut put = PutAuthSetting {
+        let mut put = PutClusterSetting {
             mount: Destination::namespace(),
             name: row.name.clone(),
-            setting: AuthSetting::Destination(Box::new(Destination { progress, ..row.destination.clone() })),
+            setting: ClusterSetting::Destination(Box::new(Destination {
+                progress,
+                ..row.destination.clone()
+            })),
             mac: row.mac,
             replaces: Some(row.mac),
         };
@@ -72,11 +76,11 @@ impl Notifications {
         let proposed = request::scope(async {
             request::set_basis(Basis::Current);
             put.mac = self.grants.mac(&put.mac_input()?)?;
-            self.replica.propose_recorded(Command::PutAuthSetting(put)).await
+            self.replica.propose_recorded(Command::PutClusterSetting(put)).await
         });
         match Box::pin(proposed).await? {
             Outcome::Applied(_) => Ok(true),
-            Outcome::Refused(Refusal::AuthSettingChanged) => Ok(false),
+            Outcome::Refused(Refusal::ClusterSettingChanged) => Ok(false),
             Outcome::Refused(refusal) => Err(refusal.into()),
         }
     }

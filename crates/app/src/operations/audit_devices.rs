@@ -8,19 +8,19 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_audit::{AuditContext, AuditLog, DeviceFault};
 use hyperion_vault_core::audit_device::{AUDIT_DEVICES_SINCE, AuditDevice, DeviceRequest, Sink};
-use hyperion_vault_core::auth::{AuthKind, AuthSetting};
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::time::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::problems::{Code, Problem, Scope, Source, Subject};
 use crate::worker::{Job, RunsOn, report};
 
-const KIND: AuthKind = AuthKind::AuditDevice;
+const KIND: SettingKind = SettingKind::AuditDevice;
 const DEVICES_MAX: usize = 8;
 const REQUEST_BYTES_MAX: usize = 8 << 10;
 const BUILT_IN: &str = "built-in";
@@ -29,7 +29,7 @@ const FORMAT_WARNING: &str = "every node writes a copy of its own audit log to t
                               and not in Vault's; adapt the programs that parse it";
 
 pub struct AuditDevices {
-    pub settings: Arc<AuthSettings>,
+    pub settings: Arc<ClusterSettings>,
     pub audit_log: Arc<AuditLog>,
     pub entropy: Arc<dyn Entropy>,
 }
@@ -71,9 +71,9 @@ impl AuditDevices {
         let mut id = [0; 8];
         self.entropy.fill(&mut id);
         let device = AuditDevice { id: u64::from_be_bytes(id), sink, request };
-        let make = |_: Option<AuthSetting>| -> Result<AuthSetting, AppError> {
+        let make = |_: Option<ClusterSetting>| -> Result<ClusterSetting, AppError> {
             self.check_room(name.as_str(), &device.request)?;
-            Ok(AuthSetting::AuditDevice(Box::new(device.clone())))
+            Ok(ClusterSetting::AuditDevice(Box::new(device.clone())))
         };
         // Keeps earlier records out of the new device.
         self.sync()?;
@@ -111,7 +111,7 @@ impl AuditDevices {
 
     fn stored(&self) -> Result<Vec<(String, AuditDevice)>, AppError> {
         self.settings.filter_map(&AuditDevice::namespace(), KIND, |row| match row.setting {
-            AuthSetting::AuditDevice(device) => Some((row.name.to_string(), *device)),
+            ClusterSetting::AuditDevice(device) => Some((row.name.to_string(), *device)),
             _ => None,
         })
     }

@@ -11,10 +11,10 @@ mod windows;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hyperion_vault_core::auth::{AuthKind, AuthSetting, Quotas};
+use hyperion_vault_core::auth::{ClusterSetting, Quotas, SettingKind};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::Rows;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 
 pub use manage::RateLimitInput;
 pub use table::ActiveLimit;
@@ -23,7 +23,7 @@ pub use windows::Usage;
 use self::meter::Meter;
 use self::table::Table;
 use self::windows::Windows;
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::state::derived::{DerivedCache, Recording};
 use crate::state::grants::GrantVerifier;
@@ -35,7 +35,7 @@ const TABLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub struct RateLimits {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
-    settings: AuthSettings,
+    settings: ClusterSettings,
     entropy: Arc<dyn Entropy>,
     table: DerivedCache<(), Table>,
     windows: Arc<Windows>,
@@ -44,7 +44,7 @@ pub struct RateLimits {
 impl RateLimits {
     #[must_use]
     pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>, entropy: Arc<dyn Entropy>) -> RateLimits {
-        let settings = AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants));
+        let settings = ClusterSettings::new(Arc::clone(&replica), Arc::clone(&grants));
         let table = DerivedCache::new(TABLE_BYTES_MAX);
         RateLimits { replica, grants, settings, entropy, table, windows: Arc::default() }
     }
@@ -75,7 +75,7 @@ impl RateLimits {
     }
 
     /// An altered row raises the integrity alarm and is ignored. An error would also refuse the requests that repair it.
-    fn authentic(&self, row: Option<StoredSetting>) -> Result<Option<AuthSetting>, AppError> {
+    fn authentic(&self, row: Option<StoredSetting>) -> Result<Option<ClusterSetting>, AppError> {
         let Some(row) = row else { return Ok(None) };
         Ok(self.grants.authentic(row)?.map(|row| row.setting))
     }
@@ -83,12 +83,12 @@ impl RateLimits {
 
 fn stored_row(rows: &dyn Rows) -> Result<Option<StoredSetting>, AppError> {
     let (mount, name) = Quotas::setting_key();
-    Ok(auth_settings::get(rows, &mount, AuthKind::Quotas, &name)?)
+    Ok(cluster_settings::get(rows, &mount, SettingKind::Quotas, &name)?)
 }
 
-fn into_quotas(setting: Option<AuthSetting>) -> Quotas {
+fn into_quotas(setting: Option<ClusterSetting>) -> Quotas {
     match setting {
-        Some(AuthSetting::Quotas(quotas)) => quotas,
+        Some(ClusterSetting::Quotas(quotas)) => quotas,
         _ => Quotas::default(),
     }
 }

@@ -1,9 +1,9 @@
 //! The problems that a project's owners may see.
 
-use hyperion_vault_core::auth::{AuthKind, AuthSetting};
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 
 use super::{Code, Problem, Problems, Subject};
 use crate::access::owners::full_folder;
@@ -30,8 +30,9 @@ impl Problems {
     /// Returns `None` if the project cannot be read.
     fn credentials_of(&self, permit: &ProjectPermit) -> Option<Vec<String>> {
         let name = Project::row_name(permit.folder())?;
-        let row = auth_settings::get(&*self.replica.view(), &Project::namespace(), AuthKind::Project, &name);
-        let AuthSetting::Project(project) = row.ok()??.setting else { return None };
+        let row =
+            cluster_settings::get(&*self.replica.view(), &Project::namespace(), SettingKind::Project, &name);
+        let ClusterSetting::Project(project) = row.ok()??.setting else { return None };
         Some(project.credentials.iter().map(|credential| credential.row.full_name()).collect())
     }
 }

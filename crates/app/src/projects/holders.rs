@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt::Arguments;
 
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthMount, AuthName};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, StoredIdentity};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::{identities, service_tokens, tokens};
 
 use crate::access::identity::{IdentityReader, RightsReader};
@@ -45,11 +45,11 @@ impl Holders {
             }
         })
         .await?;
-        let page = |last: Option<&StoredSetting>| auth_settings::page_all(&*view, last, PAGE_ROWS);
+        let page = |last: Option<&StoredSetting>| cluster_settings::page_all(&*view, last, PAGE_ROWS);
         visit_all(page, |row| {
             let kind = match row.setting.kind() {
-                AuthKind::User | AuthKind::UserMapping => "user",
-                AuthKind::Group => "group mapping",
+                SettingKind::User | SettingKind::UserMapping => "user",
+                SettingKind::Group => "group mapping",
                 _ => "login role",
             };
             found.add(row.setting.roles(), format_args!("{kind} {}/{}", row.mount, row.name));

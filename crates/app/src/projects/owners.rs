@@ -1,9 +1,9 @@
 //! Sets a project's owners. They are stored by ID, so a later person or group of the same name owns nothing.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName};
+use hyperion_vault_core::auth::{AuthName, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::project::{PROJECT_OWNERS_MAX, Project};
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
 use super::OwnersChange;
@@ -89,7 +89,7 @@ impl Planner<'_, '_> {
 
     fn user(&self, method: &AuthName, name: &str) -> Result<Option<StoredSetting>, AppError> {
         let Ok(name) = AuthName::parse(&name.to_lowercase()) else { return Ok(None) };
-        self.projects.grants.verified(auth_settings::get(&**self.view, method, AuthKind::User, &name)?)
+        self.projects.grants.verified(cluster_settings::get(&**self.view, method, SettingKind::User, &name)?)
     }
 
     /// Returns a new owner's full name. Another project's owners could have invited someone under a colleague's name, so

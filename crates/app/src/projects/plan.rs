@@ -2,13 +2,13 @@
 
 use std::fmt::Display;
 
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::{EnvironmentName, Project};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::DeleteAuthSetting;
+use hyperion_vault_core::state::command::DeleteClusterSetting;
 
 use super::folder::{self, SECRETS_MAX};
 use super::holders::Holders;
@@ -58,8 +58,9 @@ impl<'a, 'c> Planner<'a, 'c> {
         }
         if after.as_ref().is_none_or(|after| after.folder != *self.permit.folder()) {
             let name = row_name(self.permit.folder())?;
-            let delete = DeleteAuthSetting { mount: Project::namespace(), kind: AuthKind::Project, name };
-            self.plan.commands.push(Command::DeleteAuthSetting(delete));
+            let delete =
+                DeleteClusterSetting { mount: Project::namespace(), kind: SettingKind::Project, name };
+            self.plan.commands.push(Command::DeleteClusterSetting(delete));
         }
         if let Some(changed) = after.as_ref().filter(|_| after != before) {
             self.plan.commands.push(self.projects.put_command(self.view, changed)?);

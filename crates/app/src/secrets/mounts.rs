@@ -7,13 +7,13 @@ mod version;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SecretsMount, SettingKind};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Denied, Permit, Principal, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::Rows;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::time::Seconds;
 
@@ -21,7 +21,7 @@ pub use manage::{Disabled, KvMountChange, NewKvMount};
 pub use resolve::Resolved;
 pub(crate) use version::served_version;
 
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::derived::DerivedCache;
@@ -35,7 +35,7 @@ const ENGINE_LISTS_BYTES_MAX: usize = 8 << 20;
 pub struct SecretMounts {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
-    settings: AuthSettings,
+    settings: ClusterSettings,
     entropy: Arc<dyn Entropy>,
     /// How long a disabled mount can be recovered.
     retention: Seconds,
@@ -54,7 +54,7 @@ impl SecretMounts {
         entropy: Arc<dyn Entropy>,
         retention: Seconds,
     ) -> SecretMounts {
-        let settings = AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants));
+        let settings = ClusterSettings::new(Arc::clone(&replica), Arc::clone(&grants));
         SecretMounts {
             replica,
             grants,
@@ -146,7 +146,11 @@ impl SecretMounts {
         Ok(match mount.id() {
             None => {
                 let name = kv_mounts::built_in_name();
-                built_in_settings(self.settings.get(&name, AuthKind::SecretsMount, &AuthName::default())?)
+                built_in_settings(self.settings.get(
+                    &name,
+                    SettingKind::SecretsMount,
+                    &AuthName::default(),
+                )?)
             }
             Some(MountId::Kv(id)) => self.record(&id)?.map(|found| found.settings).unwrap_or_default(),
             Some(MountId::Cubbyhole(_)) => SecretsMount::default(),
@@ -216,14 +220,14 @@ pub(crate) fn audit_mount_of(replica: &Replica, name: &SecretName, audit: &mut A
 
 fn into_mount(row: StoredSetting) -> Option<KvMount> {
     match row.setting {
-        AuthSetting::KvMount(mount) => Some(mount),
+        ClusterSetting::KvMount(mount) => Some(mount),
         _ => None,
     }
 }
 
-fn built_in_settings(found: Option<AuthSetting>) -> SecretsMount {
+fn built_in_settings(found: Option<ClusterSetting>) -> SecretsMount {
     match found {
-        Some(AuthSetting::SecretsMount(settings)) => settings,
+        Some(ClusterSetting::SecretsMount(settings)) => settings,
         _ => SecretsMount::default(),
     }
 }

@@ -62,7 +62,7 @@ pub enum AlteredRow {
     /// Identified by accessor.
     ServiceToken(String),
     /// Identified by mount and setting name.
-    AuthSetting(String),
+    ClusterSetting(String),
     /// Identified by kind and ID.
     Identity(String),
     /// Identified by mount, table and key.
@@ -82,7 +82,7 @@ impl AlteredRow {
             | AlteredRow::Identity(name)
             | AlteredRow::Engine(name)
             | AlteredRow::Target(name)
-            | AlteredRow::AuthSetting(name) => name,
+            | AlteredRow::ClusterSetting(name) => name,
         }
     }
 
@@ -94,7 +94,7 @@ impl AlteredRow {
             AlteredRow::Token(_) => "altered token row",
             AlteredRow::Policy(_) => "altered policy row",
             AlteredRow::ServiceToken(_) => "altered service token row",
-            AlteredRow::AuthSetting(_) => "altered auth setting row",
+            AlteredRow::ClusterSetting(_) => "altered auth setting row",
             AlteredRow::Identity(_) => "altered identity row",
             AlteredRow::Target(_) => "altered rotation target",
             AlteredRow::Engine(_) => "altered engine row",

@@ -300,7 +300,7 @@ impl Replica {
         Some(self.lock(self.name_locks.get(index)?).await)
     }
 
-    /// Serializes this node's changes to roles, tokens, policies and auth settings.
+    /// Serializes this node's changes to roles, tokens, policies and cluster settings.
     pub(crate) async fn lock_grants(&self) -> MutexGuard<'_, ()> {
         self.lock(&self.grants_lock).await
     }

@@ -4,7 +4,7 @@ use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting};
+use hyperion_vault_core::auth::{AuthMethod, ClusterSetting, SettingKind};
 use hyperion_vault_engine::FieldKind::{self, Duration, Number, Text};
 use hyperion_vault_engine::{Field, Inputs, join};
 
@@ -16,7 +16,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     routes: ROUTES,
     role_form: Some(Form { pattern: "role/{}", fields: RoleFields::FIELDS }),
     // With secret IDs, a role ID is not a credential.
-    has_credential: |row, _| !matches!(row, AuthSetting::AppRole(role) if role.needs_secret_id),
+    has_credential: |row, _| !matches!(row, ClusterSetting::AppRole(role) if role.needs_secret_id),
     ..Declaration::EMPTY
 };
 
@@ -36,15 +36,15 @@ const ROUTES: &[Route] = &[
     Route::transition(Read, "transition"),
     Route::transition(Write, "transition"),
     Route::transition(Delete, "transition"),
-    Route::new(List, "role", AuthKind::AppRole),
-    Route::new(Read, "role/{}", AuthKind::AppRole),
-    Route::new(Write, "role/{}", AuthKind::AppRole).upsert().with_fields(join!(
+    Route::new(List, "role", SettingKind::AppRole),
+    Route::new(Read, "role/{}", SettingKind::AppRole),
+    Route::new(Write, "role/{}", SettingKind::AppRole).upsert().with_fields(join!(
         RoleFields::FIELDS,
         token_fields::FIELDS,
         [AT_SOURCE].as_slice()
     )),
-    Route::new(Delete, "role/{}", AuthKind::AppRole),
-    Route::new(Write, "role/{}/role-id", AuthKind::AppRole)
+    Route::new(Delete, "role/{}", SettingKind::AppRole),
+    Route::new(Write, "role/{}/role-id", SettingKind::AppRole)
         .with_fields(&[Field::find(RoleFields::FIELDS, "role_id")]),
     Route::secret_ids(Read, "role/{}/role-id"),
     Route::secret_ids(List, "role/{}/secret-id"),
@@ -56,38 +56,38 @@ const ROUTES: &[Route] = &[
     Route::secret_ids(Write, "role/{}/secret-id-accessor/lookup").with_fields(ACCESSOR),
     Route::secret_ids(Write, "role/{}/secret-id-accessor/destroy").with_fields(ACCESSOR),
     Route::secret_ids(Write, "tidy/secret-id"),
-    Route::field(Read, "role/{}/local-secret-ids", AuthKind::AppRole),
-    Route::field(Read, "role/{}/bind-secret-id", AuthKind::AppRole),
-    Route::field(Write, "role/{}/bind-secret-id", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/bind-secret-id", AuthKind::AppRole),
-    Route::field(Read, "role/{}/bound-cidr-list", AuthKind::AppRole),
-    Route::field(Write, "role/{}/bound-cidr-list", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/bound-cidr-list", AuthKind::AppRole),
-    Route::field(Read, "role/{}/period", AuthKind::AppRole),
-    Route::field(Write, "role/{}/period", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/period", AuthKind::AppRole),
-    Route::field(Read, "role/{}/policies", AuthKind::AppRole),
-    Route::field(Write, "role/{}/policies", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/policies", AuthKind::AppRole),
-    Route::field(Read, "role/{}/secret-id-bound-cidrs", AuthKind::AppRole),
-    Route::field(Write, "role/{}/secret-id-bound-cidrs", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/secret-id-bound-cidrs", AuthKind::AppRole),
-    Route::field(Read, "role/{}/secret-id-num-uses", AuthKind::AppRole),
-    Route::field(Write, "role/{}/secret-id-num-uses", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/secret-id-num-uses", AuthKind::AppRole),
-    Route::field(Read, "role/{}/secret-id-ttl", AuthKind::AppRole),
-    Route::field(Write, "role/{}/secret-id-ttl", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/secret-id-ttl", AuthKind::AppRole),
-    Route::field(Read, "role/{}/token-bound-cidrs", AuthKind::AppRole),
-    Route::field(Write, "role/{}/token-bound-cidrs", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/token-bound-cidrs", AuthKind::AppRole),
-    Route::field(Read, "role/{}/token-max-ttl", AuthKind::AppRole),
-    Route::field(Write, "role/{}/token-max-ttl", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/token-max-ttl", AuthKind::AppRole),
-    Route::field(Read, "role/{}/token-num-uses", AuthKind::AppRole),
-    Route::field(Write, "role/{}/token-num-uses", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/token-num-uses", AuthKind::AppRole),
-    Route::field(Read, "role/{}/token-ttl", AuthKind::AppRole),
-    Route::field(Write, "role/{}/token-ttl", AuthKind::AppRole),
-    Route::field(Delete, "role/{}/token-ttl", AuthKind::AppRole),
+    Route::field(Read, "role/{}/local-secret-ids", SettingKind::AppRole),
+    Route::field(Read, "role/{}/bind-secret-id", SettingKind::AppRole),
+    Route::field(Write, "role/{}/bind-secret-id", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/bind-secret-id", SettingKind::AppRole),
+    Route::field(Read, "role/{}/bound-cidr-list", SettingKind::AppRole),
+    Route::field(Write, "role/{}/bound-cidr-list", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/bound-cidr-list", SettingKind::AppRole),
+    Route::field(Read, "role/{}/period", SettingKind::AppRole),
+    Route::field(Write, "role/{}/period", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/period", SettingKind::AppRole),
+    Route::field(Read, "role/{}/policies", SettingKind::AppRole),
+    Route::field(Write, "role/{}/policies", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/policies", SettingKind::AppRole),
+    Route::field(Read, "role/{}/secret-id-bound-cidrs", SettingKind::AppRole),
+    Route::field(Write, "role/{}/secret-id-bound-cidrs", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/secret-id-bound-cidrs", SettingKind::AppRole),
+    Route::field(Read, "role/{}/secret-id-num-uses", SettingKind::AppRole),
+    Route::field(Write, "role/{}/secret-id-num-uses", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/secret-id-num-uses", SettingKind::AppRole),
+    Route::field(Read, "role/{}/secret-id-ttl", SettingKind::AppRole),
+    Route::field(Write, "role/{}/secret-id-ttl", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/secret-id-ttl", SettingKind::AppRole),
+    Route::field(Read, "role/{}/token-bound-cidrs", SettingKind::AppRole),
+    Route::field(Write, "role/{}/token-bound-cidrs", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/token-bound-cidrs", SettingKind::AppRole),
+    Route::field(Read, "role/{}/token-max-ttl", SettingKind::AppRole),
+    Route::field(Write, "role/{}/token-max-ttl", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/token-max-ttl", SettingKind::AppRole),
+    Route::field(Read, "role/{}/token-num-uses", SettingKind::AppRole),
+    Route::field(Write, "role/{}/token-num-uses", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/token-num-uses", SettingKind::AppRole),
+    Route::field(Read, "role/{}/token-ttl", SettingKind::AppRole),
+    Route::field(Write, "role/{}/token-ttl", SettingKind::AppRole),
+    Route::field(Delete, "role/{}/token-ttl", SettingKind::AppRole),
 ];

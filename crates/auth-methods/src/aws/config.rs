@@ -4,7 +4,7 @@ use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged};
 use hyperion_vault_aws::{Region, authority};
-use hyperion_vault_core::auth::{AuthSetting, GuardedBytes, InertFields};
+use hyperion_vault_core::auth::{ClusterSetting, GuardedBytes, InertFields};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::{Inputs, WriteOnly, inputs};
 use minicbor::{Decode, Encode};
@@ -162,8 +162,8 @@ impl AccountAccess {
     }
 }
 
-pub(super) fn has_credential(stored: &AuthSetting, field: &str) -> bool {
-    let (AuthSetting::MethodData(stored), "secret_key") = (stored, field) else { return true };
+pub(super) fn has_credential(stored: &ClusterSetting, field: &str) -> bool {
+    let (ClusterSetting::MethodData(stored), "secret_key") = (stored, field) else { return true };
     !matches!(row::decode(&stored.data), Ok(ClientConfig { secret_key: None, .. }))
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::token_fields::{self, TokenFields};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged, name, non_empty};
-use hyperion_vault_core::auth::{AuthKind, MethodRole, MethodSetting};
+use hyperion_vault_core::auth::{MethodRole, MethodSetting, SettingKind};
 use hyperion_vault_engine::{Inputs, inputs};
 use minicbor::{Decode, Encode};
 use serde::Serialize;
@@ -219,7 +219,7 @@ fn given_ids(ids: Vec<String>, arns: &[String]) -> Result<UniqueIds, AuthError> 
 
 /// Two roles with one ID would share an entity and its policies. Aliases ignore case.
 fn check_unused(host: &dyn Host, id: &str) -> Result<(), AuthError> {
-    for other in host.all(AuthKind::MethodRole)?.into_iter().filter_map(MethodRole::from_setting) {
+    for other in host.all(SettingKind::MethodRole)?.into_iter().filter_map(MethodRole::from_setting) {
         if row::decode::<Role>(&other.data)?.id.to_lowercase() == id.to_lowercase() {
             return Err(invalid("role_id", "is already in use; omit it to get a new one"));
         }

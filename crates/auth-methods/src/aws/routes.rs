@@ -3,7 +3,7 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::{Declaration, Federation, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthMethod, SettingKind};
 use hyperion_vault_engine::FieldKind::{self, Text};
 use hyperion_vault_engine::{Field, Inputs, join};
 
@@ -44,26 +44,26 @@ const ACCOUNT: &[Field] = &[
 
 const ROUTES: &[Route] = &[
     Route::LOGIN,
-    Route::new(Read, "config/client", AuthKind::MethodData),
-    Route::new(Write, "config/client", AuthKind::MethodData)
+    Route::new(Read, "config/client", SettingKind::MethodData),
+    Route::new(Write, "config/client", SettingKind::MethodData)
         .upsert()
         .with_fields(ClientFields::FIELDS)
         .with_inert(INERT_CLIENT),
-    Route::new(Delete, "config/client", AuthKind::MethodData),
-    Route::new(Read, "config/identity", AuthKind::MethodData),
-    Route::new(Write, "config/identity", AuthKind::MethodData)
+    Route::new(Delete, "config/client", SettingKind::MethodData),
+    Route::new(Read, "config/identity", SettingKind::MethodData),
+    Route::new(Write, "config/identity", SettingKind::MethodData)
         .with_fields(IDENTITY)
         .with_inert(INERT_IDENTITY),
-    Route::new(List, "config/sts", AuthKind::MethodData),
-    Route::new(Read, "config/sts/{}", AuthKind::MethodData),
-    Route::new(Write, "config/sts/{}", AuthKind::MethodData).upsert().with_fields(ACCOUNT),
-    Route::new(Delete, "config/sts/{}", AuthKind::MethodData),
-    Route::new(List, "role", AuthKind::MethodRole),
-    Route::new(List, "roles", AuthKind::MethodRole),
-    Route::new(Read, "role/{}", AuthKind::MethodRole),
-    Route::new(Write, "role/{}", AuthKind::MethodRole)
+    Route::new(List, "config/sts", SettingKind::MethodData),
+    Route::new(Read, "config/sts/{}", SettingKind::MethodData),
+    Route::new(Write, "config/sts/{}", SettingKind::MethodData).upsert().with_fields(ACCOUNT),
+    Route::new(Delete, "config/sts/{}", SettingKind::MethodData),
+    Route::new(List, "role", SettingKind::MethodRole),
+    Route::new(List, "roles", SettingKind::MethodRole),
+    Route::new(Read, "role/{}", SettingKind::MethodRole),
+    Route::new(Write, "role/{}", SettingKind::MethodRole)
         .upsert()
         .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS))
         .with_inert(UNSUPPORTED),
-    Route::new(Delete, "role/{}", AuthKind::MethodRole),
+    Route::new(Delete, "role/{}", SettingKind::MethodRole),
 ];

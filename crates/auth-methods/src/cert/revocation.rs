@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_auth::{AuthError, Host, invalid};
-use hyperion_vault_core::auth::{AuthKind, Crl, IssuerCrl, MethodSetting};
+use hyperion_vault_core::auth::{Crl, IssuerCrl, MethodSetting, SettingKind};
 use hyperion_vault_core::limits::CRL_SERIALS_MAX;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
@@ -103,7 +103,7 @@ pub(super) struct Revocations {
 
 impl Revocations {
     pub(super) fn load(host: &dyn Host) -> Result<Revocations, AuthError> {
-        let rows = host.all(AuthKind::Crl)?.into_iter().filter_map(Crl::from_setting);
+        let rows = host.all(SettingKind::Crl)?.into_iter().filter_map(Crl::from_setting);
         Ok(Revocations { imported: rows.flat_map(Crl::into_lists).collect(), own: Vec::new() })
     }
 

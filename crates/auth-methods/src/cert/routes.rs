@@ -3,7 +3,7 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthMethod, SettingKind};
 use hyperion_vault_engine::FieldKind::{Flag, Lines, Text};
 use hyperion_vault_engine::{Field, Inputs, join};
 
@@ -35,16 +35,16 @@ const CRL: &[Field] = &[
 
 const ROUTES: &[Route] = &[
     Route::LOGIN,
-    Route::new(Read, "config", AuthKind::CertificateConfig),
-    Route::new(Write, "config", AuthKind::CertificateConfig).with_fields(CONFIG).with_inert(INERT_CONFIG),
-    Route::new(List, "certs", AuthKind::CertificateRole),
-    Route::new(Read, "certs/{}", AuthKind::CertificateRole),
-    Route::new(Write, "certs/{}", AuthKind::CertificateRole)
+    Route::new(Read, "config", SettingKind::CertificateConfig),
+    Route::new(Write, "config", SettingKind::CertificateConfig).with_fields(CONFIG).with_inert(INERT_CONFIG),
+    Route::new(List, "certs", SettingKind::CertificateRole),
+    Route::new(Read, "certs/{}", SettingKind::CertificateRole),
+    Route::new(Write, "certs/{}", SettingKind::CertificateRole)
         .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS))
         .with_inert(INERT),
-    Route::new(Delete, "certs/{}", AuthKind::CertificateRole),
-    Route::new(List, "crls", AuthKind::Crl),
-    Route::new(Read, "crls/{}", AuthKind::Crl),
-    Route::new(Write, "crls/{}", AuthKind::Crl).with_fields(CRL),
-    Route::new(Delete, "crls/{}", AuthKind::Crl),
+    Route::new(Delete, "certs/{}", SettingKind::CertificateRole),
+    Route::new(List, "crls", SettingKind::Crl),
+    Route::new(Read, "crls/{}", SettingKind::Crl),
+    Route::new(Write, "crls/{}", SettingKind::Crl).with_fields(CRL),
+    Route::new(Delete, "crls/{}", SettingKind::Crl),
 ];

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_auth::Verb::{Read, Write};
 use hyperion_vault_auth::inert::{self, Kind};
 use hyperion_vault_auth::{AuthError, Request, Response, merged};
-use hyperion_vault_core::auth::{AuthKind, AuthName, JwtConfig, JwtRole};
+use hyperion_vault_core::auth::{AuthName, JwtConfig, JwtRole, SettingKind};
 use hyperion_vault_engine::Inputs;
 use hyperion_vault_engine::fields::Fields;
 use serde_json::{Value, json};
@@ -80,7 +80,7 @@ async fn write_config(issuer_keys: &IssuerKeys, request: &mut Request<'_>) -> Re
     if let Some(old) = old {
         config = config_form::keep_secret(old, config)?;
     }
-    for name in request.host.names(AuthKind::JwtRole)? {
+    for name in request.host.names(SettingKind::JwtRole)? {
         if let Some((_, role)) = request.host.role::<JwtRole>(&name)? {
             openness::check(&name, &role, &config)?;
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyperion_vault_core::auth::{AuthSetting, JwtRole};
+use hyperion_vault_core::auth::{ClusterSetting, JwtRole};
 use hyperion_vault_core::identity::Alias;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::glob;
@@ -146,11 +146,13 @@ fn groups(claims: &Claims, name: &str) -> Result<Vec<String>, ClaimRefusal> {
 }
 
 /// Applies a role's bindings to the two claims that an alias records: its name and the groups of its last login.
-pub(super) fn may_admit(role: &AuthSetting, alias: &Alias, last_role: Option<&AuthSetting>) -> bool {
-    let AuthSetting::JwtRole(role) = role else { return true };
+pub(super) fn may_admit(role: &ClusterSetting, alias: &Alias, last_role: Option<&ClusterSetting>) -> bool {
+    let ClusterSetting::JwtRole(role) = role else { return true };
     let name = alias.name.as_str();
     let groups_claim = match last_role {
-        Some(AuthSetting::JwtRole(last)) if alias.reported_groups.is_some() => last.groups_claim.as_deref(),
+        Some(ClusterSetting::JwtRole(last)) if alias.reported_groups.is_some() => {
+            last.groups_claim.as_deref()
+        }
         _ => None,
     };
     (role.user_claim != "sub" || admits_subject(role, Some(name), Case::Ignored))
@@ -424,7 +426,7 @@ mod tests {
             ("groups", "admins", false, false),
             ("department", "sales", false, true),
         ] {
-            let role = AuthSetting::JwtRole(JwtRole {
+            let role = ClusterSetting::JwtRole(JwtRole {
                 user_claim: "sub".to_owned(),
                 groups_claim: Some("groups".to_owned()),
                 bound_claims: [(claim.to_owned(), vec![bound.to_owned()])].into(),

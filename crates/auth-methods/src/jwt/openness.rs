@@ -1,7 +1,7 @@
 //! Recognizes roles that admit every account of their issuer.
 
 use hyperion_vault_auth::{AuthError, Host, token_fields};
-use hyperion_vault_core::auth::{AuthName, AuthSetting, JwtConfig, JwtKeys, JwtRole};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, JwtConfig, JwtKeys, JwtRole};
 
 use crate::identity_provider::checked_url;
 
@@ -51,8 +51,8 @@ pub(super) fn check(name: &str, role: &JwtRole, config: &JwtConfig) -> Result<()
 }
 
 /// Implements [`Declaration::risk`](hyperion_vault_auth::Declaration::risk).
-pub(super) fn risk(host: &dyn Host, role: &AuthSetting) -> Result<Option<&'static str>, AuthError> {
-    let AuthSetting::JwtRole(role) = role else { return Ok(None) };
+pub(super) fn risk(host: &dyn Host, role: &ClusterSetting) -> Result<Option<&'static str>, AuthError> {
+    let ClusterSetting::JwtRole(role) = role else { return Ok(None) };
     if is_open(role) || has_only_common_bounds(role) {
         let config = host.setting::<JwtConfig>(&AuthName::default())?;
         let is_public = config.as_ref().and_then(public_issuer).is_some();

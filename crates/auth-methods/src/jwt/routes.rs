@@ -3,7 +3,7 @@
 use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthSetting, JwtConfig};
+use hyperion_vault_core::auth::{AuthMethod, ClusterSetting, JwtConfig, SettingKind};
 use hyperion_vault_engine::FieldKind::Json;
 use hyperion_vault_engine::{Field, Inputs, join};
 
@@ -21,7 +21,7 @@ pub(crate) static DECLARATION: Declaration = Declaration {
     config_form: Some(Form { pattern: "config", fields: CONFIG }),
     may_admit,
     risk: Some(super::openness::risk),
-    has_credential: |row, _| !matches!(row, AuthSetting::JwtConfig(JwtConfig { client_secret: None, .. })),
+    has_credential: |row, _| !matches!(row, ClusterSetting::JwtConfig(JwtConfig { client_secret: None, .. })),
     ..Declaration::EMPTY
 };
 
@@ -46,20 +46,20 @@ const ROUTES: &[Route] = &[
     Route::LOGIN,
     Route::BEGIN_SIGN_ON,
     Route::FINISH_SIGN_ON,
-    Route::new(Read, "config", AuthKind::JwtConfig),
-    Route::new(Write, "config", AuthKind::JwtConfig)
+    Route::new(Read, "config", SettingKind::JwtConfig),
+    Route::new(Write, "config", SettingKind::JwtConfig)
         .with_fields(join!(CONFIG, PROVIDER))
         .with_inert(INERT_CONFIG)
         .ignoring(STRAY),
-    Route::new(List, "role", AuthKind::JwtRole),
-    Route::new(Read, "role/{}", AuthKind::JwtRole),
-    Route::new(Write, "role/{}", AuthKind::JwtRole)
+    Route::new(List, "role", SettingKind::JwtRole),
+    Route::new(Read, "role/{}", SettingKind::JwtRole),
+    Route::new(Write, "role/{}", SettingKind::JwtRole)
         .upsert()
         .with_fields(join!(RoleFields::FIELDS, token_fields::FIELDS))
         .with_inert(INERT),
-    Route::new(Delete, "role/{}", AuthKind::JwtRole),
-    Route::new(List, "group", AuthKind::Group),
-    Route::new(Read, "group/{*}", AuthKind::Group),
-    Route::new(Write, "group/{*}", AuthKind::Group).upsert(),
-    Route::new(Delete, "group/{*}", AuthKind::Group),
+    Route::new(Delete, "role/{}", SettingKind::JwtRole),
+    Route::new(List, "group", SettingKind::Group),
+    Route::new(Read, "group/{*}", SettingKind::Group),
+    Route::new(Write, "group/{*}", SettingKind::Group).upsert(),
+    Route::new(Delete, "group/{*}", SettingKind::Group),
 ];

@@ -2,7 +2,7 @@
 
 use hyperion_vault_auth::token_fields::{self, TokenFields};
 use hyperion_vault_auth::{AuthError, Host, Request, Response, invalid, merged};
-use hyperion_vault_core::auth::{AuthName, AuthSetting, GuardedBytes, MethodRole, TokenSettings};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, GuardedBytes, MethodRole, TokenSettings};
 use hyperion_vault_engine::FieldKind::Lines;
 use hyperion_vault_engine::{Field, Inputs, Span, WriteOnly, arrange, inputs, secret_json};
 use serde::{Deserialize, Serialize};
@@ -188,8 +188,8 @@ impl Config {
     }
 }
 
-pub(super) fn has_credential(row: &AuthSetting, field: &str) -> bool {
-    let AuthSetting::MethodRole(row) = row else { return true };
+pub(super) fn has_credential(row: &ClusterSetting, field: &str) -> bool {
+    let ClusterSetting::MethodRole(row) = row else { return true };
     match (Config::decode(row.clone()), field) {
         (Ok(config), "bindpass") => !config.settings.bindpass.is_empty(),
         (Ok(config), "client_tls_key") => !config.settings.client_tls_key.is_empty(),

@@ -4,7 +4,7 @@ use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::groups::UserFields;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthMethod, SettingKind};
 use hyperion_vault_engine::{Inputs, join};
 
 use super::config;
@@ -21,16 +21,16 @@ pub(crate) static DECLARATION: Declaration = Declaration {
 
 const ROUTES: &[Route] = &[
     Route::PASSWORD_LOGIN,
-    Route::new(Read, "config", AuthKind::MethodRole),
-    Route::new(Write, "config", AuthKind::MethodRole)
+    Route::new(Read, "config", SettingKind::MethodRole),
+    Route::new(Write, "config", SettingKind::MethodRole)
         .with_fields(join!(config::FIELDS, token_fields::FIELDS)),
-    Route::new(Read, "check/{}", AuthKind::MethodData),
-    Route::new(List, "groups", AuthKind::Group),
-    Route::new(Read, "groups/{*}", AuthKind::Group),
-    Route::new(Write, "groups/{*}", AuthKind::Group),
-    Route::new(Delete, "groups/{*}", AuthKind::Group),
-    Route::new(List, "users", AuthKind::UserMapping),
-    Route::new(Read, "users/{}", AuthKind::UserMapping),
-    Route::new(Write, "users/{}", AuthKind::UserMapping),
-    Route::new(Delete, "users/{}", AuthKind::UserMapping),
+    Route::new(Read, "check/{}", SettingKind::MethodData),
+    Route::new(List, "groups", SettingKind::Group),
+    Route::new(Read, "groups/{*}", SettingKind::Group),
+    Route::new(Write, "groups/{*}", SettingKind::Group),
+    Route::new(Delete, "groups/{*}", SettingKind::Group),
+    Route::new(List, "users", SettingKind::UserMapping),
+    Route::new(Read, "users/{}", SettingKind::UserMapping),
+    Route::new(Write, "users/{}", SettingKind::UserMapping),
+    Route::new(Delete, "users/{}", SettingKind::UserMapping),
 ];

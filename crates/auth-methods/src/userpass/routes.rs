@@ -4,7 +4,7 @@ use hyperion_vault_auth::Verb::{Delete, List, Read, Write};
 use hyperion_vault_auth::form::Form;
 use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{Declaration, Route, token_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthMethod, SettingKind};
 use hyperion_vault_engine::{Field, FieldKind, Inputs, join};
 
 use super::api::UserFields;
@@ -27,18 +27,18 @@ const ROUTES: &[Route] = &[
     Route::transition(Read, "transition"),
     Route::transition(Write, "transition"),
     Route::transition(Delete, "transition"),
-    Route::new(List, "users", AuthKind::User),
-    Route::new(Read, "users/{}", AuthKind::User),
-    Route::new(Write, "users/{}", AuthKind::User).upsert().with_fields(join!(
+    Route::new(List, "users", SettingKind::User),
+    Route::new(Read, "users/{}", SettingKind::User),
+    Route::new(Write, "users/{}", SettingKind::User).upsert().with_fields(join!(
         UserFields::FIELDS,
         token_fields::FIELDS,
         [AT_SOURCE].as_slice()
     )),
-    Route::new(Delete, "users/{}", AuthKind::User),
-    Route::new(Write, "users/{}/password", AuthKind::User)
+    Route::new(Delete, "users/{}", SettingKind::User),
+    Route::new(Write, "users/{}/password", SettingKind::User)
         .ignoring(&USER_FIELDS)
         .with_fields(UserFields::FIELDS),
-    Route::new(Write, "users/{}/policies", AuthKind::User).ignoring(&USER_FIELDS).with_fields(POLICIES),
+    Route::new(Write, "users/{}/policies", SettingKind::User).ignoring(&USER_FIELDS).with_fields(POLICIES),
 ];
 
 /// The fields of a user that would otherwise be refused as unsupported limits.

@@ -74,7 +74,7 @@ const fn name(kind: Kind) -> &'static str {
         Kind::Mounts => "mounts and their settings",
         Kind::Policies => "policies",
         Kind::AuthMethods => "auth methods",
-        Kind::AuthSettings => "roles, users and settings",
+        Kind::ClusterSettings => "roles, users and settings",
         Kind::Entities => "entities",
         Kind::Groups => "groups",
         Kind::Aliases => "aliases",

@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{AppRole, AuthSetting, User};
+use super::{AppRole, ClusterSetting, User};
 use crate::token::TokenFingerprint;
 
 const ENTRY_LABEL: &[u8] = b"ended fallback\0";
@@ -49,10 +49,10 @@ impl FallbackId {
     }
 }
 
-impl AuthSetting {
+impl ClusterSetting {
     #[must_use]
     pub const fn fallback(&self) -> Option<Fallback> {
-        let (AuthSetting::User(User { fallback, .. }) | AuthSetting::AppRole(AppRole { fallback, .. })) =
+        let (ClusterSetting::User(User { fallback, .. }) | ClusterSetting::AppRole(AppRole { fallback, .. })) =
             self
         else {
             return None;
@@ -62,8 +62,8 @@ impl AuthSetting {
 
     /// Has no effect on other settings than users and `AppRole`s.
     pub fn set_fallback(&mut self, new: Option<Fallback>) {
-        if let AuthSetting::User(User { fallback, .. }) | AuthSetting::AppRole(AppRole { fallback, .. }) =
-            self
+        if let ClusterSetting::User(User { fallback, .. })
+        | ClusterSetting::AppRole(AppRole { fallback, .. }) = self
         {
             *fallback = new;
         }

@@ -3,7 +3,7 @@
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use super::AuthKind;
+use super::SettingKind;
 
 const TYPE_NAME_BYTES_MAX: usize = 15;
 
@@ -52,15 +52,15 @@ impl AuthMethod {
 
     /// Returns the kind of the method's login roles or users, and the token metadata key that names one.
     #[must_use]
-    pub const fn role_kind(self) -> Option<(AuthKind, &'static str)> {
+    pub const fn role_kind(self) -> Option<(SettingKind, &'static str)> {
         Some(match self {
             AuthMethod::Token => return None,
-            AuthMethod::AppRole => (AuthKind::AppRole, "role_name"),
-            AuthMethod::Jwt => (AuthKind::JwtRole, "role"),
-            AuthMethod::Kubernetes => (AuthKind::KubernetesRole, "role"),
-            AuthMethod::UserPass => (AuthKind::User, "username"),
-            AuthMethod::Certificate => (AuthKind::CertificateRole, "cert_name"),
-            AuthMethod::Named(_) => (AuthKind::MethodRole, "role"),
+            AuthMethod::AppRole => (SettingKind::AppRole, "role_name"),
+            AuthMethod::Jwt => (SettingKind::JwtRole, "role"),
+            AuthMethod::Kubernetes => (SettingKind::KubernetesRole, "role"),
+            AuthMethod::UserPass => (SettingKind::User, "username"),
+            AuthMethod::Certificate => (SettingKind::CertificateRole, "cert_name"),
+            AuthMethod::Named(_) => (SettingKind::MethodRole, "role"),
         })
     }
 
@@ -100,7 +100,7 @@ impl<C> Decode<'_, C> for AuthMethod {
 mod tests {
     use super::*;
     use crate::auth::{
-        AuthName, AuthSetting, GuardedBytes, MethodData, MethodRole, TokenSettings, UserMapping,
+        AuthName, ClusterSetting, GuardedBytes, MethodData, MethodRole, TokenSettings, UserMapping,
     };
 
     #[test]
@@ -133,10 +133,10 @@ mod tests {
             has_groups: false,
             data: data.clone(),
         };
-        let encoded = |setting| hex::encode(minicbor::to_vec::<AuthSetting>(setting).unwrap());
-        assert_eq!(encoded(AuthSetting::MethodRole(role)), "82108185838080f46161f5f44107");
-        assert_eq!(encoded(AuthSetting::MethodData(MethodData { data })), "821181814107");
+        let encoded = |setting| hex::encode(minicbor::to_vec::<ClusterSetting>(setting).unwrap());
+        assert_eq!(encoded(ClusterSetting::MethodRole(role)), "82108185838080f46161f5f44107");
+        assert_eq!(encoded(ClusterSetting::MethodData(MethodData { data })), "821181814107");
         let user = UserMapping { groups: vec![AuthName::parse("a").unwrap()], ..UserMapping::default() };
-        assert_eq!(encoded(AuthSetting::UserMapping(user)), "82178182828080816161");
+        assert_eq!(encoded(ClusterSetting::UserMapping(user)), "82178182828080816161");
     }
 }

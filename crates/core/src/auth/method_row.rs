@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{AuthName, AuthSetting, Group, GuardedBytes, JwtRole, TokenSettings};
+use super::{AuthName, ClusterSetting, Group, GuardedBytes, JwtRole, TokenSettings};
 use crate::identity::AccountId;
 
 /// A login role. Deleting it invalidates its tokens.
@@ -58,15 +58,15 @@ impl MethodData {
     pub const MFA_MOUNT: &str = "/mfa";
 }
 
-impl AuthSetting {
+impl ClusterSetting {
     /// Whether this is a user, or a login role for people.
     #[must_use]
     pub const fn is_for_people(&self) -> bool {
         matches!(
             self,
-            AuthSetting::User(_)
-                | AuthSetting::JwtRole(JwtRole { is_interactive: true, .. })
-                | AuthSetting::MethodRole(MethodRole { is_for_people: true, .. })
+            ClusterSetting::User(_)
+                | ClusterSetting::JwtRole(JwtRole { is_interactive: true, .. })
+                | ClusterSetting::MethodRole(MethodRole { is_for_people: true, .. })
         )
     }
 
@@ -75,8 +75,8 @@ impl AuthSetting {
     pub const fn has_groups(&self) -> bool {
         matches!(
             self,
-            AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. })
-                | AuthSetting::MethodRole(MethodRole { has_groups: true, .. })
+            ClusterSetting::JwtRole(JwtRole { groups_claim: Some(_), .. })
+                | ClusterSetting::MethodRole(MethodRole { has_groups: true, .. })
         )
     }
 }

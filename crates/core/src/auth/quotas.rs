@@ -1,4 +1,4 @@
-//! Rate limit quotas. They share one auth setting, so a request finds them with one read, and a write can atomically rule
+//! Rate limit quotas. They share one cluster setting, so a request finds them with one read, and a write can atomically rule
 //! out a second quota for the same path.
 
 use minicbor::{Decode, Encode};

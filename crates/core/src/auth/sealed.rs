@@ -2,13 +2,13 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{AppRoleId, AuthKind, AuthName, AuthSetting, GuardedBytes};
+use super::{AppRoleId, AuthName, ClusterSetting, GuardedBytes, SettingKind};
 
 /// An encrypted setting. Use cases get one only if it failed authentication.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SealedSetting {
     #[n(0)]
-    pub kind: AuthKind,
+    pub kind: SettingKind,
     #[n(1)]
     pub ciphertext: GuardedBytes,
     /// The internal ID of an `AppRole`, and a keyed hash of its role ID.
@@ -16,49 +16,52 @@ pub struct SealedSetting {
     pub app_role: Option<(AppRoleId, AuthName)>,
 }
 
-impl AuthKind {
+impl SettingKind {
     /// The exceptions are listed, so that a new kind is encrypted. The state machine and requests without a token read them.
     pub(crate) const fn is_sensitive(self) -> bool {
-        !matches!(self, AuthKind::Mount | AuthKind::SecretsMount | AuthKind::KvMount | AuthKind::Quotas)
+        !matches!(
+            self,
+            SettingKind::Mount | SettingKind::SecretsMount | SettingKind::KvMount | SettingKind::Quotas
+        )
     }
 }
 
-impl AuthSetting {
+impl ClusterSetting {
     /// Returns the internal ID of an `AppRole`, and the value by which it is indexed.
     pub(crate) fn app_role_ids(&self) -> Option<(AppRoleId, &AuthName)> {
-        if let AuthSetting::Sealed(sealed) = self {
+        if let ClusterSetting::Sealed(sealed) = self {
             return sealed.app_role.as_ref().map(|(id, hash)| (*id, hash));
         }
-        let AuthSetting::AppRole(role) = self else { return None };
+        let ClusterSetting::AppRole(role) = self else { return None };
         Some((role.id, &role.role_id))
     }
 
     /// Returns the credential that has its own encryption, which protects it below the feature level of sealed rows.
     pub fn credential_mut(&mut self) -> Option<&mut GuardedBytes> {
         match self {
-            AuthSetting::KubernetesConfig(config) => config.reviewer_jwt.as_mut(),
-            AuthSetting::JwtConfig(config) => config.client_secret.as_mut(),
-            AuthSetting::Mount(_)
-            | AuthSetting::TokenRole(_)
-            | AuthSetting::AppRole(_)
-            | AuthSetting::JwtRole(_)
-            | AuthSetting::KubernetesRole(_)
-            | AuthSetting::User(_)
-            | AuthSetting::CertificateRole(_)
-            | AuthSetting::Group(_)
-            | AuthSetting::SecretsMount(_)
-            | AuthSetting::KvMount(_)
-            | AuthSetting::CertificateConfig(_)
-            | AuthSetting::Crl(_)
-            | AuthSetting::Quotas(_)
-            | AuthSetting::PasswordPolicy(_)
-            | AuthSetting::Destination(_)
-            | AuthSetting::Project(_)
-            | AuthSetting::AuditDevice(_)
-            | AuthSetting::MethodRole(_)
-            | AuthSetting::MethodData(_)
-            | AuthSetting::UserMapping(_)
-            | AuthSetting::Sealed(_) => None,
+            ClusterSetting::KubernetesConfig(config) => config.reviewer_jwt.as_mut(),
+            ClusterSetting::JwtConfig(config) => config.client_secret.as_mut(),
+            ClusterSetting::Mount(_)
+            | ClusterSetting::TokenRole(_)
+            | ClusterSetting::AppRole(_)
+            | ClusterSetting::JwtRole(_)
+            | ClusterSetting::KubernetesRole(_)
+            | ClusterSetting::User(_)
+            | ClusterSetting::CertificateRole(_)
+            | ClusterSetting::Group(_)
+            | ClusterSetting::SecretsMount(_)
+            | ClusterSetting::KvMount(_)
+            | ClusterSetting::CertificateConfig(_)
+            | ClusterSetting::Crl(_)
+            | ClusterSetting::Quotas(_)
+            | ClusterSetting::PasswordPolicy(_)
+            | ClusterSetting::Destination(_)
+            | ClusterSetting::Project(_)
+            | ClusterSetting::AuditDevice(_)
+            | ClusterSetting::MethodRole(_)
+            | ClusterSetting::MethodData(_)
+            | ClusterSetting::UserMapping(_)
+            | ClusterSetting::Sealed(_) => None,
         }
     }
 }

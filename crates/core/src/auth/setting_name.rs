@@ -3,35 +3,35 @@
 use std::marker::PhantomData;
 
 use super::{
-    AppRole, AuthKind, AuthName, AuthSetting, CertificateConfig, CertificateRole, Crl, Group, JwtConfig,
-    JwtRole, KubernetesConfig, KubernetesRole, MethodData, MethodRole, TokenRole, User, UserMapping,
+    AppRole, AuthName, CertificateConfig, CertificateRole, ClusterSetting, Crl, Group, JwtConfig, JwtRole,
+    KubernetesConfig, KubernetesRole, MethodData, MethodRole, SettingKind, TokenRole, User, UserMapping,
 };
 use crate::short_text::ShortTextError;
 
 /// One kind of setting below an auth mount.
 pub trait MethodSetting: Sized + Send + Sync {
-    const KIND: AuthKind;
+    const KIND: SettingKind;
     /// The path segment after the mount.
     const SEGMENT: &str;
-    fn from_setting(setting: AuthSetting) -> Option<Self>;
-    fn into_setting(self) -> AuthSetting;
+    fn from_setting(setting: ClusterSetting) -> Option<Self>;
+    fn into_setting(self) -> ClusterSetting;
 }
 
 macro_rules! method_settings {
     ($($name:ident $segment:literal,)+) => {
         $(impl MethodSetting for $name {
-            const KIND: AuthKind = AuthKind::$name;
+            const KIND: SettingKind = SettingKind::$name;
             const SEGMENT: &str = $segment;
 
-            fn from_setting(setting: AuthSetting) -> Option<$name> {
+            fn from_setting(setting: ClusterSetting) -> Option<$name> {
                 match setting {
-                    AuthSetting::$name(setting) => Some(setting),
+                    ClusterSetting::$name(setting) => Some(setting),
                     _ => None,
                 }
             }
 
-            fn into_setting(self) -> AuthSetting {
-                AuthSetting::$name(self)
+            fn into_setting(self) -> ClusterSetting {
+                ClusterSetting::$name(self)
             }
         })+
     };
@@ -70,7 +70,7 @@ impl<S: MethodSetting> SettingName<S> {
     pub fn parse(mount: AuthName, name: &str) -> Result<SettingName<S>, ShortTextError> {
         let name = match S::KIND {
             _ if name.is_empty() => return Err(ShortTextError::Empty),
-            AuthKind::User => AuthName::parse(&name.to_lowercase())?,
+            SettingKind::User => AuthName::parse(&name.to_lowercase())?,
             _ => AuthName::parse(name)?,
         };
         Ok(SettingName { mount, name, kind: PhantomData })

@@ -8,9 +8,9 @@ use minicbor::{Decode, Encode};
 use super::bearer;
 use super::content::{PAGE_ROWS, pages};
 use super::rows::{Rows, RowsMut, StateFault};
-use super::table::auth_settings::StoredSetting;
+use super::table::cluster_settings::StoredSetting;
 use super::table::policies::{self, StoredPolicy};
-use super::table::{Keyed, auth_settings, identities, secret_ids, service_tokens};
+use super::table::{Keyed, cluster_settings, identities, secret_ids, service_tokens};
 use crate::auth::AppRoleSecretId;
 use crate::grant::GrantMac;
 use crate::identity::StoredIdentity;
@@ -23,7 +23,7 @@ pub enum AccessRecord {
     #[n(0)]
     Policy(#[n(0)] StoredPolicy),
     #[n(1)]
-    AuthSetting(#[n(0)] StoredSetting),
+    ClusterSetting(#[n(0)] StoredSetting),
     #[n(2)]
     SecretId(#[n(0)] AppRoleSecretId),
     #[n(3)]
@@ -38,7 +38,7 @@ impl AccessRecord {
     pub fn kind(&self) -> &'static str {
         match self {
             AccessRecord::Policy(_) => "policy",
-            AccessRecord::AuthSetting(_) => "auth setting",
+            AccessRecord::ClusterSetting(_) => "auth setting",
             AccessRecord::SecretId(_) => "secret id",
             AccessRecord::ServiceToken(_) => "service token",
             AccessRecord::Identity(stored) => stored.identity.kind.as_str(),
@@ -50,7 +50,7 @@ impl AccessRecord {
     pub fn name(&self) -> Option<&str> {
         match self {
             AccessRecord::Policy(policy) => Some(policy.name.as_str()),
-            AccessRecord::AuthSetting(setting) => Some(setting.name.as_str()),
+            AccessRecord::ClusterSetting(setting) => Some(setting.name.as_str()),
             AccessRecord::SecretId(_) | AccessRecord::ServiceToken(_) | AccessRecord::Identity(_) => None,
         }
     }
@@ -60,7 +60,7 @@ impl AccessRecord {
     pub fn sort_key(&self) -> (u8, Vec<u8>) {
         match self {
             AccessRecord::Policy(policy) => (0, policy.name.as_str().into()),
-            AccessRecord::AuthSetting(setting) => (1, setting.sort_key()),
+            AccessRecord::ClusterSetting(setting) => (1, setting.sort_key()),
             AccessRecord::SecretId(secret_id) => (2, secret_id.key()),
             AccessRecord::ServiceToken(token) => (3, token.grant.accessor.as_bytes().into()),
             AccessRecord::Identity(stored) => (13, stored.key()),
@@ -71,7 +71,7 @@ impl AccessRecord {
     pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
         match self {
             AccessRecord::Policy(policy) => Ok(policy.mac_input()),
-            AccessRecord::AuthSetting(setting) => setting.mac_input(),
+            AccessRecord::ClusterSetting(setting) => setting.mac_input(),
             AccessRecord::SecretId(secret_id) => secret_id.grant.mac_input(),
             AccessRecord::ServiceToken(token) => token.grant.mac_input(),
             AccessRecord::Identity(stored) => stored.identity.mac_input(),
@@ -83,7 +83,7 @@ impl AccessRecord {
     pub fn mac(&self) -> &GrantMac {
         match self {
             AccessRecord::Policy(policy) => &policy.mac,
-            AccessRecord::AuthSetting(setting) => &setting.mac,
+            AccessRecord::ClusterSetting(setting) => &setting.mac,
             AccessRecord::SecretId(secret_id) => &secret_id.mac,
             AccessRecord::ServiceToken(token) => &token.mac,
             AccessRecord::Identity(stored) => &stored.mac,
@@ -94,7 +94,7 @@ impl AccessRecord {
     pub fn set_mac(&mut self, mac: GrantMac) {
         match self {
             AccessRecord::Policy(policy) => policy.mac = mac,
-            AccessRecord::AuthSetting(setting) => setting.mac = mac,
+            AccessRecord::ClusterSetting(setting) => setting.mac = mac,
             AccessRecord::SecretId(secret_id) => secret_id.mac = mac,
             AccessRecord::ServiceToken(token) => token.mac = mac,
             AccessRecord::Identity(stored) => stored.mac = mac,
@@ -113,10 +113,10 @@ pub(super) fn walk<E: From<StateFault>>(
     )?;
     let mut app_roles = BTreeSet::new();
     pages(
-        |last: Option<&StoredSetting>| auth_settings::page_all(rows, last, PAGE_ROWS),
+        |last: Option<&StoredSetting>| cluster_settings::page_all(rows, last, PAGE_ROWS),
         |setting| {
             app_roles.extend(setting.app_role_id());
-            visit(AccessRecord::AuthSetting(setting))
+            visit(AccessRecord::ClusterSetting(setting))
         },
     )?;
     pages(
@@ -143,7 +143,7 @@ pub(super) fn walk<E: From<StateFault>>(
 pub(super) fn put(rows: &mut dyn RowsMut, record: &AccessRecord) -> Result<(), StateFault> {
     match record {
         AccessRecord::Policy(policy) => policies::put(rows, policy),
-        AccessRecord::AuthSetting(setting) => auth_settings::put(rows, setting),
+        AccessRecord::ClusterSetting(setting) => cluster_settings::put(rows, setting),
         AccessRecord::SecretId(secret_id) => secret_ids::put(rows, secret_id),
         AccessRecord::ServiceToken(token) => service_tokens::put(rows, token),
         AccessRecord::Identity(stored) => identities::put(rows, stored),

@@ -86,7 +86,7 @@ pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut
             AdoptPassword, ConfirmVersion, RecoverAdmin, IssueMarkedToken, RemoveStaleTokens, HideSecret,
             UndeleteSecret, PurgeSecrets, PurgeMount, ChangeVersions, SetHistory, StageCopy, FinishCopy,
             PutPolicy, IssueServiceToken, RenewServiceToken, RevokeServiceToken, OrphanTokens,
-            UseServiceToken, SweepAccess, PutOneTime, TakeOneTime, PutAuthSetting, DeleteAuthSetting,
+            UseServiceToken, SweepAccess, PutOneTime, TakeOneTime, PutClusterSetting, DeleteClusterSetting,
             DeleteAuthMount, Health, Engine, Keys, Usage, Time, RemoveSecretId, LoginWithSecretId, Batch;
         without_time:
             DeleteSecret, SetRules, DeleteRole, RaiseFeatureLevel, InstallIntegrityKey, AdoptRotation,

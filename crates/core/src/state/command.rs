@@ -21,7 +21,7 @@ mod confirm_version;
 mod create_role;
 mod create_secret;
 mod delete_auth_mount;
-mod delete_auth_setting;
+mod delete_cluster_setting;
 mod delete_policy;
 mod delete_role;
 mod delete_secret;
@@ -49,7 +49,7 @@ mod prepare_rotation;
 mod promote_version;
 mod purge_mount;
 mod purge_secrets;
-mod put_auth_setting;
+mod put_cluster_setting;
 mod put_one_time;
 mod put_policy;
 mod queue_revocations;
@@ -113,7 +113,7 @@ pub use confirm_version::ConfirmVersion;
 pub use create_role::CreateRole;
 pub use create_secret::CreateSecret;
 pub use delete_auth_mount::DeleteAuthMount;
-pub use delete_auth_setting::DeleteAuthSetting;
+pub use delete_cluster_setting::DeleteClusterSetting;
 pub use delete_policy::DeletePolicy;
 pub use delete_role::DeleteRole;
 pub use delete_secret::DeleteSecret;
@@ -140,7 +140,7 @@ pub use prepare_rotation::PrepareRotation;
 pub use promote_version::PromoteVersion;
 pub use purge_mount::PurgeMount;
 pub use purge_secrets::PurgeSecrets;
-pub use put_auth_setting::PutAuthSetting;
+pub use put_cluster_setting::PutClusterSetting;
 pub use put_one_time::PutOneTime;
 pub use put_policy::PutPolicy;
 pub use queue_revocations::QueueRevocations;
@@ -289,9 +289,9 @@ pub enum Command {
     #[n(68)]
     TakeOneTime(#[n(0)] TakeOneTime),
     #[n(69)]
-    PutAuthSetting(#[n(0)] PutAuthSetting),
+    PutClusterSetting(#[n(0)] PutClusterSetting),
     #[n(70)]
-    DeleteAuthSetting(#[n(0)] DeleteAuthSetting),
+    DeleteClusterSetting(#[n(0)] DeleteClusterSetting),
     #[n(71)]
     DeleteAuthMount(#[n(0)] DeleteAuthMount),
     #[n(72)]

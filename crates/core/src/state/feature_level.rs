@@ -58,7 +58,7 @@ pub const WATCH_SINCE: u32 = 12;
 /// The first level with recovery copies of data keys.
 pub const RECOVERY_SINCE: u32 = 11;
 
-/// The first level at which auth settings have inert fields, and JWT roles a clock skew.
+/// The first level at which cluster settings have inert fields, and JWT roles a clock skew.
 pub(super) const INERT_FIELDS_SINCE: u32 = 11;
 
 /// The first level with conditional commands: the settings revision and idempotency keys.

@@ -4,9 +4,9 @@
 
 use super::bearer::{self, Bearer};
 use super::rows::{Rows, StateFault};
-use super::table::auth_settings::{self, StoredSetting};
+use super::table::cluster_settings::{self, StoredSetting};
 use super::table::restore;
-use crate::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
+use crate::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
 use crate::service_token::TokenGrant;
 use crate::time::{Seconds, Timestamp};
 
@@ -60,17 +60,18 @@ pub fn login_source_exists(rows: &dyn Rows, bearer: &Bearer, now: Timestamp) -> 
     };
     // The stored path may be truncated, in which case the mount cannot be determined.
     let Some(mount) = login_mount(grant) else { return Ok(true) };
-    let found = auth_settings::get(rows, &mount, AuthKind::Mount, &AuthName::default())?;
+    let found = cluster_settings::get(rows, &mount, SettingKind::Mount, &AuthName::default())?;
     let Some(found) = found.filter(|found| predates_token(found, grant, now)) else { return Ok(false) };
-    let AuthSetting::Mount(method) = &found.setting else { return Ok(false) };
+    let ClusterSetting::Mount(method) = &found.setting else { return Ok(false) };
     let Some((kind, key)) = method.method.role_kind() else { return Ok(false) };
     let Some(name) = named_in_metadata(grant, key) else { return Ok(true) };
-    Ok(auth_settings::get(rows, &mount, kind, &name)?.is_some_and(|found| predates_token(&found, grant, now)))
+    Ok(cluster_settings::get(rows, &mount, kind, &name)?
+        .is_some_and(|found| predates_token(&found, grant, now)))
 }
 
 /// Returns the kind and name of the role or user that a login token was issued for.
 #[must_use]
-pub fn login_role(grant: &TokenGrant, method: AuthMethod) -> Option<(AuthKind, AuthName)> {
+pub fn login_role(grant: &TokenGrant, method: AuthMethod) -> Option<(SettingKind, AuthName)> {
     let (kind, key) = method.role_kind()?;
     Some((kind, named_in_metadata(grant, key)?))
 }

@@ -207,11 +207,11 @@ pub enum Refusal {
     #[error(transparent)]
     Identity(IdentityConflict),
     #[error("no such setting")]
-    AuthSettingNotFound,
+    ClusterSettingNotFound,
     #[error("the setting was changed concurrently; try again")]
-    AuthSettingChanged,
+    ClusterSettingChanged,
     #[error("the setting is too large, or the maximum number of auth settings has been reached")]
-    TooManyAuthSettings,
+    TooManyClusterSettings,
     #[error("no such mount")]
     MountNotFound,
     #[error("path is already in use at {0}/")]

@@ -3,8 +3,8 @@
 use super::bearer::{self, Bearer};
 use super::login_source::{login_mount, login_role};
 use super::rows::{Rows, StateFault};
-use super::table::{auth_settings, roles};
-use crate::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
+use super::table::{cluster_settings, roles};
+use crate::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
 use crate::service_token::{ServiceToken, TokenGrant};
 use crate::token::TokenFingerprint;
 use crate::usage::{Owner, Ownership};
@@ -52,8 +52,8 @@ pub(super) fn of_stored(rows: &dyn Rows, token: &ServiceToken) -> Result<Ownersh
     }
     let grant = &token.grant;
     if let Some(mount) = login_mount(grant).filter(|_| grant.is_login)
-        && let Some(found) = auth_settings::get(rows, &mount, AuthKind::Mount, &AuthName::default())?
-        && let AuthSetting::Mount(enabled) = found.setting
+        && let Some(found) = cluster_settings::get(rows, &mount, SettingKind::Mount, &AuthName::default())?
+        && let ClusterSetting::Mount(enabled) = found.setting
     {
         return Ok(of_login(grant, &mount, enabled.method));
     }

@@ -3,10 +3,10 @@
 
 pub mod access_counts;
 pub mod audit_heads;
-pub mod auth_settings;
 pub mod bootstraps;
 pub mod branch_keys;
 pub mod changes;
+pub mod cluster_settings;
 pub mod compaction;
 pub(crate) mod cubbyhole_charges;
 pub mod deadlines;
@@ -88,7 +88,7 @@ pub enum Tag {
     LastingDeadlines = 38,
     RevocationList = 39,
     OneTimeAnswers = 40,
-    AuthSettings = 41,
+    ClusterSettings = 41,
     AppRoleIds = 42,
     SecretIds = 43,
     SecretIdFingerprints = 44,
@@ -137,7 +137,7 @@ impl Tag {
         Tag::ServiceTokenFingerprints,
         Tag::ServiceTokenChildren,
         Tag::Deadlines,
-        Tag::AuthSettings,
+        Tag::ClusterSettings,
         Tag::AppRoleIds,
         Tag::SecretIds,
         Tag::SecretIdFingerprints,

@@ -36,7 +36,7 @@ pub(super) async fn copy_config(
 /// Returns what the source has at `path`.
 async fn copy(run: &Run<'_>, path: &str) -> Step<Fields> {
     let Some(wanted) = run.source.read::<Fields>(path).await? else { return Ok(Fields::new()) };
-    let resource = Resource::new(Item::at(path), Kind::AuthSettings, wanted);
+    let resource = Resource::new(Item::at(path), Kind::ClusterSettings, wanted);
     resource.copy(run).await?;
     Ok(resource.wanted)
 }
@@ -52,7 +52,7 @@ async fn copy_identity(run: &Run<'_>, path: &str) -> Step<()> {
     let found = read().await?.or_else(|| Some(initial.clone()));
     let resource = Resource {
         initial: Some(initial),
-        ..Resource::new(Item::dependent(path), Kind::AuthSettings, wanted)
+        ..Resource::new(Item::dependent(path), Kind::ClusterSettings, wanted)
     };
     resource.copy_over(run, found, read).await
 }

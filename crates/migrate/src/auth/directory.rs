@@ -28,7 +28,8 @@ pub(super) async fn copy(run: &Run<'_>, comparison: &Comparison<'_>, method: &Me
             let found = run.source.read::<Fields>(&path).await?;
             let roles = found.iter().flat_map(|mapping| fields::list(mapping, "token_roles"));
             differences.extend(roles.map(Difference::of_role));
-            mappings.extend(found.map(|wanted| Resource::new(Item::at(&path), Kind::AuthSettings, wanted)));
+            mappings
+                .extend(found.map(|wanted| Resource::new(Item::at(&path), Kind::ClusterSettings, wanted)));
         }
         differences.extend(additions(run, &folder, &names).await?);
     }
@@ -94,5 +95,5 @@ async fn copy_config(run: &Run<'_>, method: &Method, path: &str, mut wanted: Fie
     });
     let read = async || run.destination.read::<Fields>(path).await;
     let found = method.stored(read().await?);
-    Resource::new(Item::at(path), Kind::AuthSettings, wanted).copy_over(run, found, read).await
+    Resource::new(Item::at(path), Kind::ClusterSettings, wanted).copy_over(run, found, read).await
 }

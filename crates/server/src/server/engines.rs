@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::access::auth_settings::AuthSettings;
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::engines::EngineDependencies;
 use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::keys::envelope::Envelopes;
@@ -61,7 +61,7 @@ pub(super) fn dependencies(
         replica: Arc::clone(replica),
         store,
         secret_mounts: Arc::clone(secret_mounts),
-        auth_settings: Arc::new(AuthSettings::new(Arc::clone(replica), Arc::clone(grants))),
+        cluster_settings: Arc::new(ClusterSettings::new(Arc::clone(replica), Arc::clone(grants))),
         entropy: Arc::clone(entropy),
         executor: Arc::new(TokioExecutor),
         blocking_jobs_max: TokioExecutor::jobs_max(),

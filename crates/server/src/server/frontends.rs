@@ -6,9 +6,9 @@ use axum::body::Body;
 use http::request::Parts;
 use http::{Method, Uri};
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::auth_settings::AuthSettings;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard};
 use hyperion_vault_app::access::client_setup::ClientSetup;
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::identity::Identities;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::owners::Owners;
@@ -215,8 +215,8 @@ impl Components {
         Arc::new(Watches::new(Arc::clone(&self.replica), limits, stop.clone()))
     }
 
-    fn auth_settings(&self) -> Arc<AuthSettings> {
-        Arc::new(AuthSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)))
+    fn cluster_settings(&self) -> Arc<ClusterSettings> {
+        Arc::new(ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)))
     }
 
     /// Only the pipeline's instance counts requests.
@@ -229,7 +229,7 @@ impl Components {
     }
 
     fn auth_methods(&self) -> AuthMounts {
-        AuthMounts::new(Arc::clone(&self.replica), self.auth_settings(), Arc::clone(&self.entropy))
+        AuthMounts::new(Arc::clone(&self.replica), self.cluster_settings(), Arc::clone(&self.entropy))
     }
 
     fn identities(&self, logins: &Arc<Logins>) -> Identities {
@@ -244,7 +244,7 @@ impl Components {
 
     pub(super) fn audit_devices(&self) -> AuditDevices {
         AuditDevices {
-            settings: self.auth_settings(),
+            settings: self.cluster_settings(),
             audit_log: Arc::clone(&self.audit_log),
             entropy: Arc::clone(&self.entropy),
         }
@@ -259,7 +259,7 @@ impl Components {
         Logins::new(
             Arc::clone(&self.replica),
             Arc::clone(&self.grants),
-            self.auth_settings(),
+            self.cluster_settings(),
             Arc::clone(&self.envelopes),
             Arc::clone(&self.entropy),
             crate::auth_methods::counting_refusals(refusals, settings.backup.s3.is_some()),
@@ -280,7 +280,7 @@ impl Components {
             Arc::clone(&self.grants),
             Arc::clone(&self.envelopes),
             Arc::clone(&self.entropy),
-            self.auth_settings(),
+            self.cluster_settings(),
         )
     }
 
@@ -293,7 +293,7 @@ impl Components {
             metrics: Arc::clone(&self.metrics),
             engines: EngineApi::new(Arc::clone(&self.engines)),
             password_policies: PasswordPolicies::new(
-                self.auth_settings(),
+                self.cluster_settings(),
                 Arc::clone(&self.engines),
                 Arc::clone(&self.entropy),
             ),
@@ -303,7 +303,7 @@ impl Components {
             service_tokens: Arc::new(self.service_tokens()),
             identities: self.identities(&logins),
             logins,
-            auth_settings: self.auth_settings(),
+            cluster_settings: self.cluster_settings(),
             cluster: self.cluster(),
             audit_devices: self.audit_devices(),
             backups: Arc::clone(&self.backups),
@@ -333,7 +333,7 @@ impl Components {
     fn owners(&self, logins: &Arc<Logins>, review: &AccessReview) -> Owners {
         Owners {
             replica: Arc::clone(&self.replica),
-            settings: self.auth_settings(),
+            settings: self.cluster_settings(),
             entropy: Arc::clone(&self.entropy),
             projects: self.projects(),
             logins: Arc::clone(logins),
@@ -514,7 +514,7 @@ impl Components {
             identities: self.identities(&logins),
             logins,
             auth_methods: self.auth_methods(),
-            auth_settings: self.auth_settings(),
+            cluster_settings: self.cluster_settings(),
             access_review,
             usage,
             people,

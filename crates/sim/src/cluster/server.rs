@@ -11,8 +11,8 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::auth_settings::AuthSettings;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, ReadAuth};
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::identity::Identities;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::owners::Owners;
@@ -146,7 +146,7 @@ struct Parts {
     peers: Arc<RaftPeers>,
     keys: Keys,
     envelopes: Arc<Envelopes>,
-    settings: Arc<AuthSettings>,
+    settings: Arc<ClusterSettings>,
     audit_log: Arc<AuditLog>,
     watches: Arc<Watches>,
 }
@@ -162,7 +162,7 @@ impl Parts {
         Parts {
             watches: Arc::new(Watches::new(replica.clone(), WATCH_LIMITS, CancellationToken::new())),
             envelopes: Arc::new(keys.envelopes(&keys.for_requests, &entropy)),
-            settings: Arc::new(AuthSettings::new(replica.clone(), grants.clone())),
+            settings: Arc::new(ClusterSettings::new(replica.clone(), grants.clone())),
             audit_log: Arc::new(AuditLog::danger_discarding(node.cluster_clock())),
             replica,
             grants,
@@ -399,7 +399,7 @@ impl Parts {
             replica: replica.clone(),
             store: Arc::new(EngineStore::new(replica.clone(), envelopes.clone(), entropy.clone())),
             secret_mounts: secret_mounts.clone(),
-            auth_settings: self.settings.clone(),
+            cluster_settings: self.settings.clone(),
             entropy: entropy.clone(),
             executor: Arc::new(InlineExecutor),
             blocking_jobs_max: 1,
@@ -445,7 +445,7 @@ impl Parts {
             identities: Identities::new(replica.clone(), grants.clone(), entropy.clone())
                 .asking(native.logins.clone()),
             logins: native.logins.clone(),
-            auth_settings: settings.clone(),
+            cluster_settings: settings.clone(),
             wrapping: Wrapping::new(replica.clone(), entropy.clone()),
             readiness: self.readiness(),
             replica: replica.clone(),

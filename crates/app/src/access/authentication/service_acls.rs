@@ -9,7 +9,7 @@ use hyperion_vault_core::policy::{Acl, Capability, Policy, Role, TemplateValues}
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::TokenPurpose;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::{kv_mounts, roles};
 use hyperion_vault_core::token::Token;

@@ -6,11 +6,11 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SettingKind};
 use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::policy::{Acl, AclMounts, Placeholder, Policy, Role, TemplateValues};
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 
 use crate::error::AppError;
 use crate::ports::View;
@@ -124,9 +124,9 @@ pub(crate) fn placeholder_value(
 fn mount_accessor(path: &str, view: &View, grants: &GrantVerifier) -> Result<Option<String>, AppError> {
     let Ok(path) = AuthName::parse(path) else { return Ok(None) };
     let found =
-        grants.verified(auth_settings::get(&**view, &path, AuthKind::Mount, &AuthName::default())?)?;
+        grants.verified(cluster_settings::get(&**view, &path, SettingKind::Mount, &AuthName::default())?)?;
     Ok(match found.map(|found| found.setting) {
-        Some(AuthSetting::Mount(mount)) => Some(mount.api_accessor()),
+        Some(ClusterSetting::Mount(mount)) => Some(mount.api_accessor()),
         _ => None,
     })
 }

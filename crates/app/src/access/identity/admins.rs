@@ -3,7 +3,7 @@
 //! Whoever can add a member or an alias to one, merge it, or control a login that leads to it can become an admin. Whoever
 //! can enable or delete it, or change its second factors, can let in someone who has only an admin's password.
 
-use hyperion_vault_core::auth::AuthSetting;
+use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::identity::{Alias, Identity, IdentityId, IdentityKind, ResolvedEntity};
 use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
 use hyperion_vault_core::policy::AdminPermit;
@@ -59,7 +59,7 @@ impl Identities {
             let Some(entity) = found.map(|found| found.identity) else { continue };
             // The alias of an AppRole is its role ID.
             let name = |login: &Login| match &login.role {
-                Some((role, AuthSetting::AppRole(_))) => format!("{}/{role}", login.path),
+                Some((role, ClusterSetting::AppRole(_))) => format!("{}/{role}", login.path),
                 _ => format!("{}/{}", login.path, login.alias.name),
             };
             let names = Vec::from_iter(rights.logins(&entity)?.iter().map(name));

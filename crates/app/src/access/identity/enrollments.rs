@@ -1,9 +1,9 @@
 //! Keeps a password from enrolling a new second factor after its alias is separated from the old one.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Alias, Identity, IdentityKind};
 use hyperion_vault_core::state::ACCOUNTS_SINCE;
-use hyperion_vault_core::state::table::{auth_settings, meta};
+use hyperion_vault_core::state::table::{cluster_settings, meta};
 
 use super::draft::Draft;
 use crate::access::logins::mfa::{Config, Factors};
@@ -45,13 +45,15 @@ impl Draft<'_> {
     /// Whether the alias's auth method still exists, and its user if the method stores users.
     fn can_log_in(&self, alias: &Alias) -> Result<bool, AppError> {
         let mut last = None;
-        while let Some(row) = auth_settings::first_of_next_mount(self.reader.rows, last.as_ref())? {
-            if let AuthSetting::Mount(mount) = &row.setting
+        while let Some(row) = cluster_settings::first_of_next_mount(self.reader.rows, last.as_ref())? {
+            if let ClusterSetting::Mount(mount) = &row.setting
                 && mount.api_accessor() == alias.mount_accessor.as_str()
             {
-                let Some((AuthKind::User, _)) = mount.method.role_kind() else { return Ok(true) };
+                let Some((SettingKind::User, _)) = mount.method.role_kind() else { return Ok(true) };
                 let name = AuthName::parse(&alias.name.as_str().to_lowercase()).unwrap_or_default();
-                return Ok(auth_settings::get(self.reader.rows, &row.mount, AuthKind::User, &name)?.is_some());
+                return Ok(
+                    cluster_settings::get(self.reader.rows, &row.mount, SettingKind::User, &name)?.is_some()
+                );
             }
             last = Some(row.mount);
         }

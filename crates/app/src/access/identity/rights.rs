@@ -12,13 +12,13 @@ use std::rc::Rc;
 
 use hyperion_vault_auth::Declaration;
 use hyperion_vault_core::auth::{
-    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, TokenSettings, UserMapping,
+    AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, TokenSettings, UserMapping,
 };
 use hyperion_vault_core::identity::{
     Alias, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
 };
 use hyperion_vault_core::service_token::TokenText;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::time::Timestamp;
 
@@ -45,7 +45,7 @@ pub(crate) struct Login {
     /// `None` if no entity has the alias yet.
     pub stored_entity: Option<IdentityId>,
     /// The user or login role, unless it is unknown or was deleted.
-    pub role: Option<(AuthName, AuthSetting)>,
+    pub role: Option<(AuthName, ClusterSetting)>,
     /// The token's own rights. `None` if the login would be refused.
     pub token: Option<TokenSettings>,
     /// The entity with the external groups of this login. `None` if its groups cannot be determined.
@@ -60,13 +60,13 @@ impl Login {
 }
 
 /// The settings of one mount and kind.
-type Settings = BTreeMap<AuthName, AuthSetting>;
+type Settings = BTreeMap<AuthName, ClusterSetting>;
 
 /// Reads from one view of the state, and keeps the rows that logins share. A row that fails verification grants nothing.
 pub(crate) struct RightsReader<'a> {
     identities: IdentityReader<'a>,
     mounts: BTreeMap<AuthName, AuthMount>,
-    settings: RefCell<BTreeMap<(AuthName, AuthKind), Rc<Settings>>>,
+    settings: RefCell<BTreeMap<(AuthName, SettingKind), Rc<Settings>>>,
     external_groups: OnceCell<Vec<Identity>>,
 }
 
@@ -74,9 +74,9 @@ impl<'a> RightsReader<'a> {
     pub(crate) fn new(identities: IdentityReader<'a>) -> Result<RightsReader<'a>, AppError> {
         let mut mounts = BTreeMap::new();
         let mut last = None;
-        while let Some(first) = auth_settings::first_of_next_mount(identities.rows, last.as_ref())? {
+        while let Some(first) = cluster_settings::first_of_next_mount(identities.rows, last.as_ref())? {
             last = Some(first.mount.clone());
-            if let Some(StoredSetting { mount: path, setting: AuthSetting::Mount(mount), .. }) =
+            if let Some(StoredSetting { mount: path, setting: ClusterSetting::Mount(mount), .. }) =
                 identities.grants.authentic(first)?
             {
                 mounts.insert(path, mount);
@@ -118,11 +118,11 @@ impl<'a> RightsReader<'a> {
         &self,
         path: &AuthName,
         name: &AuthName,
-        setting: &AuthSetting,
+        setting: &ClusterSetting,
     ) -> Result<Option<Login>, AppError> {
         let alias = match setting {
-            AuthSetting::User(_) => name,
-            AuthSetting::AppRole(role) => &role.role_id,
+            ClusterSetting::User(_) => name,
+            ClusterSetting::AppRole(role) => &role.role_id,
             _ => return Ok(None),
         };
         let Some(mount) = self.mounts.get(path) else { return Ok(None) };
@@ -137,7 +137,7 @@ impl<'a> RightsReader<'a> {
         path: &AuthName,
         user: &UserMapping,
     ) -> Result<Option<TokenSettings>, AppError> {
-        let role = self.shared_role(path, AuthKind::MethodRole, CONFIG_ROLE)?;
+        let role = self.shared_role(path, SettingKind::MethodRole, CONFIG_ROLE)?;
         let token = role.and_then(|(_, role)| role.token_settings().cloned()).unwrap_or_default();
         let groups = Vec::from_iter(user.groups.iter().map(AuthName::as_str));
         refused_if_altered(self.mapped(path, token, &groups, Some(user)))
@@ -161,12 +161,12 @@ impl<'a> RightsReader<'a> {
         &self,
         entity: &Identity,
         (path, mount, alias): (&AuthName, &AuthMount, &Alias),
-        role: Option<(AuthName, AuthSetting)>,
+        role: Option<(AuthName, ClusterSetting)>,
     ) -> Result<Login, AppError> {
         let setting = role.as_ref().map(|(_, setting)| setting);
-        let mut token = setting.and_then(AuthSetting::token_settings).cloned();
+        let mut token = setting.and_then(ClusterSetting::token_settings).cloned();
         let mut entity = entity.clone();
-        if setting.is_some_and(AuthSetting::has_groups) {
+        if setting.is_some_and(ClusterSetting::has_groups) {
             token =
                 refused_if_altered(self.with_groups(path, alias, token.unwrap_or_default(), &mut entity))?;
         }
@@ -215,7 +215,7 @@ impl<'a> RightsReader<'a> {
         path: &AuthName,
         method: AuthMethod,
         alias: &Alias,
-    ) -> Result<Option<(AuthName, AuthSetting)>, AppError> {
+    ) -> Result<Option<(AuthName, ClusterSetting)>, AppError> {
         let Some((kind, _)) = method.role_kind() else { return Ok(None) };
         if method.has_shared_roles() {
             let last = alias.certificate_role.as_ref().map(AuthName::as_str).or(alias.metadata.get("role"));
@@ -226,11 +226,14 @@ impl<'a> RightsReader<'a> {
             return Ok(last.or(config));
         }
         let rows = self.identities.rows;
-        let name =
-            if kind == AuthKind::User { alias.name.as_str().to_lowercase() } else { alias.name.to_string() };
+        let name = if kind == SettingKind::User {
+            alias.name.as_str().to_lowercase()
+        } else {
+            alias.name.to_string()
+        };
         let stored = match AuthName::parse(&name) {
-            Ok(name) if kind == AuthKind::User => auth_settings::get(rows, path, kind, &name)?,
-            Ok(role_id) => auth_settings::by_role_id(rows, path, &role_id)?,
+            Ok(name) if kind == SettingKind::User => cluster_settings::get(rows, path, kind, &name)?,
+            Ok(role_id) => cluster_settings::by_role_id(rows, path, &role_id)?,
             Err(_) => None,
         };
         let Some(stored) = stored else { return Ok(None) };
@@ -240,9 +243,9 @@ impl<'a> RightsReader<'a> {
     fn shared_role(
         &self,
         path: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         name: &str,
-    ) -> Result<Option<(AuthName, AuthSetting)>, AppError> {
+    ) -> Result<Option<(AuthName, ClusterSetting)>, AppError> {
         let Ok(name) = AuthName::parse(name) else { return Ok(None) };
         let role = self.settings(path, kind)?.get(&name).cloned();
         Ok(role.map(|role| (name, role)))
@@ -291,13 +294,13 @@ impl<'a> RightsReader<'a> {
         scan(usize::MAX, page, |stored| visit(stored.identity)).map(drop)
     }
 
-    fn settings(&self, path: &AuthName, kind: AuthKind) -> Result<Rc<Settings>, AppError> {
+    fn settings(&self, path: &AuthName, kind: SettingKind) -> Result<Rc<Settings>, AppError> {
         if let Some(known) = self.settings.borrow().get(&(path.clone(), kind)) {
             return Ok(Rc::clone(known));
         }
         let mut found = Settings::new();
         let page = |last: Option<&StoredSetting>, limit| {
-            auth_settings::page(self.identities.rows, path, kind, last.map(|last| &last.name), limit)
+            cluster_settings::page(self.identities.rows, path, kind, last.map(|last| &last.name), limit)
         };
         scan(usize::MAX, page, |row| {
             if let Some(StoredSetting { name, setting, .. }) = self.identities.grants.authentic(row)? {
@@ -321,6 +324,6 @@ fn refused_if_altered(
     }
 }
 
-fn is_for_directory(role: &AuthSetting) -> bool {
-    role.kind() == AuthKind::MethodRole && role.is_for_people()
+fn is_for_directory(role: &ClusterSetting) -> bool {
+    role.kind() == SettingKind::MethodRole && role.is_for_people()
 }

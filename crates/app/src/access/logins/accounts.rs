@@ -2,7 +2,7 @@
 
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::{AuthError, Occasion, Purpose, Recheck, UNREADABLE_ACCOUNT, Verified};
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, MethodSetting, UserMapping};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, MethodSetting, SettingKind, UserMapping};
 use hyperion_vault_core::identity::{
     AccountId, Alias, DirectoryAccount, Identity, IdentityId, IdentityKind, PEOPLE_SINCE,
 };
@@ -132,13 +132,13 @@ impl Logins {
         if self.settings.find::<UserMapping>(mount, name)?.is_none_or(|old| old.account.as_ref() == to) {
             return Ok(());
         }
-        let change = |old: Option<AuthSetting>| match old.and_then(UserMapping::from_setting) {
+        let change = |old: Option<ClusterSetting>| match old.and_then(UserMapping::from_setting) {
             Some(old) if [from, to].contains(&old.account.as_ref()) => {
                 Ok(UserMapping { account: to.cloned(), ..old }.into_setting())
             }
             _ => Err(AppError::unavailable("the user mapping has just changed; try again", "write conflict")),
         };
-        self.settings.put(mount, AuthKind::UserMapping, name, change, audit).await?;
+        self.settings.put(mount, SettingKind::UserMapping, name, change, audit).await?;
         audit.continue_change();
         Ok(())
     }
@@ -322,7 +322,7 @@ impl Logins {
     }
 
     fn is_directory(&self, mounted: &MountedAuthMethod) -> bool {
-        self.declaration(mounted.method()).route_for(AuthKind::UserMapping).is_some()
+        self.declaration(mounted.method()).route_for(SettingKind::UserMapping).is_some()
     }
 
     /// Returns the auth methods whose users are in a directory.

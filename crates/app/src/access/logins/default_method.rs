@@ -1,7 +1,7 @@
 //! Selects the auth method for users who sign in without specifying one.
 
 use hyperion_vault_auth::Purpose;
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 
 use super::host::MountHost;
 use super::{Logins, MountedAuthMethod};
@@ -36,7 +36,7 @@ impl Logins {
 
     /// Returns the mount to which new users are added.
     pub fn for_new_users(&self) -> Result<Option<MountedAuthMethod>, AppError> {
-        Ok(self.mounts_with(Purpose::Setting(AuthKind::User), PASSWORDS_MOUNT)?.into_iter().next())
+        Ok(self.mounts_with(Purpose::Setting(SettingKind::User), PASSWORDS_MOUNT)?.into_iter().next())
     }
 
     /// Returns an OIDC mount whose default role allows a redirect to `path`, preferring the mount named `oidc`. `host`

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, Group};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, Group, SettingKind};
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::limits::IDENTITY_LIST_MAX;
 use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
@@ -107,7 +107,7 @@ impl Logins {
         caller: &Principal,
         mounted: &MountedAuthMethod,
     ) -> Result<Option<Vec<ListedGroup>>, AppError> {
-        let Some(route) = self.declaration(mounted.method()).route_for(AuthKind::Group) else {
+        let Some(route) = self.declaration(mounted.method()).route_for(SettingKind::Group) else {
             return Ok(Some(Vec::new()));
         };
         let mount = mounted.name();
@@ -118,8 +118,8 @@ impl Logins {
         if !may(Capability::List, route.path("").trim_end_matches('/')) {
             return Ok(None);
         }
-        let listed = self.settings.filter_map(mount, AuthKind::Group, |row| {
-            let AuthSetting::Group(rights) = row.setting else { return None };
+        let listed = self.settings.filter_map(mount, SettingKind::Group, |row| {
+            let ClusterSetting::Group(rights) = row.setting else { return None };
             Some(ListedGroup {
                 name: format!("{mount}/{}", row.name),
                 kind: Some("mapping"),

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_auth::Verified;
-use hyperion_vault_core::auth::{AuthKind, AuthName, Group, MethodSetting, TokenSettings, UserMapping};
+use hyperion_vault_core::auth::{AuthName, Group, MethodSetting, SettingKind, TokenSettings, UserMapping};
 use hyperion_vault_core::identity::Alias;
-use hyperion_vault_core::limits::{AUTH_SETTINGS_MAX, TOKEN_ROLES_MAX};
+use hyperion_vault_core::limits::{CLUSTER_SETTINGS_MAX, TOKEN_ROLES_MAX};
 use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::policy_name::PolicyNames;
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 
 use super::issue::Memberships;
 use super::{Logins, MountedAuthMethod};
@@ -27,7 +27,7 @@ impl Logins {
         settings: TokenSettings,
         groups: &[String],
     ) -> Result<(TokenSettings, Memberships), AppError> {
-        let route = self.declaration(mounted.method()).route_for(AuthKind::Group);
+        let route = self.declaration(mounted.method()).route_for(SettingKind::Group);
         // An invalid name cannot have a mapping.
         let names: BTreeSet<_> = groups.iter().filter_map(|name| route?.row_name(name).ok()).collect();
         let view = self.replica.view();
@@ -87,8 +87,8 @@ pub(crate) fn group_mappings(
     let mut names = BTreeSet::from_iter(wanted.iter().filter_map(|name| AuthName::parse(name).ok()));
     // Mappings are stored in lower case, in which only sigma has two forms.
     if ignores_case && wanted.iter().any(|name| name.contains('σ')) {
-        let limit = usize::try_from(AUTH_SETTINGS_MAX).unwrap_or(usize::MAX);
-        let all = auth_settings::page(reader.rows, mount, AuthKind::Group, None, limit)?;
+        let limit = usize::try_from(CLUSTER_SETTINGS_MAX).unwrap_or(usize::MAX);
+        let all = cluster_settings::page(reader.rows, mount, SettingKind::Group, None, limit)?;
         names.extend(
             all.into_iter().map(|row| row.name).filter(|name| wanted.contains(&fold_case(name.as_str()))),
         );
@@ -130,7 +130,7 @@ fn setting<S: MethodSetting>(
     mount: &AuthName,
     name: &AuthName,
 ) -> Result<Option<S>, AppError> {
-    let found = reader.grants.verified(auth_settings::get(reader.rows, mount, S::KIND, name)?)?;
+    let found = reader.grants.verified(cluster_settings::get(reader.rows, mount, S::KIND, name)?)?;
     Ok(found.and_then(|found| S::from_setting(found.setting)))
 }
 

@@ -5,12 +5,12 @@ use std::sync::OnceLock;
 use async_trait::async_trait;
 use hyperion_vault_auth::{AuthError, Host};
 use hyperion_vault_core::auth::{
-    AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, GuardedBytes, MethodSetting, UserMapping,
+    AppRole, AppRoleSecretId, AuthName, ClusterSetting, GuardedBytes, MethodSetting, SettingKind, UserMapping,
 };
 use hyperion_vault_core::identity::{AccountId, IdentityKind};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::table::identities::UniqueKey;
-use hyperion_vault_core::state::table::{auth_settings, meta};
+use hyperion_vault_core::state::table::{cluster_settings, meta};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::OneTimeCode;
 use zeroize::Zeroizing;
@@ -75,19 +75,19 @@ impl Host for MountHost<'_> {
         &*self.logins.entropy
     }
 
-    fn get(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthSetting>, AuthError> {
+    fn get(&self, kind: SettingKind, name: &AuthName) -> Result<Option<ClusterSetting>, AuthError> {
         Ok(self.logins.settings.get(self.mount, kind, name)?)
     }
 
-    fn stored_name(&self, kind: AuthKind, name: &AuthName) -> Result<Option<AuthName>, AuthError> {
+    fn stored_name(&self, kind: SettingKind, name: &AuthName) -> Result<Option<AuthName>, AuthError> {
         Ok(self.logins.stored_name(self.mount, kind, name)?)
     }
 
-    fn names(&self, kind: AuthKind) -> Result<Vec<String>, AuthError> {
+    fn names(&self, kind: SettingKind) -> Result<Vec<String>, AuthError> {
         Ok(self.logins.settings.names(self.mount, kind)?)
     }
 
-    fn all(&self, kind: AuthKind) -> Result<Vec<AuthSetting>, AuthError> {
+    fn all(&self, kind: SettingKind) -> Result<Vec<ClusterSetting>, AuthError> {
         Ok(self.logins.settings.filter_map(self.mount, kind, |row| Some(row.setting))?)
     }
 
@@ -122,7 +122,7 @@ impl Host for MountHost<'_> {
         let Ok(role_id) = AuthName::parse(role_id) else { return Ok(None) };
         let Logins { app_roles, replica, grants, .. } = self.logins;
         Ok(app_roles.record::<AppError>((self.mount.clone(), role_id.clone()), &replica.view(), |rows| {
-            let found = grants.verified(auth_settings::by_role_id(rows, self.mount, &role_id)?)?;
+            let found = grants.verified(cluster_settings::by_role_id(rows, self.mount, &role_id)?)?;
             Ok(found.and_then(|found| Some((found.name, AppRole::from_setting(found.setting)?))))
         })?)
     }

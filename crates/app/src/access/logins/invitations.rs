@@ -2,10 +2,10 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::invitation::{Ticket, ended_digest, is_pending};
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, User};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind, User};
 use hyperion_vault_core::identity::{Identity, IdentityKind};
 use hyperion_vault_core::state::Rows;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
 use super::{Logins, VerifiedUser};
@@ -71,12 +71,12 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let end = |old| match old {
-            Some(AuthSetting::User(user)) if is_pending(&user) => {
-                Ok(AuthSetting::User(User { password_hash: ended_digest(), ..user }))
+            Some(ClusterSetting::User(user)) if is_pending(&user) => {
+                Ok(ClusterSetting::User(User { password_hash: ended_digest(), ..user }))
             }
             _ => Err(AppError::Conflict("the user has just been changed; try again".to_owned())),
         };
-        self.settings.put(mount, AuthKind::User, name, end, audit).await?;
+        self.settings.put(mount, SettingKind::User, name, end, audit).await?;
         Ok(())
     }
 }
@@ -87,18 +87,18 @@ pub(super) fn keep_withdrawn(
     live: &dyn Rows,
     grants: &GrantVerifier,
 ) -> Result<(), AppError> {
-    let AuthSetting::User(user) = &restored.setting else { return Ok(()) };
+    let ClusterSetting::User(user) = &restored.setting else { return Ok(()) };
     if !is_pending(user) || !grants.is_authentic(&*restored)? {
         return Ok(());
     }
     // A damaged row must not stop the restore that repairs it.
-    if let Ok(Some(current)) = auth_settings::get(live, &restored.mount, AuthKind::User, &restored.name)
-        && matches!(&current.setting, AuthSetting::User(same) if same.password_hash == user.password_hash)
+    if let Ok(Some(current)) = cluster_settings::get(live, &restored.mount, SettingKind::User, &restored.name)
+        && matches!(&current.setting, ClusterSetting::User(same) if same.password_hash == user.password_hash)
         && grants.is_authentic(&current)?
     {
         return Ok(());
     }
-    restored.setting = AuthSetting::User(User { password_hash: ended_digest(), ..user.clone() });
+    restored.setting = ClusterSetting::User(User { password_hash: ended_digest(), ..user.clone() });
     restored.mac = grants.mac(&restored.mac_input()?)?;
     Ok(())
 }

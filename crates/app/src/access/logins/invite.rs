@@ -6,14 +6,14 @@ mod inviter;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::invitation::{Ticket, is_pending};
 use hyperion_vault_core::auth::{
-    AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, MethodSetting, User,
+    AuthMethod, AuthMount, AuthName, ClusterSetting, MethodSetting, SettingKind, User,
 };
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
 use hyperion_vault_core::project::PROJECTS_SINCE;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::table::{auth_settings, meta};
+use hyperion_vault_core::state::table::{cluster_settings, meta};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 use serde_json::json;
@@ -24,7 +24,7 @@ pub use inviter::{InviteeSettings, ParameterCheck};
 use super::Logins;
 use super::supplied::NO_FINGERPRINT;
 use crate::access::auth_mounts::check_path;
-use crate::access::auth_settings::auth_name;
+use crate::access::cluster_settings::auth_name;
 use crate::access::identity::{Assignments, IdentityReader, Revised, RightsReader};
 use crate::access::reused_names::Name;
 use crate::access::tokens::new_token;
@@ -157,7 +157,7 @@ impl<'a> Invitation<'a> {
     fn plan(&self, view: &View, inviter: &Inviter) -> Result<(Vec<Command>, (Share, Vec<String>)), AppError> {
         let Logins { replica, grants, settings, entropy, .. } = self.logins;
         let Ticket { mount: path, name, digest } = &self.ticket;
-        let row = grants.verified(auth_settings::get(&**view, path, AuthKind::User, name)?)?;
+        let row = grants.verified(cluster_settings::get(&**view, path, SettingKind::User, name)?)?;
         let replaces = row.as_ref().map(|row| row.mac);
         let pending = row.and_then(|row| User::from_setting(row.setting));
         self.authorize_user(inviter, pending.as_ref())?;
@@ -173,13 +173,13 @@ impl<'a> Invitation<'a> {
         let mut plan = Plan { pending, entity, group, commands, notices: Vec::new() };
         let token = self.grant(reader, inviter, &mut plan)?;
         self.require_second_factor(view, inviter, &mut plan)?;
-        let user = AuthSetting::User(User { password_hash: digest.clone(), token, fallback: None });
+        let user = ClusterSetting::User(User { password_hash: digest.clone(), token, fallback: None });
         let Plan { pending, mut entity, group, mut commands, notices } = plan;
         let is_delegated = matches!(inviter, Inviter::Operator(_)) && !self.caller.acl.is_admin();
         if is_delegated {
             settings.check_replaceable(
                 (path, name),
-                pending.map(AuthSetting::User).as_ref(),
+                pending.map(ClusterSetting::User).as_ref(),
                 &user,
                 self.caller,
             )?;
@@ -223,7 +223,7 @@ impl<'a> Invitation<'a> {
         let sudo = Requirement::WithSudo(Capability::Update);
         self.authorize(inviter, &format!("sys/auth/{path}"), sudo, &json!({"type": METHOD_DEFAULT}))?;
         check_path(path.as_str())?;
-        let setting = AuthSetting::Mount(self.new_mount.clone());
+        let setting = ClusterSetting::Mount(self.new_mount.clone());
         commands.push(settings.put_command(path, &AuthName::default(), setting, None)?);
         Ok(self.new_mount.clone())
     }

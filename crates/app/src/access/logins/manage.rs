@@ -3,7 +3,7 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
 use hyperion_vault_auth::{Purpose, Request, Response, Route, Verb, groups};
-use hyperion_vault_core::auth::{AuthKind, AuthName};
+use hyperion_vault_core::auth::{AuthName, SettingKind};
 use hyperion_vault_core::policy::canonical;
 use hyperion_vault_core::policy::{Acl, Capability, Principal, Requirement, call};
 use hyperion_vault_engine::fields::Fields;
@@ -87,7 +87,7 @@ impl Logins {
                 permit.check_write(self.settings.get(mount, kind, name)?.is_some())?;
                 self.settings.check_row_manageable((mount, kind, name), entry.caller)?;
                 self.note_supplied(entry, route, fields, audit)?;
-                if kind == AuthKind::UserMapping {
+                if kind == SettingKind::UserMapping {
                     let accessor = entry.mounted.mount().api_accessor();
                     warnings.extend(Box::pin(self.settle_name(&accessor, name.as_str(), audit)).await?);
                 }
@@ -103,8 +103,8 @@ impl Logins {
         let mut request =
             Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut target };
         let response = match route.purpose {
-            Purpose::Setting(AuthKind::Group) => groups::manage(&mut request).await?,
-            Purpose::Setting(AuthKind::UserMapping) => groups::manage_user(&mut request).await?,
+            Purpose::Setting(SettingKind::Group) => groups::manage(&mut request).await?,
+            Purpose::Setting(SettingKind::UserMapping) => groups::manage_user(&mut request).await?,
             Purpose::Transition => self.write_transition(&mut request).await?,
             _ => method.manage(&mut request).await?,
         };
@@ -161,8 +161,8 @@ impl Logins {
         Ok(Some((mounted, route)))
     }
 
-    fn list(&self, mount: &AuthName, kind: AuthKind, folder: &AuthName) -> Result<Response, AppError> {
-        let prefix = if kind == AuthKind::MethodData { format!("{folder}/") } else { String::new() };
+    fn list(&self, mount: &AuthName, kind: SettingKind, folder: &AuthName) -> Result<Response, AppError> {
+        let prefix = if kind == SettingKind::MethodData { format!("{folder}/") } else { String::new() };
         let names = self.settings.names(mount, kind)?;
         Ok(Response::Keys(
             names.iter().filter_map(|name| name.strip_prefix(&prefix)).map(str::to_owned).collect(),
@@ -173,11 +173,11 @@ impl Logins {
 type Resolved<'a> = (MountedAuthMethod, Option<(&'static Route, &'a str)>);
 
 /// Returns `None` for a login, which addresses no row.
-pub(super) fn kind_of(route: &Route) -> Option<AuthKind> {
+pub(super) fn kind_of(route: &Route) -> Option<SettingKind> {
     match route.purpose {
         Purpose::Setting(kind) => Some(kind),
-        Purpose::Transition => Some(AuthKind::MethodData),
-        Purpose::SecretIds => Some(AuthKind::AppRole),
+        Purpose::Transition => Some(SettingKind::MethodData),
+        Purpose::SecretIds => Some(SettingKind::AppRole),
         Purpose::Login | Purpose::PasswordLogin | Purpose::SignOn => None,
     }
 }

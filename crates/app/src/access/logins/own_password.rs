@@ -2,7 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::Credential;
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, GuardedBytes, User};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, GuardedBytes, SettingKind, User};
 use hyperion_vault_core::lockout::Guess;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::table::service_tokens;
@@ -47,7 +47,7 @@ impl Logins {
         let Some(mounted) = mount.map(|mount| self.mounted(mount.as_str())).transpose()?.flatten() else {
             return Ok(None);
         };
-        let user = login_role(&login, mounted.method()).filter(|(kind, _)| *kind == AuthKind::User);
+        let user = login_role(&login, mounted.method()).filter(|(kind, _)| *kind == SettingKind::User);
         Ok(user.map(|(_, name)| (mounted, name)))
     }
 
@@ -97,13 +97,13 @@ impl Logins {
         let host = MountHost::new(self, mounted.name());
         let hash = self.implementation(mounted.method())?.hash_password(&host, password).await?;
         let change = |old| match old {
-            Some(AuthSetting::User(user)) if user.password_hash == old_hash => {
-                Ok(AuthSetting::User(User { password_hash: hash.clone(), ..user }))
+            Some(ClusterSetting::User(user)) if user.password_hash == old_hash => {
+                Ok(ClusterSetting::User(User { password_hash: hash.clone(), ..user }))
             }
             _ => Err(AppError::Conflict("the password has just been changed".to_owned())),
         };
-        self.settings.end_fallback((mounted.name(), AuthKind::User, &name), audit).await?;
-        self.settings.put(mounted.name(), AuthKind::User, &name, change, audit).await
+        self.settings.end_fallback((mounted.name(), SettingKind::User, &name), audit).await?;
+        self.settings.put(mounted.name(), SettingKind::User, &name, change, audit).await
     }
 }
 

@@ -5,7 +5,7 @@ mod outdated;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::{Occasion, Verified};
-use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, Group, TokenSettings};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, Group, SettingKind, TokenSettings};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::PolicyNames;
 use hyperion_vault_core::service_token::TokenGrant;
@@ -15,7 +15,7 @@ use hyperion_vault_core::token_limits::MountLimits;
 use super::host::MountHost;
 use super::sessions::Standing;
 use super::{LoginError, Logins, MountedAuthMethod, PresentedCertificates};
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::access::identity::IdentityReader;
 use crate::access::service_tokens::renewal_refused;
 use crate::error::AppError;
@@ -108,7 +108,7 @@ fn rights_changed() -> AppError {
 
 /// Like [`Logins::current_login_source`], without checking that the source still justifies the token.
 pub(crate) fn current_login_limits(
-    settings: &AuthSettings,
+    settings: &ClusterSettings,
     grant: &TokenGrant,
 ) -> Result<(MountLimits, TokenSettings), AppError> {
     let (_, mount, source) = find_source(settings, grant)?;
@@ -117,9 +117,9 @@ pub(crate) fn current_login_limits(
 
 /// Returns the name and record of the auth method, and the role or user.
 pub(super) fn find_source(
-    settings: &AuthSettings,
+    settings: &ClusterSettings,
     grant: &TokenGrant,
-) -> Result<(AuthName, AuthMount, AuthSetting), AppError> {
+) -> Result<(AuthName, AuthMount, ClusterSetting), AppError> {
     let mount_name = login_mount(grant).ok_or_else(gone)?;
     let mount = settings.mount(&mount_name)?.ok_or_else(gone)?;
     let (kind, name) = login_role(grant, mount.method).ok_or_else(gone)?;
@@ -136,7 +136,7 @@ fn gone() -> AppError {
 /// If the token did not record all of its groups, this fails closed: the user is assumed to belong to every group that
 /// could have gained a policy since the login.
 fn current_groups(
-    settings: &AuthSettings,
+    settings: &ClusterSettings,
     mount: &AuthName,
     grant: &TokenGrant,
 ) -> Result<Vec<Group>, AppError> {
@@ -147,8 +147,8 @@ fn current_groups(
             .filter_map(|name| settings.find(mount, name).transpose())
             .collect();
     }
-    settings.filter_map(mount, AuthKind::Group, |row| {
-        let AuthSetting::Group(group) = row.setting else { return None };
+    settings.filter_map(mount, SettingKind::Group, |row| {
+        let ClusterSetting::Group(group) = row.setting else { return None };
         let may_apply = match &grant.groups {
             Some(mapped) => mapped.contains(&row.name) || row.created_at >= grant.created_at,
             None => holds_all(grant, &group.policies, &group.roles) || row.updated_at >= grant.created_at,

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use hyperion_vault_core::auth::AuthSetting;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::auth::ClusterSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
 
@@ -29,7 +29,7 @@ impl RiskyLoginRoles {
         let settings = &self.logins.settings;
         let mut found = Vec::new();
         for StoredSetting { mount: path, setting, .. } in settings.mounts()? {
-            let AuthSetting::Mount(mount) = setting else { continue };
+            let ClusterSetting::Mount(mount) = setting else { continue };
             let risk = self.logins.declaration(mount.method).risk;
             let Some((risk, (kind, _))) = risk.zip(mount.method.role_kind()) else { continue };
             let host = MountHost::new(&self.logins, &path);

@@ -97,7 +97,7 @@ impl Logins {
         let add = AddSecretId { mount, role, grant: grant.clone(), mac, owner };
         match self.replica.change(Command::AddSecretId(add), audit).await {
             Ok(_) => Ok(Some(IssuedSecretId { secret_id, grant })),
-            Err(ChangeError::Refused(Refusal::AuthSettingNotFound)) => Ok(None),
+            Err(ChangeError::Refused(Refusal::ClusterSettingNotFound)) => Ok(None),
             Err(ChangeError::Refused(refusal @ (Refusal::SecretIdExists | Refusal::TooManySecretIds))) => {
                 Err(AppError::Invalid(refusal.to_string()))
             }

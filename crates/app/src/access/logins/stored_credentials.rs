@@ -2,7 +2,7 @@
 //! cluster's integrity key.
 
 use hyperion_vault_core::auth::{AuthName, GuardedBytes};
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_crypto::{IntegrityKey, NONCE_BYTES, OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
 

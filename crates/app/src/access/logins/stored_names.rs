@@ -1,21 +1,21 @@
 //! Finds the login role that a name means in any case, because Vault ignores the case of these names.
 
 use hyperion_vault_auth::{Route, Verb};
-use hyperion_vault_core::auth::{AuthKind, AuthName};
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::auth::{AuthName, SettingKind};
+use hyperion_vault_core::state::table::cluster_settings;
 
 use super::Logins;
 use super::manage::kind_of;
 use crate::error::AppError;
 
 /// Token roles and group mappings are case-sensitive, and users are stored in lower case.
-const ANY_CASE: [AuthKind; 6] = [
-    AuthKind::AppRole,
-    AuthKind::JwtRole,
-    AuthKind::KubernetesRole,
-    AuthKind::CertificateRole,
-    AuthKind::Crl,
-    AuthKind::MethodRole,
+const ANY_CASE: [SettingKind; 6] = [
+    SettingKind::AppRole,
+    SettingKind::JwtRole,
+    SettingKind::KubernetesRole,
+    SettingKind::CertificateRole,
+    SettingKind::Crl,
+    SettingKind::MethodRole,
 ];
 
 impl Logins {
@@ -24,14 +24,14 @@ impl Logins {
     pub(super) fn stored_name(
         &self,
         mount: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         name: &AuthName,
     ) -> Result<Option<AuthName>, AppError> {
         let view = self.replica.view();
-        if !ANY_CASE.contains(&kind) || auth_settings::get(&*view, mount, kind, name)?.is_some() {
+        if !ANY_CASE.contains(&kind) || cluster_settings::get(&*view, mount, kind, name)?.is_some() {
             return Ok(Some(name.clone()));
         }
-        let found = auth_settings::spellings(&*view, mount, kind, name)?;
+        let found = cluster_settings::spellings(&*view, mount, kind, name)?;
         Ok((found.len() <= 1).then(|| found.first().unwrap_or(name).clone()))
     }
 

@@ -3,7 +3,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::Verified;
-use hyperion_vault_core::auth::{AuthKind, AuthSetting};
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Alias, Identity};
 use hyperion_vault_core::policy::AdminPermit;
 
@@ -21,8 +21,8 @@ impl Logins {
             let mounted = self.mounted(row.mount.as_str())?;
             let Some(mounted) = mounted.filter(|mounted| mounted.mount().is_oidc()) else { continue };
             let claims =
-                self.settings.filter_map(&row.mount, AuthKind::JwtRole, |row| match row.setting {
-                    AuthSetting::JwtRole(role) if role.is_interactive => Some(role.user_claim),
+                self.settings.filter_map(&row.mount, SettingKind::JwtRole, |row| match row.setting {
+                    ClusterSetting::JwtRole(role) if role.is_interactive => Some(role.user_claim),
                     _ => None,
                 })?;
             found.push((mounted, claims));

@@ -3,7 +3,7 @@
 
 use hyperion_vault_audit::{Action, AuditContext, Record};
 use hyperion_vault_auth::{Purpose, Route, Verb};
-use hyperion_vault_core::auth::{AppRole, AuthKind};
+use hyperion_vault_core::auth::{AppRole, SettingKind};
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_engine::pem;
 use zeroize::Zeroizing;
@@ -59,7 +59,7 @@ impl Slot {
             route.fields.iter().filter(|field| field.is_credential && route.purpose != Purpose::SecretIds);
         let slots = fields.enumerate().map(|(index, field)| {
             let pattern = match route.pattern.rsplit_once('/') {
-                _ if kind_of(route) == Some(AuthKind::AppRole) => ROLE_ID,
+                _ if kind_of(route) == Some(SettingKind::AppRole) => ROLE_ID,
                 Some((setting, last)) if last == field.name => setting,
                 _ => route.pattern,
             };
@@ -90,15 +90,15 @@ impl Logins {
             let value =
                 fields.text(field).ok().flatten().map(Zeroizing::new).filter(|value| !value.is_empty());
             let version = match (value, kind_of(route)) {
-                (None, Some(AuthKind::AppRole)) => continue,
+                (None, Some(SettingKind::AppRole)) => continue,
                 (None, _) => None,
-                (Some(value), Some(AuthKind::AppRole)) => {
+                (Some(value), Some(SettingKind::AppRole)) => {
                     let role =
                         self.settings.find::<AppRole>(entry.mounted.name(), &route.row_name(entry.name)?)?;
                     let is_repeated = role.is_some_and(|role| role.role_id.as_str() == value.as_str());
                     Some(if is_repeated { REPEATED } else { NO_FINGERPRINT })
                 }
-                (Some(_), Some(AuthKind::User)) => Some(NO_FINGERPRINT),
+                (Some(_), Some(SettingKind::User)) => Some(NO_FINGERPRINT),
                 (Some(value), _) => Some(self.fingerprint(&path, &value)?),
             };
             credentials.push((path, version));
@@ -188,10 +188,10 @@ impl Logins {
             true => declared.config_path().and_then(|path| declared.resolve(Verb::Write, path)),
             false => declared
                 .resolve(Verb::Write, rest)
-                .or_else(|| Some((declared.route_for(AuthKind::User)?, rest))),
+                .or_else(|| Some((declared.route_for(SettingKind::User)?, rest))),
         };
         // Even today, the record of a role lists nothing unless the request had a role ID.
-        let found = found.filter(|(route, _)| kind_of(route) != Some(AuthKind::AppRole));
+        let found = found.filter(|(route, _)| kind_of(route) != Some(SettingKind::AppRole));
         Ok(found.map(|(route, name)| Slot::all(&mounted, route, name)).unwrap_or_default())
     }
 

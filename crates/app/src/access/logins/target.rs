@@ -6,7 +6,9 @@ use hyperion_vault_auth::transition::AT_SOURCE;
 use hyperion_vault_auth::{
     AuthError, IssuedSecretId, Purpose, Route, SecretIdInput, SecretIds, Target, Verb, unknown_fields,
 };
-use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, SettingName};
+use hyperion_vault_core::auth::{
+    AppRole, AppRoleSecretId, AuthName, ClusterSetting, SettingKind, SettingName,
+};
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::policy::{ApiCall, Permit};
 use hyperion_vault_core::service_token::Accessor;
@@ -25,7 +27,7 @@ pub(super) struct RouteTarget<'a> {
     pub permit: Permit<call::CallAuthMethod>,
     pub route: &'static Route,
     pub declared: &'static [Field],
-    pub key: (&'a AuthName, AuthKind, &'a AuthName),
+    pub key: (&'a AuthName, SettingKind, &'a AuthName),
     pub fields: &'a Fields<'a>,
     pub mode: Mode<'a>,
     pub audit: &'a mut AuditContext,
@@ -34,20 +36,20 @@ pub(super) struct RouteTarget<'a> {
 
 #[async_trait]
 impl Target for RouteTarget<'_> {
-    fn read(&self) -> Result<Option<AuthSetting>, AuthError> {
+    fn read(&self) -> Result<Option<ClusterSetting>, AuthError> {
         Ok(self.logins.settings.read_row(self.key)?)
     }
 
     async fn change(
         &mut self,
-        change: &(dyn Fn(Option<AuthSetting>) -> Result<AuthSetting, AuthError> + Sync),
+        change: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AuthError> + Sync),
     ) -> Result<(), AuthError> {
         let mode = self.mode;
         let route = self.route;
         let logins = self.logins;
         let (mount, kind, name) = self.key;
         self.check_encrypted()?;
-        let can_fall_back = route.is_upsert && matches!(kind, AuthKind::User | AuthKind::AppRole);
+        let can_fall_back = route.is_upsert && matches!(kind, SettingKind::User | SettingKind::AppRole);
         let at_source = if can_fall_back { self.fields.flag(AT_SOURCE.name)? } else { None };
         self.check_fields()?;
         if let Some(old) = logins.settings.get(mount, kind, name)?.filter(|old| old.fallback().is_some())
@@ -61,12 +63,12 @@ impl Target for RouteTarget<'_> {
         {
             return Ok(());
         }
-        let change = |old: Option<AuthSetting>| {
+        let change = |old: Option<ClusterSetting>| {
             if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
                 return Err(AppError::Conflict(conflict.to_owned()));
             }
             let fallback = logins
-                .next_fallback(old.as_ref().and_then(AuthSetting::fallback), at_source == Some(true))?;
+                .next_fallback(old.as_ref().and_then(ClusterSetting::fallback), at_source == Some(true))?;
             let mut new = change(old)?;
             new.set_fallback(fallback);
             let may_write = route.verb == Verb::Write || route.changes_field();
@@ -101,13 +103,13 @@ impl Target for RouteTarget<'_> {
     }
 }
 
-fn resets_password(old: &AuthSetting, new: &AuthSetting) -> bool {
-    let (AuthSetting::User(old), AuthSetting::User(new)) = (old, new) else { return false };
+fn resets_password(old: &ClusterSetting, new: &ClusterSetting) -> bool {
+    let (ClusterSetting::User(old), ClusterSetting::User(new)) = (old, new) else { return false };
     old.password_hash != new.password_hash
 }
 
 /// Ignores how the fields were spelled.
-fn is_equivalent(mut one: AuthSetting, mut other: AuthSetting) -> bool {
+fn is_equivalent(mut one: ClusterSetting, mut other: ClusterSetting) -> bool {
     one.clear_inert_token_fields();
     other.clear_inert_token_fields();
     one == other
@@ -128,7 +130,7 @@ impl RouteTarget<'_> {
 
     /// These rows hold credentials that have no other protection. Row encryption starts shortly after an upgrade.
     fn check_encrypted(&self) -> Result<(), AppError> {
-        let needs_encryption = matches!(self.key.1, AuthKind::MethodRole | AuthKind::MethodData);
+        let needs_encryption = matches!(self.key.1, SettingKind::MethodRole | SettingKind::MethodData);
         if needs_encryption && meta::key_ring(&*self.logins.replica.view())?.is_none() {
             let message = "this cluster does not encrypt settings yet; finish the upgrade and try again";
             return Err(AppError::unavailable(message, "no key ring"));

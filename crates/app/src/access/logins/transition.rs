@@ -10,13 +10,15 @@ use std::sync::Arc;
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
 use hyperion_vault_auth::form::Submission;
 use hyperion_vault_auth::{AuthError, Request, Response, invalid, required};
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, FallbackId, GuardedBytes, MethodData};
+use hyperion_vault_core::auth::{
+    AuthName, ClusterSetting, FallbackId, GuardedBytes, MethodData, SettingKind,
+};
 use hyperion_vault_core::policy::call::SecretIdSelector;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::fields::Fields;
 use zeroize::Zeroizing;
 
-use crate::access::auth_settings::{AuthSettings, auth_name};
+use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::logins::Logins;
 use crate::error::AppError;
 
@@ -49,12 +51,12 @@ impl Transition {
 }
 
 /// Only the client certificate is optional.
-pub(super) fn has_credential(row: &AuthSetting, field: &str) -> bool {
-    let (AuthSetting::MethodData(row), "client_pem") = (row, field) else { return true };
+pub(super) fn has_credential(row: &ClusterSetting, field: &str) -> bool {
+    let (ClusterSetting::MethodData(row), "client_pem") = (row, field) else { return true };
     Transition::decode(row).is_none_or(|transition| transition.server.client_pem.is_some())
 }
 
-impl AuthSettings {
+impl ClusterSettings {
     /// Returns a mount's transition unless it was ended. It may have expired.
     fn transition(&self, mount: &AuthName) -> Result<Option<Transition>, AppError> {
         let row = self.find::<MethodData>(mount, &auth_name(ROW)?)?;
@@ -84,7 +86,7 @@ impl Logins {
     async fn check_lookups(&self, mount: &AuthName, server: &SourceServer) -> Result<(), AuthError> {
         let roles = self
             .settings
-            .filter_map(mount, AuthKind::AppRole, |row| row.setting.fallback().map(|_| row.name))?;
+            .filter_map(mount, SettingKind::AppRole, |row| row.setting.fallback().map(|_| row.name))?;
         let mut refusal = None;
         for role in roles.iter().take(PROBED_ROLES_MAX) {
             match self.source()?.secret_id(server, role.as_str(), SecretIdSelector::SecretId("probe")).await {

@@ -3,7 +3,7 @@
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::token_input::allows;
 use hyperion_vault_auth::{Alias, Credential, Host, SignOn, Verified};
-use hyperion_vault_core::auth::{AuthKind, AuthName, MethodRole};
+use hyperion_vault_core::auth::{AuthName, MethodRole, SettingKind};
 use hyperion_vault_core::lockout::Guess;
 
 use super::host::MountHost;
@@ -73,7 +73,7 @@ impl Logins {
         mounted: &MountedAuthMethod,
         origin: Origin<'_>,
     ) -> Result<(), AppError> {
-        let route = self.declaration(mounted.method()).route_for(AuthKind::MethodRole);
+        let route = self.declaration(mounted.method()).route_for(SettingKind::MethodRole);
         let Some(name) = route.and_then(|route| route.row_name("").ok()) else { return Ok(()) };
         match self.settings.find::<MethodRole>(mounted.name(), &name)? {
             Some(config) if !allows(config.token.allowed_ips.as_deref(), origin.client) => {

@@ -6,8 +6,8 @@ use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::project_credential::{CredentialRow, PROJECT_CREDENTIALS_MAX, ProjectCredential};
-use hyperion_vault_core::state::command::{DeleteAuthSetting, RevokeToken};
-use hyperion_vault_core::state::table::{auth_settings, service_tokens, tokens};
+use hyperion_vault_core::state::command::{DeleteClusterSetting, RevokeToken};
+use hyperion_vault_core::state::table::{cluster_settings, service_tokens, tokens};
 use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::LimitError;
@@ -202,8 +202,10 @@ pub(crate) fn revocation(view: &View, credential: &ProjectCredential) -> Result<
         CredentialRow::Token(name) => tokens::get(&**view, &name)?
             .filter(|token| token.revoked_at.is_none())
             .map(|_| Command::RevokeToken(RevokeToken { name })),
-        CredentialRow::LoginRole { mount, kind, name } => auth_settings::get(&**view, &mount, kind, &name)?
-            .map(|_| Command::DeleteAuthSetting(DeleteAuthSetting { mount, kind, name })),
+        CredentialRow::LoginRole { mount, kind, name } => {
+            cluster_settings::get(&**view, &mount, kind, &name)?
+                .map(|_| Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind, name }))
+        }
     })
 }
 

@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthName, TokenSettings};
+use hyperion_vault_core::auth::{AuthName, SettingKind, TokenSettings};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project_credential::CredentialRow;
 
 use super::{NewCredential, Owners, audited_level, confined_settings, full_folder};
-use crate::access::auth_settings::auth_name;
+use crate::access::cluster_settings::auth_name;
 use crate::access::setup::{Answers, Provider, Question, SetupResult};
 use crate::error::AppError;
 use crate::ports::View;
@@ -62,10 +62,10 @@ impl Owners {
     }
 
     /// Returns the kind of a mount's login roles, if it is configured for the provider's workloads.
-    fn role_kind(&self, provider: Provider, path: &AuthName) -> Result<AuthKind, AppError> {
+    fn role_kind(&self, provider: Provider, path: &AuthName) -> Result<SettingKind, AppError> {
         let (config, role) = match provider {
-            Provider::Kubernetes => (AuthKind::KubernetesConfig, AuthKind::KubernetesRole),
-            _ => (AuthKind::JwtConfig, AuthKind::JwtRole),
+            Provider::Kubernetes => (SettingKind::KubernetesConfig, SettingKind::KubernetesRole),
+            _ => (SettingKind::JwtConfig, SettingKind::JwtRole),
         };
         if self
             .settings

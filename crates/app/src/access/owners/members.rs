@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::{AccessLevel, Project};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 
 use super::{ListedCredential, Owners, audited_levels, parse_level};
 use crate::access::identity::{Assignments, IdentityReader, RoleChange};
@@ -201,20 +201,20 @@ impl Owners {
     /// Returns the subject's user or group mapping, in which an admin may have put a role.
     fn login_row(&self, view: &View, subject: &Subject) -> Result<Option<StoredSetting>, AppError> {
         let (mount, kind) = match (&subject.method, subject.kind) {
-            (Some((mount, _)), SubjectKind::Group) => (mount, AuthKind::Group),
-            (Some((mount, AuthMethod::UserPass)), _) => (mount, AuthKind::User),
+            (Some((mount, _)), SubjectKind::Group) => (mount, SettingKind::Group),
+            (Some((mount, AuthMethod::UserPass)), _) => (mount, SettingKind::User),
             _ => return Ok(None),
         };
         let name = AuthName::parse(subject.short_name()).map_err(AppError::internal)?;
-        let row = self.settings.grants.verified(auth_settings::get(&**view, mount, kind, &name)?)?;
+        let row = self.settings.grants.verified(cluster_settings::get(&**view, mount, kind, &name)?)?;
         row.map(Some).ok_or(AppError::NotFound("no such person or group"))
     }
 
     fn without_roles(&self, row: StoredSetting, taken: &[RoleName]) -> Result<Option<Command>, AppError> {
         let StoredSetting { mount, name, mut setting, mac, .. } = row;
         let roles = match &mut setting {
-            AuthSetting::User(user) => &mut user.token.roles,
-            AuthSetting::Group(group) => &mut group.roles,
+            ClusterSetting::User(user) => &mut user.token.roles,
+            ClusterSetting::Group(group) => &mut group.roles,
             _ => return Ok(None),
         };
         if !roles.iter().any(|role| taken.contains(role)) {

@@ -5,14 +5,14 @@ mod credentials;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SettingKind};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::{AdminPermit, ProjectPermit};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
-use hyperion_vault_core::state::table::{auth_settings, secrets, versions};
+use hyperion_vault_core::state::table::{cluster_settings, secrets, versions};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::People;
@@ -322,13 +322,13 @@ impl Survey {
         for (at, _) in login.match_indices('/') {
             let (path, name) = login.split_at(at);
             let Ok(path) = AuthName::parse(path) else { continue };
-            let stored = auth_settings::get(&*self.view, &path, AuthKind::Mount, &AuthName::default())?;
-            let Some(AuthSetting::Mount(mount)) = stored.map(|stored| stored.setting) else { continue };
+            let stored = cluster_settings::get(&*self.view, &path, SettingKind::Mount, &AuthName::default())?;
+            let Some(ClusterSetting::Mount(mount)) = stored.map(|stored| stored.setting) else { continue };
             let kind = mount.method.role_kind().filter(|_| is_role || !mount.method.has_shared_roles());
             let Some(((kind, _), name)) = kind.zip(AuthName::parse(name.trim_start_matches('/')).ok()) else {
                 return Ok(true);
             };
-            return Ok(auth_settings::get(&*self.view, &path, kind, &name)?.is_some());
+            return Ok(cluster_settings::get(&*self.view, &path, kind, &name)?.is_some());
         }
         Ok(false)
     }

@@ -1,9 +1,9 @@
 //! Decides whom the requests of a token are recorded under, so that the record has no row for a single login.
 
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{AccountId, Identity};
 use hyperion_vault_core::service_token::{TokenGrant, TokenSource};
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::{Authenticated, Bearer, Rows, StateFault, login_mount, login_role};
 use sha2::{Digest, Sha256};
 
@@ -46,8 +46,8 @@ pub(crate) fn of_login(
         return Ok(Some(TokenSource::SecretId(accessor.to_string())));
     }
     let Some(path) = login_mount(grant) else { return Ok(None) };
-    let stored = auth_settings::get(rows, &path, AuthKind::Mount, &AuthName::default())?;
-    let Some(AuthSetting::Mount(mount)) = stored.map(|stored| stored.setting) else { return Ok(None) };
+    let stored = cluster_settings::get(rows, &path, SettingKind::Mount, &AuthName::default())?;
+    let Some(ClusterSetting::Mount(mount)) = stored.map(|stored| stored.setting) else { return Ok(None) };
     let Some((_, role)) = login_role(grant, mount.method) else { return Ok(None) };
     of_role(rows, grants, (&path, mount.method), &role, grant.identity.as_str(), entity)
 }
@@ -68,7 +68,7 @@ pub(super) fn of_role(
         AuthMethod::Jwt | AuthMethod::Kubernetes | AuthMethod::Named(_) => {
             entity.is_some_and(|entity| entity.expires && entity.aliases.len() <= 1)
                 && grants.methods.iter().all(|method| SsoUser::of_login(method, login).is_none())
-                && auth_settings::get(rows, path, kind, role)?
+                && cluster_settings::get(rows, path, kind, role)?
                     .is_some_and(|role| !role.setting.is_for_people())
         }
     };

@@ -1,6 +1,6 @@
 //! Describes people whose user, entity or auth method was deleted. They may still know secrets and hold credentials.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName};
+use hyperion_vault_core::auth::{AuthName, SettingKind};
 
 use super::directory::Collector;
 use super::subject::Rights;
@@ -17,7 +17,7 @@ impl AccessReview {
         let mut found = Vec::new();
         for (path, mount) in collector.rights.mounts() {
             let name = name_within(path, who).unwrap_or(who).to_lowercase();
-            let has_users = mount.method.role_kind().is_some_and(|(kind, _)| kind == AuthKind::User);
+            let has_users = mount.method.role_kind().is_some_and(|(kind, _)| kind == SettingKind::User);
             if has_users && !name.is_empty() && AuthName::parse(&name).is_ok() {
                 found.extend(
                     collector.deleted(&format!("{path}/{name}"))?.filter(|person| person.id.is_some()),
@@ -42,7 +42,7 @@ impl Collector<'_> {
         let found = mounts.find_map(|(path, mount)| Some((path, mount, name_within(path, login)?)));
         let Some((path, mount, name)) = found else { return Ok(Some(person)) };
         let declared = self.rights.declaration(mount);
-        let has_users = [AuthKind::User, AuthKind::UserMapping]
+        let has_users = [SettingKind::User, SettingKind::UserMapping]
             .into_iter()
             .any(|kind| declared.route_for(kind).is_some());
         if !has_users && !mount.is_oidc() {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, AuthSetting, TokenRole, UserMapping};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::{identities, policies, roles, tokens};
 use hyperion_vault_core::time::Timestamp;
 
@@ -104,7 +104,7 @@ impl AccessReview {
         if scope >= Scope::People {
             scan(
                 usize::MAX,
-                |last, limit| auth_settings::page_all(&*view, last, limit),
+                |last, limit| cluster_settings::page_all(&*view, last, limit),
                 |row| collector.add_setting(row),
             )?;
             for kind in [IdentityKind::Group, IdentityKind::Entity] {
@@ -192,19 +192,19 @@ impl Collector<'_> {
         };
         let method = match self.rights.mounts().get(&path) {
             Some(mount) => mount.method,
-            None if setting.kind() == AuthKind::TokenRole => AuthMethod::Token,
+            None if setting.kind() == SettingKind::TokenRole => AuthMethod::Token,
             // The method is being disabled.
             None => return Ok(()),
         };
         let mut rights = setting.token_settings().map(Rights::of_login).unwrap_or_default();
         let kind = match &setting {
-            AuthSetting::UserMapping(user) => return self.add_user_mapping((path, method), &name, user),
-            AuthSetting::User(_) => SubjectKind::Person,
-            AuthSetting::Group(group) => {
+            ClusterSetting::UserMapping(user) => return self.add_user_mapping((path, method), &name, user),
+            ClusterSetting::User(_) => SubjectKind::Person,
+            ClusterSetting::Group(group) => {
                 (rights.roles, rights.policies) = (group.roles.clone(), group.policies.clone());
                 SubjectKind::Group
             }
-            AuthSetting::TokenRole(role) => {
+            ClusterSetting::TokenRole(role) => {
                 rights.policies = role.allowed_policies.clone();
                 SubjectKind::LoginRole
             }
@@ -221,7 +221,7 @@ impl Collector<'_> {
         }
         self.by_alias.extend(id.map(|id| ((id, path.clone()), self.subjects.len())));
         let mut subject = Subject::new(kind, &format_args!("{path}/{name}"), rights);
-        if let AuthSetting::TokenRole(role) = &setting {
+        if let ClusterSetting::TokenRole(role) = &setting {
             subject.rights.extend(self.single_policies(role));
         }
         self.subjects.push(Subject {
@@ -329,20 +329,20 @@ fn describe_login(login: &Login) -> (SubjectKind, String) {
 }
 
 /// Says who can log in with a setting.
-fn describe(setting: &AuthSetting) -> String {
+fn describe(setting: &ClusterSetting) -> String {
     match setting {
-        AuthSetting::User(_) => "password".to_owned(),
-        AuthSetting::Group(_) => "group at the identity provider".to_owned(),
-        AuthSetting::AppRole(role) if role.needs_secret_id => "role ID and secret ID".to_owned(),
-        AuthSetting::AppRole(_) => "role ID".to_owned(),
-        AuthSetting::JwtRole(role) => {
+        ClusterSetting::User(_) => "password".to_owned(),
+        ClusterSetting::Group(_) => "group at the identity provider".to_owned(),
+        ClusterSetting::AppRole(role) if role.needs_secret_id => "role ID and secret ID".to_owned(),
+        ClusterSetting::AppRole(_) => "role ID".to_owned(),
+        ClusterSetting::JwtRole(role) => {
             let claims =
                 role.bound_claims.iter().map(|(claim, values)| format!("{claim} {}", values.join(" or ")));
             let subject = role.bound_subject.iter().map(|subject| format!("sub {subject}"));
             let kind = if role.is_interactive { "single sign-on" } else { "JWT" };
             [kind.to_owned()].into_iter().chain(subject).chain(claims).collect::<Vec<_>>().join(", ")
         }
-        AuthSetting::KubernetesRole(role) => {
+        ClusterSetting::KubernetesRole(role) => {
             format!(
                 "service account {} in {}",
                 role.service_accounts.join(" or "),
@@ -354,8 +354,8 @@ fn describe(setting: &AuthSetting) -> String {
                 .join(" or ")
             )
         }
-        AuthSetting::MethodRole(role) => role.summary.clone(),
-        AuthSetting::CertificateRole(_) => "client certificate".to_owned(),
+        ClusterSetting::MethodRole(role) => role.summary.clone(),
+        ClusterSetting::CertificateRole(_) => "client certificate".to_owned(),
         _ => "token role".to_owned(),
     }
 }

@@ -10,7 +10,7 @@ use hyperion_vault_core::policy::{Attempt, Decision, ProjectPermit};
 use hyperion_vault_core::project::Project;
 
 use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::access::owners::is_owner;
 use crate::error::AppError;
 
@@ -65,7 +65,7 @@ impl AccessReview {
     }
 
     pub(crate) fn projects(&self) -> Result<Vec<Project>, AppError> {
-        AuthSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)).projects()
+        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)).projects()
     }
 
     /// Returns the project that contains the question's secret.

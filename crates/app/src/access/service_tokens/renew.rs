@@ -16,7 +16,7 @@ use hyperion_vault_core::token_limits::{
 use super::permissions::check_role_allows;
 use super::{ServiceTokens, TokenRef, capped_warning, token_mount_limits};
 use crate::access::auth_mounts::TOKEN_MOUNT;
-use crate::access::auth_settings::{AuthSettings, auth_name};
+use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::logins::{LOGIN_TTL_DEFAULT, Logins, PresentedCertificates, current_login_limits};
 use crate::error::AppError;
 use crate::state::replica::ChangeError;
@@ -64,7 +64,7 @@ impl ServiceTokens {
 
 /// Returns the latest expiry that renewals can reach under the current settings, or `None` if there is no limit.
 pub(crate) fn latest_expiry(
-    settings: &AuthSettings,
+    settings: &ClusterSettings,
     grant: &TokenGrant,
 ) -> Result<Option<Timestamp>, AppError> {
     let Some(expires_at) = grant.expires_at.filter(|_| grant.is_renewable) else {
@@ -106,7 +106,7 @@ fn renewal_limits(
 
 /// The limits for a token created by another token: those of the token mount, and of its token role or else its own.
 fn current_token_source(
-    settings: &AuthSettings,
+    settings: &ClusterSettings,
     grant: &TokenGrant,
 ) -> Result<(MountLimits, TokenSettings), AppError> {
     let mount = token_mount_limits(settings)?;

@@ -1,7 +1,7 @@
 //! The settings that each setup creates.
 
 use hyperion_vault_auth::form::Submission;
-use hyperion_vault_core::auth::{AuthSetting, JwtRole, KubernetesRole, TokenSettings};
+use hyperion_vault_core::auth::{ClusterSetting, JwtRole, KubernetesRole, TokenSettings};
 use hyperion_vault_core::time::Seconds;
 use serde_json::{Value, json};
 
@@ -66,10 +66,10 @@ impl Recipe {
 
 impl Answers {
     /// Returns the recipe's login role for a CI job or a pod as a row, with these token settings.
-    pub(crate) fn workload_role(&self, token: TokenSettings) -> Result<AuthSetting, AppError> {
+    pub(crate) fn workload_role(&self, token: TokenSettings) -> Result<ClusterSetting, AppError> {
         let fields = Recipe::new(self)?.role.unwrap_or_default();
         if self.provider() == Provider::Kubernetes {
-            return Ok(AuthSetting::KubernetesRole(KubernetesRole {
+            return Ok(ClusterSetting::KubernetesRole(KubernetesRole {
                 service_accounts: field(&fields, "bound_service_account_names")?,
                 namespaces: field(&fields, "bound_service_account_namespaces")?,
                 audience: field(&fields, "audience")?,
@@ -77,7 +77,7 @@ impl Answers {
                 ..KubernetesRole::default()
             }));
         }
-        Ok(AuthSetting::JwtRole(JwtRole {
+        Ok(ClusterSetting::JwtRole(JwtRole {
             user_claim: field(&fields, "user_claim")?,
             bound_audiences: field(&fields, "bound_audiences")?,
             bound_claims: field(&fields, "bound_claims")?,

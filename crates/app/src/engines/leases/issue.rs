@@ -70,7 +70,7 @@ impl MountHost<'_> {
             permit.ok_or_else(|| AppError::internal("only a request with a token can begin a lease"))?;
         let now = self.engines.now()?;
         let token = permit.caller().fingerprint;
-        let lifetime = TokenLifetime::of(&*self.view(), &self.engines.auth_settings, &token, now)?;
+        let lifetime = TokenLifetime::of(&*self.view(), &self.engines.cluster_settings, &token, now)?;
         let lifetime = lifetime.ok_or_else(|| AppError::Invalid(TOKEN_ENDED.to_owned()))?;
         let LeaseLimits { ttl, max_ttl } =
             self.effective_limits(LeaseLimits { ttl: new.ttl, max_ttl: new.max_ttl })?;

@@ -5,7 +5,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::duration::format_go;
 
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::access::service_tokens::latest_expiry;
 use crate::error::AppError;
 
@@ -21,7 +21,7 @@ impl TokenLifetime {
     /// Returns `None` if the token is no longer valid.
     pub(super) fn of(
         rows: &dyn Rows,
-        settings: &AuthSettings,
+        settings: &ClusterSettings,
         token: &TokenFingerprint,
         now: Timestamp,
     ) -> Result<Option<TokenLifetime>, AppError> {

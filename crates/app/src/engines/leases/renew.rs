@@ -50,7 +50,7 @@ impl MountHost<'_> {
             return Err(AppError::Invalid("lease is not renewable".to_owned()));
         }
         let owner = lease.owner.ok_or_else(not_found)?;
-        let lifetime = TokenLifetime::of(&*view, &self.engines.auth_settings, &owner, now)?;
+        let lifetime = TokenLifetime::of(&*view, &self.engines.cluster_settings, &owner, now)?;
         drop(view);
         let limits =
             self.engine.renewal_limits(self, &lease.for_engine()).map_err(|error| self.app_error(error))?;

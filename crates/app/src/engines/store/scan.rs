@@ -1,7 +1,7 @@
 //! Authenticates all engine rows on this node, to report altered ones before they are used.
 
 use hyperion_vault_core::engine_row::LEASE_TABLE;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::{engine_rows, kv_mounts};
 
 use super::{EngineStore, MountRows};

@@ -6,7 +6,7 @@ use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::command::{
     Conditional, KeyCommand, ProtectedRecord, ProtectedRows, SetMountKey,
 };
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::{kv_mounts, secrets};
 use hyperion_vault_core::state::{Command, SEALED_ROWS_SINCE};
 use hyperion_vault_core::time::Timestamp;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, AuthSetting, Crl, IssuerCrl};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, Crl, IssuerCrl, SettingKind};
 use hyperion_vault_core::limits::CRL_SERIALS_MAX;
 use hyperion_vault_core::state::content::ContentRecord;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{AccessRecord, Rows};
 
 use crate::access::review::scan;
@@ -28,19 +28,20 @@ impl LiveCrls {
         grants: &GrantVerifier,
     ) -> Result<(), AppError> {
         let ContentRecord::Access(record) = record else { return Ok(()) };
-        let AccessRecord::AuthSetting(stored) = &mut **record else { return Ok(()) };
-        if matches!(&stored.setting, AuthSetting::Mount(mount) if mount.method == AuthMethod::Certificate) {
+        let AccessRecord::ClusterSetting(stored) = &mut **record else { return Ok(()) };
+        if matches!(&stored.setting, ClusterSetting::Mount(mount) if mount.method == AuthMethod::Certificate)
+        {
             self.restored.entry(stored.mount.clone()).or_default();
         }
-        let AuthSetting::Crl(restored) = &stored.setting else { return Ok(()) };
+        let ClusterSetting::Crl(restored) = &stored.setting else { return Ok(()) };
         self.restored.entry(stored.mount.clone()).or_default().insert(stored.name.clone());
         // A damaged row must not stop the restore that repairs it.
-        if let Ok(Some(mut row)) = auth_settings::get(live, &stored.mount, AuthKind::Crl, &stored.name)
-            && let AuthSetting::Crl(current) = &row.setting
+        if let Ok(Some(mut row)) = cluster_settings::get(live, &stored.mount, SettingKind::Crl, &stored.name)
+            && let ClusterSetting::Crl(current) = &row.setting
             && grants.is_authentic(&row)?
         {
             if grants.is_authentic(&*stored)? {
-                row.setting = AuthSetting::Crl(newest(restored, current));
+                row.setting = ClusterSetting::Crl(newest(restored, current));
             }
             *stored = signed(row, grants)?;
         }
@@ -56,11 +57,11 @@ impl LiveCrls {
         let mut records = Vec::new();
         for (mount, names) in &self.restored {
             let page = |last: Option<&StoredSetting>, limit| {
-                auth_settings::page(live, mount, AuthKind::Crl, last.map(|last| &last.name), limit)
+                cluster_settings::page(live, mount, SettingKind::Crl, last.map(|last| &last.name), limit)
             };
             scan(usize::MAX, page, |row: StoredSetting| {
                 if !names.contains(&row.name) && grants.is_authentic(&row)? {
-                    records.push(ContentRecord::Access(Box::new(AccessRecord::AuthSetting(signed(
+                    records.push(ContentRecord::Access(Box::new(AccessRecord::ClusterSetting(signed(
                         row, grants,
                     )?))));
                 }

@@ -205,7 +205,7 @@ fn route(
         | ContentRecord::EngineRow(_) => true,
         ContentRecord::Access(access) => match **access {
             AccessRecord::Policy(_)
-            | AccessRecord::AuthSetting(_)
+            | AccessRecord::ClusterSetting(_)
             | AccessRecord::SecretId(_)
             | AccessRecord::ServiceToken(_)
             | AccessRecord::Identity(_) => true,

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::limits::{AUTH_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
+use hyperion_vault_core::limits::{CLUSTER_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{
     AbandonRestore, BeginRestore, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
@@ -44,7 +44,7 @@ const STAGING: &str = "restoring records";
 /// Number of chunks to read ahead.
 const WAITING_CHUNKS_MAX: usize = 2;
 /// Number of displaced mounts staged by one command.
-const DISPLACED_CHUNK_MOUNTS: usize = STAGED_BYTES_MAX / AUTH_SETTING_BYTES_MAX;
+const DISPLACED_CHUNK_MOUNTS: usize = STAGED_BYTES_MAX / CLUSTER_SETTING_BYTES_MAX;
 
 /// Warning shown when restoring another cluster's secrets that have rotation targets, without a pause.
 pub const SHARED_TARGET_WARNING: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \

@@ -1,9 +1,9 @@
 //! Restarts the retention period of disabled mounts, which an old backup would otherwise have purged at once.
 
-use hyperion_vault_core::auth::{AuthSetting, KvMount};
+use hyperion_vault_core::auth::{ClusterSetting, KvMount};
 use hyperion_vault_core::state::command::outlives_restore;
 use hyperion_vault_core::state::content::ContentRecord;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::state::{AccessRecord, Rows, StateFault};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -21,7 +21,7 @@ pub(super) struct Retention {
 impl Retention {
     /// Returns whether the record changed, which invalidates its MAC.
     pub(super) fn restart(self, record: &mut ContentRecord, live: &dyn Rows) -> Result<bool, StateFault> {
-        let Some(StoredSetting { setting: AuthSetting::KvMount(mount), .. }) = mount_record(record) else {
+        let Some(StoredSetting { setting: ClusterSetting::KvMount(mount), .. }) = mount_record(record) else {
             return Ok(false);
         };
         // A mount that had expired when the backup was taken may be partly purged.
@@ -65,6 +65,6 @@ impl Backups {
 
 fn mount_record(record: &mut ContentRecord) -> Option<&mut StoredSetting> {
     let ContentRecord::Access(record) = record else { return None };
-    let AccessRecord::AuthSetting(stored) = &mut **record else { return None };
+    let AccessRecord::ClusterSetting(stored) = &mut **record else { return None };
     stored.kv_mount().is_some().then_some(stored)
 }

@@ -2,11 +2,11 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{
-    Allowance, AuthKind, AuthSetting, QuotaConfig, QuotaMount, Quotas, RateLimit,
+    Allowance, ClusterSetting, QuotaConfig, QuotaMount, Quotas, RateLimit, SettingKind,
 };
-use hyperion_vault_core::limits::AUTH_SETTING_BYTES_MAX;
+use hyperion_vault_core::limits::CLUSTER_SETTING_BYTES_MAX;
 use hyperion_vault_core::policy::{Permit, call};
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 
 use super::mounts::Status;
 use super::{ActiveLimit, RateLimits, into_quotas, stored_row};
@@ -62,7 +62,7 @@ impl RateLimits {
         let row = stored_row(&*self.replica.view())?;
         if self.authentic(row)?.is_none() {
             let (mount, name) = Quotas::setting_key();
-            return self.settings.remove(&mount, AuthKind::Quotas, &name, audit).await;
+            return self.settings.remove(&mount, SettingKind::Quotas, &name, audit).await;
         }
         self.change(audit, |quotas| {
             quotas.rate_limits.retain(|limit| limit.name != *permit.target());
@@ -107,15 +107,15 @@ impl RateLimits {
                 }
             }
             edit(&mut quotas)?;
-            let setting = AuthSetting::Quotas(quotas);
-            if auth_settings::mac_input(&mount, &name, &setting)?.len() > AUTH_SETTING_BYTES_MAX {
+            let setting = ClusterSetting::Quotas(quotas);
+            if cluster_settings::mac_input(&mount, &name, &setting)?.len() > CLUSTER_SETTING_BYTES_MAX {
                 return Err(AppError::Conflict(format!(
-                    "all quotas and exempt paths must fit into {AUTH_SETTING_BYTES_MAX} bytes; delete some first"
+                    "all quotas and exempt paths must fit into {CLUSTER_SETTING_BYTES_MAX} bytes; delete some first"
                 )));
             }
             Ok(setting)
         };
-        self.settings.put(&mount, AuthKind::Quotas, &name, make, audit).await
+        self.settings.put(&mount, SettingKind::Quotas, &name, make, audit).await
     }
 }
 

@@ -1,12 +1,12 @@
 //! Converts between the path of a quota and the mount that it is bound to.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, QuotaMount, QuotaPath, QuotaScope};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, QuotaMount, QuotaPath, QuotaScope, SettingKind};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, enclosing_paths};
 use hyperion_vault_core::state::Rows;
-use hyperion_vault_core::state::table::{auth_settings, kv_mounts};
+use hyperion_vault_core::state::table::{cluster_settings, kv_mounts};
 
 use super::RateLimits;
-use crate::access::auth_settings::auth_name;
+use crate::access::cluster_settings::auth_name;
 use crate::error::AppError;
 
 const BUILT_IN: [&str; 5] = [BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, "auth/token", "identity", "sys"];
@@ -26,20 +26,20 @@ impl RateLimits {
             QuotaMount::All => Status::Enabled(String::new()),
             QuotaMount::BuiltIn(path) => Status::Enabled(format!("{path}/")),
             QuotaMount::Secrets(id) => match self.authentic(kv_mounts::get(rows, id)?)? {
-                Some(AuthSetting::KvMount(found)) if found.is_enabled() => {
+                Some(ClusterSetting::KvMount(found)) if found.is_enabled() => {
                     Status::Enabled(format!("{}/", found.path))
                 }
                 Some(_) => Status::Disabled,
                 None => Status::Gone,
             },
             QuotaMount::Auth(name, accessor) => {
-                match self.authentic(auth_settings::get(
+                match self.authentic(cluster_settings::get(
                     rows,
                     name,
-                    AuthKind::Mount,
+                    SettingKind::Mount,
                     &AuthName::default(),
                 )?)? {
-                    Some(AuthSetting::Mount(found)) if found.accessor == *accessor => {
+                    Some(ClusterSetting::Mount(found)) if found.accessor == *accessor => {
                         Status::Enabled(format!("auth/{name}/"))
                     }
                     _ => Status::Gone,
@@ -94,6 +94,6 @@ impl RateLimits {
     fn has_login_roles(&self, mount: &QuotaMount) -> Result<bool, AppError> {
         let QuotaMount::Auth(name, _) = mount else { return Ok(false) };
         let roles = self.settings.mount(name)?.and_then(|mount| mount.method.role_kind());
-        Ok(roles.is_some_and(|(kind, _)| kind != AuthKind::User))
+        Ok(roles.is_some_and(|(kind, _)| kind != SettingKind::User))
     }
 }

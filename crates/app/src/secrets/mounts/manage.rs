@@ -2,13 +2,13 @@
 //! leaves its contents alone.
 
 use hyperion_vault_audit::{AccessEffect, AuditContext};
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SecretsMount, SettingKind};
 use hyperion_vault_core::engine_row::EngineKind;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, FixedMount, KvVersion, Mount, MountId, MountPath};
 use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::service_token::TokenMetadata;
-use hyperion_vault_core::state::command::PutAuthSetting;
-use hyperion_vault_core::state::table::{auth_settings, kv_mounts, meta, rotation_due, secrets};
+use hyperion_vault_core::state::command::PutClusterSetting;
+use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, meta, rotation_due, secrets};
 use hyperion_vault_core::state::{Refusal, SERVED_VERSION_SINCE};
 use hyperion_vault_core::time::Timestamp;
 
@@ -97,7 +97,7 @@ impl SecretMounts {
             KvMount { version, is_generic: new.is_generic, ..self.new_record(permit, &new.settings)? };
         let (parent, name) = kv_mounts::setting_key(&mount.id);
         self.settings
-            .put(&parent, AuthKind::KvMount, &name, |_| Ok(AuthSetting::KvMount(mount.clone())), audit)
+            .put(&parent, SettingKind::KvMount, &name, |_| Ok(ClusterSetting::KvMount(mount.clone())), audit)
             .await
     }
 
@@ -107,11 +107,14 @@ impl SecretMounts {
         permit: &Permit<call::EnableMount<'_>>,
         kind: &str,
         change: &KvMountChange,
-    ) -> Result<([u8; 16], PutAuthSetting), AppError> {
+    ) -> Result<([u8; 16], PutClusterSetting), AppError> {
         self.signed_engine_mount(kind, self.new_record(permit, change)?)
     }
 
-    pub(crate) fn new_fixed_mount(&self, fixed: FixedMount) -> Result<([u8; 16], PutAuthSetting), AppError> {
+    pub(crate) fn new_fixed_mount(
+        &self,
+        fixed: FixedMount,
+    ) -> Result<([u8; 16], PutClusterSetting), AppError> {
         self.signed_engine_mount(
             fixed.kind,
             self.new_record_at(fixed.mount_path(), &KvMountChange::default())?,
@@ -122,14 +125,14 @@ impl SecretMounts {
         &self,
         kind: &str,
         record: KvMount,
-    ) -> Result<([u8; 16], PutAuthSetting), AppError> {
+    ) -> Result<([u8; 16], PutClusterSetting), AppError> {
         let engine = Some(EngineKind::parse(kind).map_err(AppError::internal)?);
         let record = KvMount { engine, ..record };
         let id = record.id;
         let (mount, name) = kv_mounts::setting_key(&record.id);
-        let setting = AuthSetting::KvMount(record);
-        let mac = self.grants.mac(&auth_settings::mac_input(&mount, &name, &setting)?)?;
-        Ok((id, PutAuthSetting { mount, name, setting, mac, replaces: None }))
+        let setting = ClusterSetting::KvMount(record);
+        let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
+        Ok((id, PutClusterSetting { mount, name, setting, mac, replaces: None }))
     }
 
     fn new_record(
@@ -349,7 +352,7 @@ impl SecretMounts {
         };
         let stored = kv_mounts::get(&*self.replica.view(), permit.target())?;
         if let Some(stored) = stored
-            && let AuthSetting::KvMount(mount) = stored.setting
+            && let ClusterSetting::KvMount(mount) = stored.setting
             && let Some(to) = path.filter(|to| to.as_str() != mount.path.as_str())
         {
             let from = mount.path.as_str().to_owned();
@@ -399,13 +402,13 @@ impl SecretMounts {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let make = |found| {
-            let Some(AuthSetting::KvMount(mut mount)) = found else {
+            let Some(ClusterSetting::KvMount(mut mount)) = found else {
                 return Err(Refusal::MountNotFound.into());
             };
-            change(&mut mount).map(|()| AuthSetting::KvMount(mount))
+            change(&mut mount).map(|()| ClusterSetting::KvMount(mount))
         };
         let (parent, name) = kv_mounts::setting_key(id);
-        self.settings.put(&parent, AuthKind::KvMount, &name, make, audit).await
+        self.settings.put(&parent, SettingKind::KvMount, &name, make, audit).await
     }
 
     async fn change_built_in(
@@ -415,10 +418,10 @@ impl SecretMounts {
     ) -> Result<(), AppError> {
         let make = |found| {
             let mut settings = built_in_settings(found);
-            change(&mut settings).map(|()| AuthSetting::SecretsMount(settings))
+            change(&mut settings).map(|()| ClusterSetting::SecretsMount(settings))
         };
         let name = kv_mounts::built_in_name();
-        self.settings.put(&name, AuthKind::SecretsMount, &AuthName::default(), make, audit).await
+        self.settings.put(&name, SettingKind::SecretsMount, &AuthName::default(), make, audit).await
     }
 }
 

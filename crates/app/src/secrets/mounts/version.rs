@@ -1,13 +1,13 @@
 //! The KV version as which the built-in mount is served. See ADR 0059.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthName, AuthSetting, SecretsMount};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SecretsMount};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount};
 use hyperion_vault_core::policy::{Acl, Attempt, Capability, CapabilitySet, Policy, Principal, Requirement};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::PutAuthSetting;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::command::PutClusterSetting;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::{histories, kv_mounts, policies, roles, secrets};
 
 use super::{SecretMounts, built_in_settings};
@@ -33,7 +33,7 @@ pub(super) struct Switch {
 /// Returns the version in the built-in mount's record, which the caller has verified.
 pub(crate) fn served_version(row: Option<&StoredSetting>) -> KvVersion {
     match row.map(|row| &row.setting) {
-        Some(AuthSetting::SecretsMount(settings)) => settings.served_version.unwrap_or_default(),
+        Some(ClusterSetting::SecretsMount(settings)) => settings.served_version.unwrap_or_default(),
         _ => KvVersion::V2,
     }
 }
@@ -77,9 +77,9 @@ impl SecretMounts {
         audit.detail(if is_unversioned { "switch to KV version 1" } else { "switch to KV version 2" });
         let mount = kv_mounts::built_in_name();
         let name = AuthName::default();
-        let setting = AuthSetting::SecretsMount(settings);
-        let mac = self.grants.mac(&auth_settings::mac_input(&mount, &name, &setting)?)?;
-        let command = Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac, replaces });
+        let setting = ClusterSetting::SecretsMount(settings);
+        let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
+        let command = Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac, replaces });
         let check = |view: &View| self.check_switch(switch, view);
         self.replica.change_if(command, check, audit).await?;
         Ok(())

@@ -22,7 +22,7 @@ impl KeySet {
                 token.mac = Some(self.current.mac(&input));
             }
             ContentRecord::Access(record) if source.verify(&record.mac_input()?, record.mac()) => {
-                if let AccessRecord::AuthSetting(setting) = &mut **record {
+                if let AccessRecord::ClusterSetting(setting) = &mut **record {
                     reencrypt_credentials(setting, source, &self.current)?;
                 }
                 record.set_mac(self.current.mac(&record.mac_input()?));

@@ -4,7 +4,7 @@ use hyperion_vault_core::auth::AppRoleSecretId;
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::{
     identities, roles, rotation_due, secret_ids, secrets, service_tokens, tokens,
@@ -136,11 +136,11 @@ impl SignedRow for StoredSetting {
     }
 
     fn label(&self) -> AlteredRow {
-        AlteredRow::AuthSetting(format!("{}/{}", self.mount, self.name))
+        AlteredRow::ClusterSetting(format!("{}/{}", self.mount, self.name))
     }
 
     fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        auth_settings::page_all(rows, last, PAGE_ROWS)
+        cluster_settings::page_all(rows, last, PAGE_ROWS)
     }
 }
 
@@ -164,7 +164,7 @@ impl SignedRow for AppRoleSecretId {
     }
 
     fn label(&self) -> AlteredRow {
-        AlteredRow::AuthSetting(format!("secret id {}", self.grant.accessor))
+        AlteredRow::ClusterSetting(format!("secret id {}", self.grant.accessor))
     }
 
     fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {

@@ -91,7 +91,7 @@ pub fn set_idempotency_key(key: IdempotencyKey) {
     with(|request| request.key = Some(key));
 }
 
-/// Returns the [revision](crate::state::revision) of the auth setting, entity or group that the request read last.
+/// Returns the [revision](crate::state::revision) of the cluster setting, entity or group that the request read last.
 #[must_use]
 pub fn seen_revision() -> Option<String> {
     with(|request| request.seen_revision.clone())?
@@ -101,7 +101,7 @@ pub(crate) fn set_seen_revision(revision: String) {
     with(|request| request.seen_revision = Some(revision));
 }
 
-/// Makes the request's next write of an auth setting, entity or group conditional on its revision.
+/// Makes the request's next write of a cluster setting, entity or group conditional on its revision.
 pub fn expect_revision(revision: Option<String>) {
     with(|request| request.expected_revision = revision);
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::auth_settings::AuthSettings;
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::logins::{Entry, LoginError, Logins, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::access::policies::Policies;
 use hyperion_vault_app::access::service_tokens::{IssuedServiceToken, ServiceTokens, TokenRef};
@@ -24,16 +24,16 @@ use hyperion_vault_auth_methods::{
     UserPassMethod,
 };
 use hyperion_vault_core::auth::{
-    AppRoleSecretId, AuthMethod, AuthMount, AuthName, AuthSetting, MethodSetting, SettingName,
+    AppRoleSecretId, AuthMethod, AuthMount, AuthName, ClusterSetting, MethodSetting, SettingName,
 };
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::policy::call::{self, NewSecretId, SecretIdPath, SecretIdSelector, TokenSelector};
 use hyperion_vault_core::policy::{Acl, ApiCall, Permit, Principal, Role};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::service_token::{Accessor, TokenText};
-use hyperion_vault_core::state::command::PutAuthSetting;
+use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::Tag;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -91,7 +91,7 @@ impl Fixture {
         let env = TestEnv::new();
         let node = env.started().await;
         let kubernetes = Arc::new(FakeKubernetes::default());
-        let settings = Arc::new(AuthSettings::new(Arc::clone(&node.replica), Arc::clone(&node.grants)));
+        let settings = Arc::new(ClusterSettings::new(Arc::clone(&node.replica), Arc::clone(&node.grants)));
         let envelopes = Arc::new(Envelopes::new(Arc::clone(&env.kms) as Arc<_>, Arc::new(TestEntropy)));
         let logins = Logins::new(
             Arc::clone(&node.replica),
@@ -121,11 +121,11 @@ impl Fixture {
             inert: None,
         };
         let mac = self.node.grants.mac(&[]).unwrap();
-        let (mount_name, setting) = (auth_name(name), AuthSetting::Mount(mount));
+        let (mount_name, setting) = (auth_name(name), ClusterSetting::Mount(mount));
         let mut put =
-            PutAuthSetting { mount: mount_name, name: AuthName::default(), setting, mac, replaces: None };
+            PutClusterSetting { mount: mount_name, name: AuthName::default(), setting, mac, replaces: None };
         put.mac = self.node.grants.mac(&put.mac_input().unwrap()).unwrap();
-        assert!(matches!(self.env.disk.apply(Command::PutAuthSetting(put)), Outcome::Applied(_)));
+        assert!(matches!(self.env.disk.apply(Command::PutClusterSetting(put)), Outcome::Applied(_)));
         self.logins.mounted(name).unwrap().unwrap()
     }
 
@@ -173,7 +173,7 @@ impl Fixture {
     fn tokens(&self) -> ServiceTokens {
         let (replica, grants) = (Arc::clone(&self.node.replica), Arc::clone(&self.node.grants));
         let envelopes = Arc::new(Envelopes::new(Arc::clone(&self.env.kms) as Arc<_>, Arc::new(TestEntropy)));
-        let settings = Arc::new(AuthSettings::new(Arc::clone(&replica), Arc::clone(&grants)));
+        let settings = Arc::new(ClusterSettings::new(Arc::clone(&replica), Arc::clone(&grants)));
         ServiceTokens::new(replica, grants, envelopes, Arc::new(TestEntropy), settings)
     }
 
@@ -294,7 +294,7 @@ async fn revokes_tokens_with_user_or_auth_method() {
         issued.push(fixture.log_in_as(&mounted, name, "right").await.unwrap().token);
     }
     let replica = Arc::clone(&fixture.node.replica);
-    let settings = Arc::new(AuthSettings::new(Arc::clone(&replica), Arc::clone(&fixture.node.grants)));
+    let settings = Arc::new(ClusterSettings::new(Arc::clone(&replica), Arc::clone(&fixture.node.grants)));
     let (mounts, tokens) = (AuthMounts::new(replica, settings, Arc::new(TestEntropy)), fixture.tokens());
     let [ada, eve] =
         [&issued[0], &issued[1]].map(|token| permit(call::RenewToken(TokenSelector::Token(token))));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use hyperion_vault_app::access::auth_settings::AuthSettings;
+use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::record::{
     AccessRecord, Credential, Disclosed, GapCause, PAGE_WAIT, REPORT_WAIT, Reader, RecordDependencies,
@@ -15,13 +15,13 @@ use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::{Action, AuditConfig, AuditContext, AuditLog};
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting};
 use hyperion_vault_core::identity::{CallerEntity, IdentityId, IdentityName};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::service_token::{Accessor, TokenSource, TokenText};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::PutAuthSetting;
+use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::facts::{self, SealedFact};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::MockClock;
@@ -76,7 +76,7 @@ impl Machine {
         let grants = self.node.grants.clone();
         replica.use_keys(&grants);
         let entropy = Arc::new(TestEntropy);
-        let settings = Arc::new(AuthSettings::new(replica.clone(), grants.clone()));
+        let settings = Arc::new(ClusterSettings::new(replica.clone(), grants.clone()));
         let envelopes = Arc::new(Envelopes::new(self.env.kms.clone(), entropy.clone()));
         let logins =
             Logins::new(replica.clone(), grants.clone(), settings, envelopes, entropy.clone(), Vec::new());
@@ -288,7 +288,7 @@ async fn a_node_that_left_in_order_can_lose_its_log() {
 #[tokio::test]
 async fn a_role_is_the_same_reader_in_the_records_of_an_earlier_release() {
     let machine = Machine::new().await;
-    let setting = AuthSetting::Mount(AuthMount {
+    let setting = ClusterSetting::Mount(AuthMount {
         method: AuthMethod::AppRole,
         accessor: Accessor::from_bytes([1; 16]),
         description: TokenText::default(),
@@ -298,12 +298,12 @@ async fn a_role_is_the_same_reader_in_the_records_of_an_earlier_release() {
     });
     let mount = AuthName::parse("approle").unwrap();
     let mac = machine.node.grants.mac(&[]).unwrap();
-    let mut put = PutAuthSetting { mount, name: AuthName::default(), setting, mac, replaces: None };
+    let mut put = PutClusterSetting { mount, name: AuthName::default(), setting, mac, replaces: None };
     put.mac = machine.node.grants.mac(&put.mac_input().unwrap()).unwrap();
     machine
         .node
         .replica
-        .change(Command::PutAuthSetting(put), &mut machine.node.audit_context())
+        .change(Command::PutClusterSetting(put), &mut machine.node.audit_context())
         .await
         .unwrap();
     let entity = Arc::new(CallerEntity {

@@ -9,17 +9,17 @@ use hyperion_vault_app::keys::replacement::{KeyReplacement, KeyUpkeep};
 use hyperion_vault_app::state::replica::request::{self, Basis};
 use hyperion_vault_app::state::replica::{ChangeError, Replica};
 use hyperion_vault_app::worker::Job;
-use hyperion_vault_core::auth::{AppRole, AppRoleId, AuthName, AuthSetting, TokenSettings};
+use hyperion_vault_core::auth::{AppRole, AppRoleId, AuthName, ClusterSetting, TokenSettings};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::secret::{SealedVersion, Secret, SecretFormat, SecretId, SecretKind};
 use hyperion_vault_core::state::command::{
-    CreateSecret, InitializeCluster, PutAuthSetting, PutPolicy, RaiseFeatureLevel,
+    CreateSecret, InitializeCluster, PutClusterSetting, PutPolicy, RaiseFeatureLevel,
 };
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{auth_settings, policies, secrets};
+use hyperion_vault_core::state::table::{cluster_settings, policies, secrets};
 use hyperion_vault_core::state::{Command, Outcome, Refusal, SEALED_ROWS_SINCE};
 use hyperion_vault_core::target::{Target, TargetText};
 use hyperion_vault_core::time::Seconds;
@@ -71,7 +71,7 @@ impl Vault {
     }
 
     fn app_role(&self, role: &str, role_id: &str) -> Command {
-        let setting = AuthSetting::AppRole(AppRole {
+        let setting = ClusterSetting::AppRole(AppRole {
             fallback: None,
             id: AppRoleId::from_bytes([1; 16]),
             role_id: name(role_id),
@@ -81,9 +81,14 @@ impl Vault {
             secret_id_uses_max: None,
             secret_id_allowed_ips: None,
         });
-        let put =
-            PutAuthSetting { mount: name("approle"), name: name(role), setting, mac: NO_MAC, replaces: None };
-        Command::PutAuthSetting(PutAuthSetting {
+        let put = PutClusterSetting {
+            mount: name("approle"),
+            name: name(role),
+            setting,
+            mac: NO_MAC,
+            replaces: None,
+        };
+        Command::PutClusterSetting(PutClusterSetting {
             mac: self.node.grants.mac(&put.mac_input().unwrap()).unwrap(),
             ..put
         })
@@ -284,8 +289,9 @@ async fn target_can_be_neither_copied_nor_planted_by_removing_the_ring() {
 #[tokio::test]
 async fn role_id_is_found_and_unique_in_every_phase() {
     let vault = Vault::upgraded().await;
-    let find =
-        |id: &AuthName| auth_settings::by_role_id(&*vault.node.replica.view(), &name("approle"), id).unwrap();
+    let find = |id: &AuthName| {
+        cluster_settings::by_role_id(&*vault.node.replica.view(), &name("approle"), id).unwrap()
+    };
     for _ in 0..10 {
         if !vault.step().await {
             vault.announce().await;
@@ -293,8 +299,8 @@ async fn role_id_is_found_and_unique_in_every_phase() {
         let found = find(&name("the id")).unwrap();
         let refused = vault.change(vault.app_role("new", "the id")).await;
         assert!(matches!(refused, Err(ChangeError::Refused(Refusal::RoleIdTaken))), "{refused:?}");
-        if let AuthSetting::Sealed(sealed) =
-            record::<auth_settings::StoredSetting>(&vault.env.disk.rows(), &found.sort_key()).setting
+        if let ClusterSetting::Sealed(sealed) =
+            record::<cluster_settings::StoredSetting>(&vault.env.disk.rows(), &found.sort_key()).setting
         {
             assert_eq!(find(&sealed.app_role.unwrap().1), None, "the stored hash is no role ID");
         }

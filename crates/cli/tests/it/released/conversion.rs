@@ -2,7 +2,7 @@
 //! a release has encrypted can be moved to new keys.
 
 use hyperion_vault_app::operations::backup::format::BackupReader;
-use hyperion_vault_core::auth::AuthSetting;
+use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::state::AccessRecord;
 use hyperion_vault_core::state::content::ContentRecord;
 
@@ -25,9 +25,9 @@ fn sensitive_fields(backup: &[u8]) -> Vec<Vec<u8>> {
                 AccessRecord::SecretId(id) => fields.push(id.grant.fingerprint.as_bytes().to_vec()),
                 AccessRecord::Identity(stored) => fields
                     .extend(stored.identity.aliases.iter().map(|alias| minicbor::to_vec(alias).unwrap())),
-                AccessRecord::AuthSetting(stored) => match stored.setting {
-                    AuthSetting::User(user) => fields.push(user.password_hash.as_bytes().to_vec()),
-                    AuthSetting::AppRole(role) => fields.push(role.role_id.as_str().into()),
+                AccessRecord::ClusterSetting(stored) => match stored.setting {
+                    ClusterSetting::User(user) => fields.push(user.password_hash.as_bytes().to_vec()),
+                    ClusterSetting::AppRole(role) => fields.push(role.role_id.as_str().into()),
                     _ => {}
                 },
                 AccessRecord::ServiceToken(_) => {}

@@ -1,10 +1,10 @@
-//! Tests for policies, service tokens and auth settings.
+//! Tests for policies, service tokens and cluster settings.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
-mod auth_settings;
 mod bearers;
 mod chosen_ids;
+mod cluster_settings;
 mod engines;
 mod golden;
 mod identities;

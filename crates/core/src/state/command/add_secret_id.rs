@@ -2,10 +2,10 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AppRoleId, AppRoleSecretId, AuthKind, AuthName, SecretIdGrant};
+use crate::auth::{AppRoleId, AppRoleSecretId, AuthName, SecretIdGrant, SettingKind};
 use crate::grant::GrantMac;
 use crate::limits::{SECRET_IDS_MAX, SERVICE_TOKEN_BYTES_MAX};
-use crate::state::table::{access_counts, auth_settings, holdings, secret_ids};
+use crate::state::table::{access_counts, cluster_settings, holdings, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::usage::{Owner, Resource};
 
@@ -30,7 +30,7 @@ impl AddSecretId {
     pub(in crate::state) fn apply(&self, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
         let SecretIdGrant { role, accessor, fingerprint, .. } = &self.grant;
         if !is_role(rows, &self.mount, &self.role, *role)? {
-            return Ok(Refusal::AuthSettingNotFound.outcome());
+            return Ok(Refusal::ClusterSettingNotFound.outcome());
         }
         if secret_ids::get(rows, *role, accessor)?.is_some()
             || secret_ids::by_fingerprint(rows, *role, fingerprint)?.is_some()
@@ -61,6 +61,6 @@ pub(super) fn is_role(
     name: &AuthName,
     id: AppRoleId,
 ) -> Result<bool, StateFault> {
-    let found = auth_settings::get(rows, mount, AuthKind::AppRole, name)?;
+    let found = cluster_settings::get(rows, mount, SettingKind::AppRole, name)?;
     Ok(found.is_some_and(|found| found.app_role_id() == Some(id)))
 }

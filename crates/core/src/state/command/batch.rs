@@ -45,7 +45,7 @@ impl Batch {
             step,
             C::CreateSecret(_) | C::FinishCopy(_) | C::HideSecret(_) | C::CreateRole(_) | C::SetRules(_)
             | C::DeleteRole(_) | C::IssueToken(_) | C::IssueMarkedToken(_) | C::RevokeToken(_)
-            | C::RevokeServiceToken(_) | C::PutAuthSetting(_) | C::DeleteAuthSetting(_) | C::DeleteAuthMount(_)
+            | C::RevokeServiceToken(_) | C::PutClusterSetting(_) | C::DeleteClusterSetting(_) | C::DeleteAuthMount(_)
             | C::AddSecretId(_) | C::RemoveSecretId(_) | C::ChangeIdentities(_) | C::PutPolicy(_)
             | C::DeletePolicy(_) | C::PutOneTime(_)
         );

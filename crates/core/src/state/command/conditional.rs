@@ -4,7 +4,7 @@ use minicbor::decode::Error;
 use minicbor::{Decode, Decoder, Encode};
 
 use super::{Command, EngineCommand, KeyCommand, KeyUse, TimeCommand};
-use crate::auth::AuthKind;
+use crate::auth::SettingKind;
 use crate::name::{Author, SecretName};
 use crate::secret::{Secret, SecretId, VersionNumber};
 use crate::state::apply::dispatch;
@@ -171,7 +171,7 @@ impl Command {
             return true;
         }
         !self.is_versioned_write()
-            && !matches!(self.inner(), Command::PutAuthSetting(put) if put.setting.kind() == AuthKind::Destination)
+            && !matches!(self.inner(), Command::PutClusterSetting(put) if put.setting.kind() == SettingKind::Destination)
             && !matches!(
                 self.inner(),
                 Command::RotateSecret(_)

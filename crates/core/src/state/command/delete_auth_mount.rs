@@ -3,10 +3,10 @@
 
 use minicbor::{Decode, Encode};
 
-use super::delete_auth_setting::delete;
-use crate::auth::{AuthKind, AuthName, MethodData};
+use super::delete_cluster_setting::delete;
+use crate::auth::{AuthName, MethodData, SettingKind};
 use crate::limits::SWEPT_ACCESS_MAX;
-use crate::state::table::{auth_settings, meta};
+use crate::state::table::{cluster_settings, meta};
 use crate::state::{Effect, MOUNTS_SINCE, Outcome, RowsMut, StateFault};
 use crate::time::Timestamp;
 
@@ -23,19 +23,19 @@ impl DeleteAuthMount {
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
         // The mount's own row sorts first, so it is in the first batch.
-        let mut found = auth_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
+        let mut found = cluster_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
         if meta::feature_level(rows)? >= MOUNTS_SINCE {
             // An auth method may have the name under which quotas or the settings of a KV mount are stored.
             found.retain(|found| {
                 !matches!(
                     found.setting.kind(),
-                    AuthKind::SecretsMount
-                        | AuthKind::KvMount
-                        | AuthKind::Quotas
-                        | AuthKind::PasswordPolicy
-                        | AuthKind::Destination
-                        | AuthKind::Project
-                        | AuthKind::AuditDevice
+                    SettingKind::SecretsMount
+                        | SettingKind::KvMount
+                        | SettingKind::Quotas
+                        | SettingKind::PasswordPolicy
+                        | SettingKind::Destination
+                        | SettingKind::Project
+                        | SettingKind::AuditDevice
                 ) && found.mount.as_str() != MethodData::MFA_MOUNT
             });
         }

@@ -2,8 +2,8 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{CreateSecret, PutAuthSetting};
-use crate::auth::AuthSetting;
+use super::{CreateSecret, PutClusterSetting};
+use crate::auth::ClusterSetting;
 use crate::name::SecretName;
 use crate::state::table::secrets;
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
@@ -12,7 +12,7 @@ use crate::time::Timestamp;
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct EnableEngine {
     #[n(0)]
-    pub mount: PutAuthSetting,
+    pub mount: PutClusterSetting,
     /// Named [`SecretName::engine_key`].
     #[n(1)]
     pub key: CreateSecret,
@@ -24,10 +24,10 @@ impl EnableEngine {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let is_own_key = matches!(&self.mount.setting, AuthSetting::KvMount(mount)
+        let is_own_key = matches!(&self.mount.setting, ClusterSetting::KvMount(mount)
             if mount.engine.is_some() && self.key.name == SecretName::engine_key(&mount.id));
         if !is_own_key || secrets::get(rows, &self.key.name)?.is_some() {
-            return Ok(Refusal::AuthSettingChanged.outcome());
+            return Ok(Refusal::ClusterSettingChanged.outcome());
         }
         if let refused @ Outcome::Refused(_) = self.mount.apply(now, rows)? {
             return Ok(refused);

@@ -6,7 +6,7 @@ use minicbor::{Decode, Encode};
 use super::secret_rows;
 use crate::limits::{COMMAND_ITEMS_MAX, PURGED_BYTES_MAX};
 use crate::mount::MountId;
-use crate::state::table::{auth_settings, engine_rows, histories, kv_mounts, leases, secrets};
+use crate::state::table::{cluster_settings, engine_rows, histories, kv_mounts, leases, secrets};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault, bearer};
 use crate::time::Timestamp;
 
@@ -78,7 +78,7 @@ impl PurgeMount {
         if let Some(record) = record
             && secrets::page_all(rows, &prefix, None, 1)?.is_empty()
         {
-            auth_settings::remove(rows, &record)?;
+            cluster_settings::remove(rows, &record)?;
         }
         Ok(Effect::Swept(count).outcome())
     }

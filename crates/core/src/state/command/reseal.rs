@@ -65,8 +65,8 @@ impl ProtectedRows {
             (Tag::Roles, |key, value| row::decode(key, value).map(ProtectedRecord::Role)),
             (Tag::Tokens, |key, value| row::decode(key, value).map(ProtectedRecord::Token)),
             (Tag::Policies, |key, value| row::decode(key, value).map(AccessRecord::Policy).map(access)),
-            (Tag::AuthSettings, |key, value| {
-                row::decode(key, value).map(AccessRecord::AuthSetting).map(access)
+            (Tag::ClusterSettings, |key, value| {
+                row::decode(key, value).map(AccessRecord::ClusterSetting).map(access)
             }),
             (Tag::SecretIds, |key, value| row::decode(key, value).map(AccessRecord::SecretId).map(access)),
             (Tag::Identities, |key, value| row::decode(key, value).map(AccessRecord::Identity).map(access)),
@@ -126,7 +126,7 @@ impl ProtectedRecord {
             ProtectedRecord::Revocation(listed, _) => revocation_list::key_of(listed),
             ProtectedRecord::Access(record) => match &**record {
                 AccessRecord::Policy(policy) => policy.key(),
-                AccessRecord::AuthSetting(setting) => setting.key(),
+                AccessRecord::ClusterSetting(setting) => setting.key(),
                 AccessRecord::SecretId(secret_id) => secret_id.key(),
                 AccessRecord::ServiceToken(token) => token.key(),
                 AccessRecord::Identity(identity) => identity.key(),

@@ -4,10 +4,10 @@
 
 use super::{
     ChangeEngineRows, ChangeIdentities, ChangeVersions, Command, EngineCommand, IssueServiceToken,
-    PutAuthSetting, PutPolicy, RowChange, RowPurpose, SetEnginePause, Setting, TokenPurpose, UpdateSecret,
+    PutClusterSetting, PutPolicy, RowChange, RowPurpose, SetEnginePause, Setting, TokenPurpose, UpdateSecret,
     UsageCommand, UseServiceToken,
 };
-use crate::auth::{AuthKind, AuthSetting, SealedSetting};
+use crate::auth::{ClusterSetting, SealedSetting, SettingKind};
 use crate::identity::StoredIdentity;
 use crate::state::table::{identities, meta, policies, secrets, service_tokens, versions};
 use crate::state::{Rows, StateFault};
@@ -63,14 +63,14 @@ impl Command {
             C::IssueServiceToken(issue) => issue.reserve_use(),
             C::LoginWithSecretId(login) => login.issue.reserve_use(),
             C::PutPolicy(put) => put.reserve_use(rows)?,
-            C::PutAuthSetting(put) => put.reserve_use(),
+            C::PutClusterSetting(put) => put.reserve_use(),
             C::ChangeIdentities(change) => change.reserve_use(rows)?,
             C::Engine(command) => command.reserve_use(),
             C::Usage(command) => command.reserve_use(),
 
             C::DeleteSecret(_) | C::HideSecret(_) | C::PurgeSecrets(_) | C::PurgeMount(_) | C::RemoveExpired(_)
             | C::AbandonRestore(_) | C::SweepRestore(_) | C::DeleteRole(_) | C::DeletePolicy(_)
-            | C::DeleteAuthSetting(_) | C::DeleteAuthMount(_) | C::RemoveSecretId(_) | C::RevokeToken(_)
+            | C::DeleteClusterSetting(_) | C::DeleteAuthMount(_) | C::RemoveSecretId(_) | C::RevokeToken(_)
             | C::RevokeServiceToken(_) | C::OrphanTokens(_) | C::RemoveStaleTokens(_)
             | C::SweepAccess(_) | C::TakeOneTime(_) => ReserveUse::Removal,
 
@@ -151,38 +151,39 @@ impl PutPolicy {
     }
 }
 
-impl PutAuthSetting {
+impl PutClusterSetting {
     fn reserve_use(&self) -> ReserveUse {
         match &self.setting {
             // The message that reports a full disk must be stored first.
-            AuthSetting::Destination(_)
-            | AuthSetting::Sealed(SealedSetting { kind: AuthKind::Destination, .. }) => {
+            ClusterSetting::Destination(_)
+            | ClusterSetting::Sealed(SealedSetting { kind: SettingKind::Destination, .. }) => {
                 ReserveUse::Upkeep.only_if(self.replaces.is_some())
             }
-            AuthSetting::Sealed(sealed) => ReserveUse::Administration.only_if(
-                self.replaces.is_some() || matches!(sealed.kind, AuthKind::Crl | AuthKind::PasswordPolicy),
+            ClusterSetting::Sealed(sealed) => ReserveUse::Administration.only_if(
+                self.replaces.is_some()
+                    || matches!(sealed.kind, SettingKind::Crl | SettingKind::PasswordPolicy),
             ),
-            AuthSetting::KvMount(mount) => ReserveUse::Removal.only_if(!mount.is_enabled()),
-            AuthSetting::Crl(_) | AuthSetting::Quotas(_) | AuthSetting::PasswordPolicy(_) => {
+            ClusterSetting::KvMount(mount) => ReserveUse::Removal.only_if(!mount.is_enabled()),
+            ClusterSetting::Crl(_) | ClusterSetting::Quotas(_) | ClusterSetting::PasswordPolicy(_) => {
                 ReserveUse::Administration
             }
-            AuthSetting::Mount(_)
-            | AuthSetting::SecretsMount(_)
-            | AuthSetting::TokenRole(_)
-            | AuthSetting::AppRole(_)
-            | AuthSetting::JwtConfig(_)
-            | AuthSetting::JwtRole(_)
-            | AuthSetting::KubernetesConfig(_)
-            | AuthSetting::KubernetesRole(_)
-            | AuthSetting::MethodRole(_)
-            | AuthSetting::MethodData(_)
-            | AuthSetting::UserMapping(_)
-            | AuthSetting::Project(_)
-            | AuthSetting::AuditDevice(_)
-            | AuthSetting::User(_)
-            | AuthSetting::CertificateConfig(_)
-            | AuthSetting::CertificateRole(_)
-            | AuthSetting::Group(_) => ReserveUse::Administration.only_if(self.replaces.is_some()),
+            ClusterSetting::Mount(_)
+            | ClusterSetting::SecretsMount(_)
+            | ClusterSetting::TokenRole(_)
+            | ClusterSetting::AppRole(_)
+            | ClusterSetting::JwtConfig(_)
+            | ClusterSetting::JwtRole(_)
+            | ClusterSetting::KubernetesConfig(_)
+            | ClusterSetting::KubernetesRole(_)
+            | ClusterSetting::MethodRole(_)
+            | ClusterSetting::MethodData(_)
+            | ClusterSetting::UserMapping(_)
+            | ClusterSetting::Project(_)
+            | ClusterSetting::AuditDevice(_)
+            | ClusterSetting::User(_)
+            | ClusterSetting::CertificateConfig(_)
+            | ClusterSetting::CertificateRole(_)
+            | ClusterSetting::Group(_) => ReserveUse::Administration.only_if(self.replaces.is_some()),
         }
     }
 }

@@ -4,10 +4,11 @@
 use crate::notification::Destination;
 use crate::state::sealed::AsStored;
 use crate::state::slot::InSlot;
-use crate::state::table::auth_settings;
+use crate::state::table::cluster_settings;
 use crate::state::{RowsMut, StateFault};
 
 pub(super) fn settle(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
-    let live = auth_settings::for_mount(&AsStored(rows), &Destination::namespace(), Destination::STORED_MAX)?;
-    live.iter().try_for_each(|stored| auth_settings::put(&mut InSlot::other(rows), stored))
+    let live =
+        cluster_settings::for_mount(&AsStored(rows), &Destination::namespace(), Destination::STORED_MAX)?;
+    live.iter().try_for_each(|stored| cluster_settings::put(&mut InSlot::other(rows), stored))
 }

@@ -10,7 +10,7 @@ use crate::engine_row::RestoreRule;
 use crate::limits::KV_MOUNTS_MAX;
 use crate::name::SecretName;
 use crate::state::slot::{InSlot, OtherSlot};
-use crate::state::table::auth_settings::{self, StoredSetting};
+use crate::state::table::cluster_settings::{self, StoredSetting};
 use crate::state::table::{engine_rows, engine_state, kv_mounts, leases, meta, secrets};
 use crate::state::{Refusal, Rows, RowsMut, StateFault, content};
 use crate::time::Timestamp;
@@ -65,7 +65,7 @@ pub(super) fn refusal(rows: &dyn Rows, now: Timestamp) -> Result<Option<Refusal>
 /// Copies the mounts and rows that stay, and any pause, into the staging slot.
 pub(super) fn settle(now: Timestamp, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     for stored in newer_mounts(rows, now)? {
-        auth_settings::put(&mut InSlot::other(rows), &stored)?;
+        cluster_settings::put(&mut InSlot::other(rows), &stored)?;
     }
     for mount in kv_mounts::all(rows)?.iter().filter_map(StoredSetting::engine_mount) {
         if kv_mounts::get(&OtherSlot(rows), &mount.id)?.is_some() {

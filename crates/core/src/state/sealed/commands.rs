@@ -22,7 +22,7 @@ impl Command {
                 matches!(change.target, Some(Setting::Set(_)))
             }
             C::FinishCopy(finish) => finish.moves,
-            C::PutAuthSetting(put) => put.setting.kind().is_sensitive(),
+            C::PutClusterSetting(put) => put.setting.kind().is_sensitive(),
             C::PutPolicy(_) | C::AddSecretId(_) | C::ChangeIdentities(_) | C::IssueServiceToken(_)
             | C::LoginWithSecretId(_) | C::StageRecords(_) => true,
 
@@ -37,7 +37,7 @@ impl Command {
             | C::PurgeSecrets(_) | C::ChangeVersions(_) | C::SetHistory(_) | C::StageCopy(_)
             | C::DeletePolicy(_) | C::RenewServiceToken(_) | C::RevokeServiceToken(_)
             | C::UseServiceToken(_) | C::SweepAccess(_) | C::PutOneTime(_) | C::TakeOneTime(_)
-            | C::DeleteAuthSetting(_) | C::DeleteAuthMount(_) | C::EndFallback(_) | C::RemoveSecretId(_)
+            | C::DeleteClusterSetting(_) | C::DeleteAuthMount(_) | C::EndFallback(_) | C::RemoveSecretId(_)
             | C::StoreRecoveryCopies(_) | C::PurgeMount(_) | C::OrphanTokens(_) | C::KeepChanges(_)
             // Its proposer seals the rows, because it has to merge them first.
             | C::ChangeFacts(_) | C::Health(_)
@@ -64,7 +64,7 @@ impl Command {
             }
             Command::FinishCopy(finish) => finish.target = moved_target(finish, keys, rows)?,
             Command::PutPolicy(put) => seal_policy(&put.name, &mut put.text, &mut put.sealed, keys)?,
-            Command::PutAuthSetting(put) => seal_setting(&put.mount, &put.name, &mut put.setting, keys)?,
+            Command::PutClusterSetting(put) => seal_setting(&put.mount, &put.name, &mut put.setting, keys)?,
             Command::AddSecretId(add) => add.grant.seal(keys)?,
             Command::ChangeIdentities(change) => seal_identities(change, keys)?,
             Command::IssueServiceToken(issue)

@@ -3,13 +3,13 @@
 use minicbor::{Decode, Encode};
 
 use super::{Domain, RowKeys, Sealable, encrypt, take, unreadable};
-use crate::auth::{AuthName, AuthSetting, GuardedBytes, SealedSetting, SecretIdGrant};
+use crate::auth::{AuthName, ClusterSetting, GuardedBytes, SealedSetting, SecretIdGrant};
 use crate::identity::{AccountId, Alias, AliasName, DirectoryAccount, Identity};
 use crate::policy_name::PolicyName;
 use crate::secret::{Secret, SecretId};
 use crate::service_token::{TokenGrant, TokenMetadata};
 use crate::state::content::ContentRecord;
-use crate::state::table::auth_settings::StoredSetting;
+use crate::state::table::cluster_settings::StoredSetting;
 use crate::state::table::policies::StoredPolicy;
 use crate::state::{AccessRecord, EncodeError};
 use crate::target::{DatabaseIdentifier, SslMode, Target, TargetRoles};
@@ -61,10 +61,10 @@ impl Sealable for StoredPolicy {
 pub(super) fn seal_setting(
     mount: &AuthName,
     name: &AuthName,
-    setting: &mut AuthSetting,
+    setting: &mut ClusterSetting,
     keys: &dyn RowKeys,
 ) -> Result<(), EncodeError> {
-    if !setting.kind().is_sensitive() || matches!(setting, AuthSetting::Sealed(_)) {
+    if !setting.kind().is_sensitive() || matches!(setting, ClusterSetting::Sealed(_)) {
         return Ok(());
     }
     let app_role = setting.app_role_ids().map(|(id, role_id)| {
@@ -72,7 +72,7 @@ pub(super) fn seal_setting(
         Ok::<_, EncodeError>((id, AuthName::parse(&hex::encode(hash)).map_err(|_| EncodeError)?))
     });
     let ciphertext = encrypt(keys, &setting_context(mount, name, setting), setting)?;
-    *setting = AuthSetting::Sealed(SealedSetting {
+    *setting = ClusterSetting::Sealed(SealedSetting {
         kind: setting.kind(),
         ciphertext,
         app_role: app_role.transpose()?,
@@ -80,7 +80,7 @@ pub(super) fn seal_setting(
     Ok(())
 }
 
-fn setting_context(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Vec<u8> {
+fn setting_context(mount: &AuthName, name: &AuthName, setting: &ClusterSetting) -> Vec<u8> {
     Domain::Setting.with(&[&[setting.kind() as u8], mount.as_str().as_bytes(), name.as_str().as_bytes()])
 }
 
@@ -91,19 +91,19 @@ impl Sealable for StoredSetting {
 
     fn open(&mut self, keys: &dyn RowKeys) {
         let kind = self.setting.kind();
-        if let AuthSetting::Sealed(sealed) = &self.setting {
+        if let ClusterSetting::Sealed(sealed) = &self.setting {
             let context = setting_context(&self.mount, &self.name, &self.setting);
             if let Some(setting) = take(keys, &context, &mut Some(sealed.ciphertext.clone())) {
                 self.setting = setting;
             }
         } else if kind.is_sensitive() && !keys.accepts_unsealed() {
             self.setting =
-                AuthSetting::Sealed(SealedSetting { kind, ciphertext: unreadable(), app_role: None });
+                ClusterSetting::Sealed(SealedSetting { kind, ciphertext: unreadable(), app_role: None });
         }
     }
 
     fn is_sealed(&self) -> bool {
-        matches!(self.setting, AuthSetting::Sealed(_))
+        matches!(self.setting, ClusterSetting::Sealed(_))
     }
 }
 
@@ -287,7 +287,7 @@ macro_rules! for_part {
             ContentRecord::Secret($part) => $with,
             ContentRecord::Access(record) => match $($borrow)+ **record {
                 AccessRecord::Policy($part) => $with,
-                AccessRecord::AuthSetting($part) => $with,
+                AccessRecord::ClusterSetting($part) => $with,
                 AccessRecord::SecretId(crate::auth::AppRoleSecretId { grant: $part, .. }) => $with,
                 AccessRecord::ServiceToken(crate::service_token::ServiceToken { grant: $part, .. }) => $with,
                 AccessRecord::Identity(crate::identity::StoredIdentity { identity: $part, .. }) => $with,

@@ -1,4 +1,4 @@
-//! Counts of policies, service tokens, auth settings and secret IDs. The row is omitted when all counts are zero.
+//! Counts of policies, service tokens, cluster settings and secret IDs. The row is omitted when all counts are zero.
 
 use minicbor::{Decode, Encode};
 
@@ -16,7 +16,7 @@ pub struct AccessCounts {
     #[n(2)]
     pub service_tokens: u64,
     #[n(3)]
-    pub auth_settings: u64,
+    pub cluster_settings: u64,
     #[n(4)]
     pub secret_ids: u64,
 }

@@ -1,9 +1,9 @@
-//! KV and engine mounts. Their records are auth settings, which gives them a MAC and a place in backups. This table
+//! KV and engine mounts. Their records are cluster settings, which gives them a MAC and a place in backups. This table
 //! indexes the enabled ones by path.
 
-use super::auth_settings::{self, StoredSetting};
+use super::cluster_settings::{self, StoredSetting};
 use super::{Tag, end_of_prefix, key};
-use crate::auth::{AuthKind, AuthName, AuthSetting, KvMount, SecretsMount};
+use crate::auth::{AuthName, ClusterSetting, KvMount, SecretsMount, SettingKind};
 use crate::history::VersionsMax;
 use crate::limits::KV_MOUNTS_MAX;
 use crate::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, KvVersion, MountId, MountPath, enclosing_paths};
@@ -27,7 +27,7 @@ pub fn built_in_name() -> AuthName {
 
 /// Looks up the settings of the built-in mount.
 pub fn built_in(rows: &dyn Rows) -> Result<Option<StoredSetting>, StateFault> {
-    auth_settings::get(rows, &built_in_name(), AuthKind::SecretsMount, &AuthName::default())
+    cluster_settings::get(rows, &built_in_name(), SettingKind::SecretsMount, &AuthName::default())
 }
 
 fn parent() -> AuthName {
@@ -41,12 +41,12 @@ fn path_key(path: &str) -> Vec<u8> {
 /// Looks up a mount, even if it is disabled.
 pub fn get(rows: &dyn Rows, id: &[u8; 16]) -> Result<Option<StoredSetting>, StateFault> {
     let (parent, name) = setting_key(id);
-    auth_settings::get(rows, &parent, AuthKind::KvMount, &name)
+    cluster_settings::get(rows, &parent, SettingKind::KvMount, &name)
 }
 
 /// Returns all enabled and disabled mounts.
 pub fn all(rows: &dyn Rows) -> Result<Vec<StoredSetting>, StateFault> {
-    auth_settings::page(rows, &parent(), AuthKind::KvMount, None, KV_MOUNTS_MAX)
+    cluster_settings::page(rows, &parent(), SettingKind::KvMount, None, KV_MOUNTS_MAX)
 }
 
 /// Looks up the enabled mount at or above `path`.
@@ -55,7 +55,7 @@ pub fn containing(rows: &dyn Rows, path: &str) -> Result<Option<StoredSetting>, 
         let Some(name) = row::get(rows, &path_key(path))? else { continue };
         // The index has no MAC, so only the record decides.
         let is_at_path = |mount: &KvMount| mount.is_enabled() && mount.path.as_str() == path;
-        let found = auth_settings::get(rows, &parent(), AuthKind::KvMount, &name)?;
+        let found = cluster_settings::get(rows, &parent(), SettingKind::KvMount, &name)?;
         return Ok(found.filter(|found| found.kv_mount().is_some_and(is_at_path)));
     }
     Ok(None)
@@ -67,7 +67,12 @@ pub(crate) fn overlapping(rows: &dyn Rows, mount: &KvMount) -> Result<Option<Mou
     let below = path_key(mount.path.as_str());
     // One of the two may be the mount itself, if it moves up.
     for (key, value) in rows.scan(&below, end_of_prefix(&below).as_deref(), 2)? {
-        found.extend(auth_settings::get(rows, &parent(), AuthKind::KvMount, &row::decode(&key, &value)?)?);
+        found.extend(cluster_settings::get(
+            rows,
+            &parent(),
+            SettingKind::KvMount,
+            &row::decode(&key, &value)?,
+        )?);
     }
     let mut others = found.iter().filter_map(StoredSetting::kv_mount).filter(|other| other.id != mount.id);
     Ok(others.next().map(|other| other.path.clone()))
@@ -83,9 +88,11 @@ pub fn settings_for(rows: &dyn Rows, name: &SecretName) -> Result<Option<Secrets
         Some(MountId::Cubbyhole(_)) => return Ok(Some(unversioned())),
     };
     Ok(match found.map(|found| found.setting) {
-        Some(AuthSetting::KvMount(mount)) if mount.engine.is_some() => name.is_engine_key().then(unversioned),
-        Some(AuthSetting::KvMount(mount)) if mount.version == KvVersion::V1 => Some(unversioned()),
-        Some(AuthSetting::KvMount(KvMount { settings, .. }) | AuthSetting::SecretsMount(settings)) => {
+        Some(ClusterSetting::KvMount(mount)) if mount.engine.is_some() => {
+            name.is_engine_key().then(unversioned)
+        }
+        Some(ClusterSetting::KvMount(mount)) if mount.version == KvVersion::V1 => Some(unversioned()),
+        Some(ClusterSetting::KvMount(KvMount { settings, .. }) | ClusterSetting::SecretsMount(settings)) => {
             Some(settings)
         }
         _ => name.mount().is_none().then(SecretsMount::default),

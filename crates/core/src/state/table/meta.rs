@@ -135,7 +135,7 @@ pub(crate) fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), St
     row::put(rows, SETTINGS_REVISION, &next)
 }
 
-/// Counts the deletions of auth settings and identities, which can invalidate tokens without removing their rows.
+/// Counts the deletions of cluster settings and identities, which can invalidate tokens without removing their rows.
 pub fn source_removals(rows: &dyn Rows) -> Result<u64, StateFault> {
     Ok(row::get(rows, SOURCE_REMOVALS)?.unwrap_or(0))
 }

@@ -112,7 +112,7 @@ pub fn to_relist(rows: &dyn Rows, records: &[ContentRecord]) -> Result<Vec<Revoc
                     live.map(|live| live.is_some()),
                 )
             }
-            AccessRecord::Policy(_) | AccessRecord::AuthSetting(_) | AccessRecord::Identity(_) => continue,
+            AccessRecord::Policy(_) | AccessRecord::ClusterSetting(_) | AccessRecord::Identity(_) => continue,
         };
         if is_inherited(rows, &old)? && !exists? && meta::key_ring(rows)?.is_some() {
             // Another backup may have the token with a later expiry.

@@ -4,13 +4,13 @@
 mod secret_ids;
 
 use hyperion_vault_app::access::auth_mounts::MountChange;
-use hyperion_vault_app::access::auth_settings::auth_name;
+use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::access::logins::{Entry, Mode, MountedAuthMethod};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::{Declaration, Purpose, Verb, form};
-use hyperion_vault_core::auth::{AppRole, AuthKind, AuthMethod, AuthName, SettingName};
+use hyperion_vault_core::auth::{AppRole, AuthMethod, AuthName, SettingKind, SettingName};
 use hyperion_vault_core::policy::call;
 use hyperion_vault_pipeline::Call;
 use serde_json::Value;
@@ -32,7 +32,7 @@ pub(crate) const USERPASS: &str = "userpass";
 struct Target {
     method: AuthName,
     is_enabled: bool,
-    kind: AuthKind,
+    kind: SettingKind,
     form: form::Form,
     address: String,
     can_be_deleted: bool,
@@ -64,10 +64,10 @@ async fn dispatch(ui: &WebUi, user: &User, form: Option<&Form>, call: &mut Call)
     let method = enabled.or((path == USERPASS).then_some(AuthMethod::UserPass)).ok_or_else(missing)?;
     let declared = ui.logins.declaration(method);
     let (kind, own_form) = select_form(declared, kind.is_some(), &name).ok_or_else(missing)?;
-    let address = links::auth_entry(&path, kind == AuthKind::Group, &name);
+    let address = links::auth_entry(&path, kind == SettingKind::Group, &name);
     // Reviews list a user mapping by its path.
     let name =
-        name.strip_prefix("users/").filter(|_| kind == AuthKind::UserMapping).unwrap_or(&name).to_owned();
+        name.strip_prefix("users/").filter(|_| kind == SettingKind::UserMapping).unwrap_or(&name).to_owned();
     let target = Target {
         method: auth_name(&path)?,
         is_enabled: enabled.is_some(),
@@ -83,9 +83,9 @@ async fn dispatch(ui: &WebUi, user: &User, form: Option<&Form>, call: &mut Call)
 }
 
 /// A group mapping has only token settings, and so has a configuration in its capacity as a login role.
-fn select_form(declared: &Declaration, is_group: bool, name: &str) -> Option<(AuthKind, form::Form)> {
-    let group = declared.route_for(AuthKind::Group).filter(|_| is_group);
-    let config = declared.route_for(AuthKind::MethodRole).filter(|route| route.pattern == name);
+fn select_form(declared: &Declaration, is_group: bool, name: &str) -> Option<(SettingKind, form::Form)> {
+    let group = declared.route_for(SettingKind::Group).filter(|_| is_group);
+    let config = declared.route_for(SettingKind::MethodRole).filter(|route| route.pattern == name);
     let form = group
         .or(config)
         .map(|route| form::Form { pattern: route.pattern, fields: &[] })
@@ -120,9 +120,9 @@ impl Target {
 
     fn noun(&self) -> &'static str {
         match self.kind {
-            AuthKind::User => "user",
-            AuthKind::Group => "group mapping",
-            AuthKind::UserMapping => "user mapping",
+            SettingKind::User => "user",
+            SettingKind::Group => "group mapping",
+            SettingKind::UserMapping => "user mapping",
             _ => "login role",
         }
     }
@@ -130,11 +130,13 @@ impl Target {
     /// The consequence of deleting the entry.
     fn deletion(&self) -> &'static str {
         match self.kind {
-            AuthKind::User => {
+            SettingKind::User => {
                 "Their tokens stop working immediately. A new user with this name would get the same groups."
             }
-            AuthKind::Group => "Its members lose its roles and policies at their next login.",
-            AuthKind::UserMapping => "The user can still log in, but without its groups, roles and policies.",
+            SettingKind::Group => "Its members lose its roles and policies at their next login.",
+            SettingKind::UserMapping => {
+                "The user can still log in, but without its groups, roles and policies."
+            }
             _ => "Nobody can log in with it any more, and its tokens stop working immediately.",
         }
     }
@@ -143,7 +145,7 @@ impl Target {
         let roles = ui.roles.list(user.admin()?)?.into_iter().map(|role| role.name.to_string()).collect();
         let mut inputs = auth_forms::inputs(self.form.shown_fields(), stored);
         inputs.extend(auth_forms::grant_inputs([roles, ui.assignable_policies(user)], stored));
-        if !matches!(self.kind, AuthKind::Group | AuthKind::UserMapping) {
+        if !matches!(self.kind, SettingKind::Group | SettingKind::UserMapping) {
             inputs.extend(auth_forms::inputs(LIMITS, stored));
         }
         Ok(inputs)
@@ -152,7 +154,7 @@ impl Target {
     async fn page(&self, ui: &WebUi, user: &User, call: &mut Call) -> Result<AdminPage, HandlerError> {
         let method = self.method.as_str();
         let parent = match self.kind {
-            AuthKind::User => links::tab("People", "people"),
+            SettingKind::User => links::tab("People", "people"),
             _ => Link::new(method, links::address("auth-method", &[("path", method)])),
         };
         let address = self.address.clone();
@@ -217,7 +219,7 @@ async fn save(
     hyperion_vault_auth::name("name", name).map_err(AppError::from)?;
     let is_new = target.name.is_empty();
     // The API could not address such a user or role. Only a group's name comes from elsewhere.
-    if is_new && target.kind != AuthKind::Group && (name.contains('/') || matches!(name, "." | "..")) {
+    if is_new && target.kind != SettingKind::Group && (name.contains('/') || matches!(name, "." | "..")) {
         return Err(AppError::Invalid("name must not contain a slash, or be . or ..".to_owned()).into());
     }
     if !target.is_enabled {

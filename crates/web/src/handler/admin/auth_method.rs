@@ -1,14 +1,14 @@
 //! `/ui/auth-method`: enables an auth method. With `?path=` it lists the method's roles or users, and edits or disables it.
 
 use hyperion_vault_app::access::auth_mounts::MountChange;
-use hyperion_vault_app::access::auth_settings::auth_name;
+use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::access::logins::{Entry, Mode};
 use hyperion_vault_app::access::review::{Scope, Subject, SubjectKind};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::Action;
 use hyperion_vault_auth::Declaration;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, SettingKind};
 use hyperion_vault_core::policy::call::{self, TuneRoute};
 use hyperion_vault_pipeline::Call;
 
@@ -73,7 +73,7 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
 /// Lists the users or login roles of a mount, and its group mappings.
 fn entries(user: &User, name: &AuthName, declared: &Declaration, subjects: &[Subject]) -> Table {
     let path = name.as_str();
-    let has_users = declared.route_for(AuthKind::User).is_some();
+    let has_users = declared.route_for(SettingKind::User).is_some();
     let is_listed = |kind| kind != SubjectKind::Person || has_users;
     let own = subjects.iter().filter(|subject| subject.method.as_ref().is_some_and(|(own, _)| own == name));
     let rows = own.filter(|subject| is_listed(subject.kind) && subject.kind != SubjectKind::Machine).map(
@@ -84,7 +84,7 @@ fn entries(user: &User, name: &AuthName, declared: &Declaration, subjects: &[Sub
             row
         },
     );
-    let (title, new) = match declared.route_for(AuthKind::UserMapping) {
+    let (title, new) = match declared.route_for(SettingKind::UserMapping) {
         Some(_) => ("Groups and users", "New user mapping"),
         None if has_users => ("Users", "New user"),
         None => ("Login roles", "New login role"),
@@ -93,7 +93,7 @@ fn entries(user: &User, name: &AuthName, declared: &Declaration, subjects: &[Sub
     let invitation =
         has_users.then(|| Link::new(invite::TITLE, links::address("invite", &[("method", path)])));
     let mapping = declared
-        .route_for(AuthKind::Group)
+        .route_for(SettingKind::Group)
         .map(|_| Link::new("New group mapping", links::auth_entry(path, true, "")));
     Table {
         title,

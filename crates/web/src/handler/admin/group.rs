@@ -8,7 +8,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_app::state::revision;
 use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
 use hyperion_vault_core::policy::call::{self, IdentityPath, Selector};
 use hyperion_vault_pipeline::Call;
@@ -84,9 +84,9 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
     let roles = |chosen| Input::choices("roles", "Roles", &offered, chosen);
     if name.is_empty() {
         let methods = ui.auth_methods.logins()?;
-        let methods = methods
-            .iter()
-            .filter(|named| ui.logins.declaration(named.mount.method).route_for(AuthKind::Group).is_some());
+        let methods = methods.iter().filter(|named| {
+            ui.logins.declaration(named.mount.method).route_for(SettingKind::Group).is_some()
+        });
         let sources: Vec<_> = [("", "This page")]
             .into_iter()
             .chain(methods.map(|named| (&*named.name, &*named.name)))

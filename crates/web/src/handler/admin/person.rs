@@ -7,7 +7,7 @@ mod second_factors;
 
 use hyperion_vault_app::access::review::{Scope, Subject};
 use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_pipeline::Call;
 
 use super::edits::Edits;
@@ -65,7 +65,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     page.blocks.extend(second_factors::table(ui, &user, &person)?);
     page.blocks.push(links::review(&person.name, Some(person.exact_name())));
     if let Some((path, method)) = &person.method
-        && ui.logins.declaration(*method).route_for(AuthKind::User).is_some()
+        && ui.logins.declaration(*method).route_for(SettingKind::User).is_some()
         && user.manages(Area::AuthMethods)
     {
         page.links.push(Link::new("Edit user", links::auth_entry(path.as_str(), false, person.short_name())));

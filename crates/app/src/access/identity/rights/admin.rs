@@ -1,6 +1,6 @@
 //! Decides who is an admin through any login, and who may be one.
 
-use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{AliasName, Identity, IdentityKind, ResolvedEntity};
 use hyperion_vault_core::policy_name::PolicyNames;
 
@@ -32,18 +32,18 @@ impl RightsReader<'_> {
     }
 
     /// Whether a user, login role or mapping gives its tokens admin access.
-    pub(crate) fn grants_admin(&self, setting: &AuthSetting) -> Result<bool, AppError> {
+    pub(crate) fn grants_admin(&self, setting: &ClusterSetting) -> Result<bool, AppError> {
         let none = PolicyNames::default();
         let policies = match setting {
-            AuthSetting::Group(group) => &group.policies,
-            AuthSetting::UserMapping(user) => &user.rights.policies,
+            ClusterSetting::Group(group) => &group.policies,
+            ClusterSetting::UserMapping(user) => &user.rights.policies,
             other => other.token_settings().map_or(&none, |token| &token.policies),
         };
         self.identities.roles().grant_admin(setting.roles(), policies)
     }
 
     /// Whether any of a mount's settings of these kinds grants admin access.
-    pub(crate) fn any_grants_admin(&self, path: &AuthName, kinds: &[AuthKind]) -> Result<bool, AppError> {
+    pub(crate) fn any_grants_admin(&self, path: &AuthName, kinds: &[SettingKind]) -> Result<bool, AppError> {
         for kind in kinds {
             for setting in self.settings(path, *kind)?.values() {
                 if self.grants_admin(setting)? {
@@ -72,7 +72,7 @@ impl RightsReader<'_> {
 
     /// Whether a person's groups or name at this mount can make them an admin.
     pub(crate) fn maps_to_admin(&self, path: &AuthName, mount: &AuthMount) -> Result<bool, AppError> {
-        Ok(self.any_grants_admin(path, &[AuthKind::Group, AuthKind::UserMapping])?
+        Ok(self.any_grants_admin(path, &[SettingKind::Group, SettingKind::UserMapping])?
             || self.has_admin_group(mount)?)
     }
 
@@ -108,7 +108,7 @@ impl RightsReader<'_> {
     fn admin_memberships(&self, path: &AuthName, mount: &AuthMount) -> Result<Vec<Vec<AliasName>>, AppError> {
         let Some((kind, _)) = mount.method.role_kind() else { return Ok(Vec::new()) };
         let mut groups = Vec::new();
-        for (name, mapping) in self.settings(path, AuthKind::Group)?.iter() {
+        for (name, mapping) in self.settings(path, SettingKind::Group)?.iter() {
             let is_admin = self.grants_admin(mapping)?;
             groups.extend(AliasName::parse(name.as_str()).ok().map(|name| (name, is_admin)));
         }
@@ -119,7 +119,7 @@ impl RightsReader<'_> {
         let mut found = Vec::from_iter(
             groups.iter().filter(|(_, is_admin)| *is_admin).map(|(name, _)| vec![name.clone()]),
         );
-        if self.any_grants_admin(path, &[kind, AuthKind::UserMapping])? {
+        if self.any_grants_admin(path, &[kind, SettingKind::UserMapping])? {
             found.push(Vec::new());
         }
         if !found.is_empty() {
@@ -168,8 +168,8 @@ impl RightsReader<'_> {
         }
         // Before the first login, the username may differ from the alias.
         let is_new = alias.metadata.iter().len() == 0;
-        Ok(self.any_grants_admin(path, &[AuthKind::Group])?
-            || (is_new && self.any_grants_admin(path, &[AuthKind::UserMapping])?)
+        Ok(self.any_grants_admin(path, &[SettingKind::Group])?
+            || (is_new && self.any_grants_admin(path, &[SettingKind::UserMapping])?)
             || self.has_admin_group(mount)?)
     }
 
@@ -186,7 +186,7 @@ impl RightsReader<'_> {
     }
 
     /// Returns false only if what is known from the last login rules out a login with `role`.
-    fn may_admit(&self, role: &AuthSetting, login: &Login) -> bool {
+    fn may_admit(&self, role: &ClusterSetting, login: &Login) -> bool {
         let last = login.role.as_ref().map(|(_, last)| last);
         last.is_none_or(|last| last.is_for_people() == role.is_for_people())
             && (self.declaration(&login.mount).may_admit)(role, &login.alias, last)

@@ -4,10 +4,10 @@
 //! `sso:USERNAME` records whether they are disabled. No login gets that entity.
 
 use hyperion_vault_auth::{Declaration, Federation};
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, AuthSetting};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::{Alias, IdentityKind};
 use hyperion_vault_core::service_token::TokenGrant;
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::UniqueKey;
 use hyperion_vault_core::state::{Bearer, ancestors};
 
@@ -68,8 +68,8 @@ impl IdentityReader<'_> {
             return Ok(false);
         };
         let path = AuthName::parse(&user.path).map_err(AppError::internal)?;
-        let stored = auth_settings::get(self.rows, &path, AuthKind::Mount, &AuthName::default())?;
-        let Some(AuthSetting::Mount(mount)) = self.grants.verified(stored)?.map(|stored| stored.setting)
+        let stored = cluster_settings::get(self.rows, &path, SettingKind::Mount, &AuthName::default())?;
+        let Some(ClusterSetting::Mount(mount)) = self.grants.verified(stored)?.map(|stored| stored.setting)
         else {
             return Ok(false);
         };

@@ -1,13 +1,13 @@
 //! Decides which names an inviter may use, and what the invited person gets.
 
 use hyperion_vault_auth::TokenSettingsInput;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod, AuthName, TokenSettings, User};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, SettingKind, TokenSettings, User};
 use hyperion_vault_core::identity::{Identity, IdentityKind};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Capability, ParameterRules, Requirement, canonical};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::table::identities::UniqueKey;
-use hyperion_vault_core::state::table::{auth_settings, identities, policies, roles};
+use hyperion_vault_core::state::table::{cluster_settings, identities, policies, roles};
 use hyperion_vault_core::time::Seconds;
 use serde_json::{Value, json};
 
@@ -144,7 +144,7 @@ impl Invitation<'_> {
         if !is_free {
             return Err(inviter.name_taken(name));
         }
-        let invited = self.logins.settings.filter_map(&self.ticket.mount, AuthKind::User, |row| {
+        let invited = self.logins.settings.filter_map(&self.ticket.mount, SettingKind::User, |row| {
             row.setting.token_settings()?.project.filter(|id| *id == project.id && row.name != *name)
         })?;
         if invited.len() >= PROJECT_INVITEES_MAX {
@@ -251,8 +251,8 @@ fn is_known(reader: IdentityReader<'_>, name: &AuthName) -> Result<bool, AppErro
     for (path, mount) in rights.mounts().iter().filter(|(_, mount)| mount.method != AuthMethod::AppRole) {
         let alias = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name: name.as_str() };
         if reader.find(IdentityKind::Entity, alias)?.is_some()
-            || auth_settings::get(reader.rows, path, AuthKind::User, name)?.is_some()
-            || auth_settings::get(reader.rows, path, AuthKind::UserMapping, name)?.is_some()
+            || cluster_settings::get(reader.rows, path, SettingKind::User, name)?.is_some()
+            || cluster_settings::get(reader.rows, path, SettingKind::UserMapping, name)?.is_some()
         {
             return Ok(true);
         }

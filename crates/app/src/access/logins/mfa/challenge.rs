@@ -14,7 +14,7 @@ use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::{CallerEntity, DirectoryAccount, Identity, IdentityId};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, TokenMetadata};
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::Plaintext;
 use minicbor::{Decode, Encode};
@@ -273,7 +273,7 @@ impl Logins {
         verified: &Verified,
     ) -> Result<Option<GrantMac>, AppError> {
         let Some((kind, _)) = mounted.method().role_kind() else { return Ok(None) };
-        Ok(auth_settings::get(&*self.replica.view(), mounted.name(), kind, &verified.role)?
+        Ok(cluster_settings::get(&*self.replica.view(), mounted.name(), kind, &verified.role)?
             .map(|row| row.mac))
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, MethodData};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, MethodData, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::policy::fold_case;
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use minicbor::{Decode, Encode};
 
 use super::invalid;
@@ -126,13 +126,13 @@ impl Config {
     }
 
     pub(super) fn row(view: &View) -> Result<Option<StoredSetting>, AppError> {
-        Ok(auth_settings::get(&**view, &Config::mount(), AuthKind::MethodData, &AuthName::default())?)
+        Ok(cluster_settings::get(&**view, &Config::mount(), SettingKind::MethodData, &AuthName::default())?)
     }
 
-    pub(super) fn from_row(row: Option<AuthSetting>) -> Result<Config, AppError> {
+    pub(super) fn from_row(row: Option<ClusterSetting>) -> Result<Config, AppError> {
         match row {
             None => Ok(Config::default()),
-            Some(AuthSetting::MethodData(row)) => {
+            Some(ClusterSetting::MethodData(row)) => {
                 minicbor::decode(row.data.as_bytes()).map_err(AppError::internal)
             }
             Some(_) => Err(AppError::internal("the MFA settings are unreadable")),

@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::{AuthError, unknown_fields};
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, GuardedBytes, MethodData};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, GuardedBytes, MethodData, SettingKind};
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
-use hyperion_vault_core::limits::AUTH_SETTING_BYTES_MAX;
+use hyperion_vault_core::limits::CLUSTER_SETTING_BYTES_MAX;
 use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::state::ACCOUNTS_SINCE;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
@@ -17,12 +17,12 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
 
 use super::{Config, Enforcement, MethodId, TotpMethod, invalid};
-use crate::access::auth_settings::auth_name;
+use crate::access::cluster_settings::auth_name;
 use crate::access::logins::Logins;
 use crate::error::AppError;
 
 /// Leaves room for the framing of the row. An ID takes 17 bytes.
-const CONFIG_BYTES_MAX: usize = AUTH_SETTING_BYTES_MAX - 256;
+const CONFIG_BYTES_MAX: usize = CLUSTER_SETTING_BYTES_MAX - 256;
 const ATTEMPTS_DEFAULT: u32 = 5;
 
 impl Logins {
@@ -158,7 +158,7 @@ impl Logins {
             audit.detail("altered MFA settings deleted");
             return self
                 .settings
-                .remove(&Config::mount(), AuthKind::MethodData, &AuthName::default(), audit)
+                .remove(&Config::mount(), SettingKind::MethodData, &AuthName::default(), audit)
                 .await;
         }
         self.change_mfa_config(permit.caller(), audit, |config| {
@@ -183,9 +183,9 @@ impl Logins {
             Ok(identities::find(&*view, kind, UniqueKey::Id(id))?.map(|_| id))
         };
         let is_mounted = |text: &str| {
-            mounts
-                .iter()
-                .any(|row| matches!(&row.setting, AuthSetting::Mount(mount) if mount.api_accessor() == text))
+            mounts.iter().any(
+                |row| matches!(&row.setting, ClusterSetting::Mount(mount) if mount.api_accessor() == text),
+            )
         };
         // Terraform repeats the name in the body.
         let _ = fields.raw("name");
@@ -224,14 +224,14 @@ impl Logins {
     /// Returns `ACCESSOR/NAME` for the group mapping `METHOD/NAME`, if it exists.
     fn mapping_target(&self, text: &str) -> Result<Option<String>, AppError> {
         let Some(mounted) = self.containing(text)? else { return Ok(None) };
-        let route = self.declaration(mounted.method()).route_for(AuthKind::Group);
+        let route = self.declaration(mounted.method()).route_for(SettingKind::Group);
         let name = text.get(mounted.name().as_str().len() + 1..).and_then(|name| route?.row_name(name).ok());
         let Some(name) = name else { return Ok(None) };
         if meta::feature_level(&*self.replica.view())? < ACCOUNTS_SINCE {
             let message = "all nodes must run this version before an enforcement can name a group mapping";
             return Err(AppError::Conflict(message.to_owned()));
         }
-        let found = self.settings.get(mounted.name(), AuthKind::Group, &name)?;
+        let found = self.settings.get(mounted.name(), SettingKind::Group, &name)?;
         Ok(found.map(|_| format!("{}/{name}", mounted.mount().api_accessor())))
     }
 
@@ -247,22 +247,22 @@ impl Logins {
         if preview == self.mfa_config()? {
             return Ok(());
         }
-        let make = |old: Option<AuthSetting>| {
+        let make = |old: Option<ClusterSetting>| {
             let mut config = Config::from_row(old.clone())?;
             change(&mut config)?;
             self.check_mfa_change(caller, &Config::from_row(old)?, &config)?;
             encode(&config)
         };
-        self.settings.put(&Config::mount(), AuthKind::MethodData, &AuthName::default(), make, audit).await
+        self.settings.put(&Config::mount(), SettingKind::MethodData, &AuthName::default(), make, audit).await
     }
 }
 
-pub(super) fn encode(config: &Config) -> Result<AuthSetting, AppError> {
+pub(super) fn encode(config: &Config) -> Result<ClusterSetting, AppError> {
     let encoded = minicbor::to_vec(config).map_err(AppError::internal)?;
     if encoded.len() > CONFIG_BYTES_MAX {
         return Err(invalid("the MFA settings would exceed 64 KiB; name groups instead of single entities"));
     }
-    Ok(AuthSetting::MethodData(MethodData { data: GuardedBytes::new(encoded) }))
+    Ok(ClusterSetting::MethodData(MethodData { data: GuardedBytes::new(encoded) }))
 }
 
 fn targets<T: Ord + Clone + ToString>(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hyperion_vault_core::auth::AuthSetting;
+use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::identity::{
     AccountId, Alias, Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity,
 };
@@ -43,11 +43,11 @@ impl LiveFactors {
     ) -> Result<(), AppError> {
         let ContentRecord::Access(record) = record else { return Ok(()) };
         match &mut **record {
-            AccessRecord::AuthSetting(stored) => match &stored.setting {
-                AuthSetting::Mount(mount) => {
+            AccessRecord::ClusterSetting(stored) => match &stored.setting {
+                ClusterSetting::Mount(mount) => {
                     self.accessors.insert(mount.api_accessor());
                 }
-                AuthSetting::User(_) => keep_withdrawn(stored, live, grants)?,
+                ClusterSetting::User(_) => keep_withdrawn(stored, live, grants)?,
                 setting if stored.mount == Config::mount() => {
                     self.config = Config::from_row(Some(setting.clone())).unwrap_or_default();
                 }

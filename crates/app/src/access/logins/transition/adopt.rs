@@ -6,8 +6,8 @@ use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::token_input::{addresses, allows};
 use hyperion_vault_auth::{AuthError, Host, INVALID_SECRET_ID, invalid};
 use hyperion_vault_core::auth::{
-    AppRole, AppRoleSecretId, AuthKind, AuthName, AuthSetting, Fallback, FallbackId, FallbackProgress,
-    MethodSetting, SecretIdGrant, User,
+    AppRole, AppRoleSecretId, AuthName, ClusterSetting, Fallback, FallbackId, FallbackProgress,
+    MethodSetting, SecretIdGrant, SettingKind, User,
 };
 use hyperion_vault_core::lockout::Guess;
 use hyperion_vault_core::policy::call::{SecretIdPath, SecretIdSelector};
@@ -62,14 +62,14 @@ impl Logins {
         if password.len() > PASSWORD_BYTES_MAX || !allows(user.token.allowed_ips.as_deref(), client) {
             return Err(WRONG_PASSWORD);
         }
-        let key = (mount, AuthKind::User, &name);
+        let key = (mount, SettingKind::User, &name);
         let login = SourceLogin::Password { name: name.as_str(), password };
         if !self.forward(&transition.server, login, (key, fallback), audit).await? {
             return Err(WRONG_PASSWORD);
         }
         let host = MountHost::new(self, mount);
         let hash = self.implementation(mounted.method())?.hash_password(&host, password.clone()).await?;
-        let change = |old: Option<AuthSetting>| {
+        let change = |old: Option<ClusterSetting>| {
             let mut current = old.and_then(User::from_setting).ok_or_else(removed)?;
             // A reset or another adoption in the meantime takes precedence.
             if current.password_hash == user.password_hash && !self.settings.has_ended(fallback.id, &[])? {
@@ -79,7 +79,7 @@ impl Logins {
             Ok(current.into_setting())
         };
         let login_action = begin_step(key, "password adopted from the migration's source", audit);
-        self.settings.put(mount, AuthKind::User, &name, change, audit).await?;
+        self.settings.put(mount, SettingKind::User, &name, change, audit).await?;
         audit.begin_next(login_action);
         Ok(())
     }
@@ -180,7 +180,7 @@ impl Logins {
         }
         let login = SourceLogin::SecretId { role_id: role.role_id.as_str(), secret_id: value };
         let is_accepted =
-            self.forward(server, login, ((mount, AuthKind::AppRole, name), *fallback), audit).await?;
+            self.forward(server, login, ((mount, SettingKind::AppRole, name), *fallback), audit).await?;
         is_accepted.then_some(grant).ok_or(WRONG_SECRET_ID)
     }
 
@@ -203,13 +203,13 @@ impl Logins {
             owner: None,
         };
         let login_action = begin_step(
-            (mount, AuthKind::AppRole, &unknown.name),
+            (mount, SettingKind::AppRole, &unknown.name),
             "secret ID adopted from the migration's source",
             audit,
         );
         match self.replica.change(Command::AddSecretId(add), audit).await {
             // A concurrent login adopted it, or the role is gone. The login finds out which.
-            Ok(_) | Err(ChangeError::Refused(Refusal::SecretIdExists | Refusal::AuthSettingNotFound)) => {}
+            Ok(_) | Err(ChangeError::Refused(Refusal::SecretIdExists | Refusal::ClusterSettingNotFound)) => {}
             Err(other) => return Err(other.into()),
         }
         // A revocation that was committed just before found nothing to remove.
@@ -254,7 +254,7 @@ impl Logins {
             SourceAnswer::Refused => FallbackProgress::Refused,
         };
         if progress != fallback.progress {
-            let change = |old: Option<AuthSetting>| {
+            let change = |old: Option<ClusterSetting>| {
                 let mut row = old.ok_or_else(removed)?;
                 if row.fallback() == Some(fallback) {
                     row.set_fallback(Some(Fallback { progress, ..fallback }));
@@ -273,7 +273,7 @@ impl Logins {
     }
 }
 
-type RowKey<'a> = (&'a AuthName, AuthKind, &'a AuthName);
+type RowKey<'a> = (&'a AuthName, SettingKind, &'a AuthName);
 
 /// Gives a change during a login its own audit record. Returns the login's action.
 fn begin_step((mount, _, name): RowKey<'_>, detail: &'static str, audit: &mut AuditContext) -> Action {

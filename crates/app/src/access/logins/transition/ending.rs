@@ -1,19 +1,19 @@
 //! Ends fallbacks. Each function runs before the change that calls for it, so an interruption fails closed.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AppRole, AuthKind, AuthName, Fallback, FallbackId, FallbackProgress};
+use hyperion_vault_core::auth::{AppRole, AuthName, Fallback, FallbackId, FallbackProgress, SettingKind};
 use hyperion_vault_core::policy::call::{SecretIdPath, SecretIdSelector};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::EndFallback;
-use hyperion_vault_core::state::table::{auth_settings, meta, revocation_list};
+use hyperion_vault_core::state::table::{cluster_settings, meta, revocation_list};
 use hyperion_vault_core::token::TokenFingerprint;
 
 use super::parse_accessor;
-use crate::access::auth_settings::AuthSettings;
+use crate::access::cluster_settings::ClusterSettings;
 use crate::access::logins::Logins;
 use crate::error::AppError;
 
-impl AuthSettings {
+impl ClusterSettings {
     pub(super) fn has_ended(&self, id: FallbackId, part: &[u8]) -> Result<bool, AppError> {
         Ok(revocation_list::contains(&*self.replica().view(), &id.entry(part))?)
     }
@@ -40,7 +40,7 @@ impl AuthSettings {
     /// Ends the fallback of a user or role, if it has one. A damaged row is skipped, so that it can be deleted.
     pub(crate) async fn end_fallback(
         &self,
-        (mount, kind, name): (&AuthName, AuthKind, &AuthName),
+        (mount, kind, name): (&AuthName, SettingKind, &AuthName),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let Some(fallback) = self.get(mount, kind, name).ok().flatten().and_then(|row| row.fallback()) else {
@@ -49,7 +49,7 @@ impl AuthSettings {
         self.end(fallback.id, &[], audit).await
     }
 
-    /// Like [`AuthSettings::end_fallback`], for the transition of a mount.
+    /// Like [`ClusterSettings::end_fallback`], for the transition of a mount.
     pub(crate) async fn end_transition(
         &self,
         mount: &AuthName,
@@ -69,8 +69,8 @@ impl AuthSettings {
         let (Ok(role_id), Ok(user)) = (AuthName::parse(alias), AuthName::parse(&alias.to_lowercase())) else {
             return Ok(());
         };
-        let role = auth_settings::by_role_id(&*self.replica().view(), mount, &role_id)?;
-        let (kind, name) = role.map_or((AuthKind::User, user), |role| (AuthKind::AppRole, role.name));
+        let role = cluster_settings::by_role_id(&*self.replica().view(), mount, &role_id)?;
+        let (kind, name) = role.map_or((SettingKind::User, user), |role| (SettingKind::AppRole, role.name));
         self.end_fallback((mount, kind, &name), audit).await
     }
 

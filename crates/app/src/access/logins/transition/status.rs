@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_auth::Response;
-use hyperion_vault_core::auth::{AppRoleId, AuthKind, AuthName, AuthSetting, Fallback, FallbackProgress};
+use hyperion_vault_core::auth::{
+    AppRoleId, AuthName, ClusterSetting, Fallback, FallbackProgress, SettingKind,
+};
 use hyperion_vault_core::policy::call::SecretIdSelector;
 use hyperion_vault_core::state::table::secret_ids;
 use serde::Serialize;
@@ -85,10 +87,10 @@ impl Logins {
             Status { address: &server.address, until: rfc3339(*until), active, credentials: Vec::new() };
         let deadline = Instant::now() + LOOKUP_TIME_MAX;
         let cluster = self.settings.cluster_id()?;
-        for kind in [AuthKind::User, AuthKind::AppRole] {
+        for kind in [SettingKind::User, SettingKind::AppRole] {
             for row in self.settings.filter_map(mount, kind, |row| row.setting.fallback().map(|_| row))? {
                 match (self.settings.open(row.setting.fallback())?, &row.setting) {
-                    (_, AuthSetting::AppRole(role)) if !role.needs_secret_id => {}
+                    (_, ClusterSetting::AppRole(role)) if !role.needs_secret_id => {}
                     (None, setting)
                         if setting.fallback().is_some_and(|own| {
                             own.cluster != cluster && own.progress != FallbackProgress::Moved
@@ -97,7 +99,7 @@ impl Logins {
                         status.add(&row.name, None, Ok(State::OtherCluster))
                     }
                     (None, _) => status.add(&row.name, None, Ok(State::Ended)),
-                    (Some(fallback), AuthSetting::AppRole(role)) => {
+                    (Some(fallback), ClusterSetting::AppRole(role)) => {
                         let listing = self
                             .add_secret_ids(server, (&row.name, role.id, fallback), deadline, &mut status)
                             .await;

@@ -1,9 +1,9 @@
 //! Lists the valid credentials, each with its last use.
 
-use hyperion_vault_core::auth::AuthKind;
+use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::Bearer;
-use hyperion_vault_core::state::table::{auth_settings, secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::table::{cluster_settings, secret_ids, service_tokens, tokens};
 use hyperion_vault_core::time::Timestamp;
 
 use super::{Place, Survey, UsedItem};
@@ -32,9 +32,9 @@ impl Survey {
         )?;
         scan(
             usize::MAX,
-            |last, limit| auth_settings::page_all(&*self.view, last, limit),
+            |last, limit| cluster_settings::page_all(&*self.view, last, limit),
             |row| {
-                if row.setting.kind() == AuthKind::User && row.created_at <= start {
+                if row.setting.kind() == SettingKind::User && row.created_at <= start {
                     let last = self.last_use(&Credential::Login(format!("{}/{}", row.mount, row.name)))?;
                     let route = format!("{}/users/{}", row.mount, row.name);
                     let place = Place::Engine { mount: "auth".to_owned(), route };

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyperion_vault_core::auth::{
-    AppRoleSecretId, AuthKind, AuthMethod, AuthName, AuthSetting, KvMount, MethodData,
+    AppRoleSecretId, AuthMethod, AuthName, ClusterSetting, KvMount, MethodData, SettingKind,
 };
 use hyperion_vault_core::engine_row::{EngineRow, RowId};
 use hyperion_vault_core::identity::{Identity, IdentityKind, StoredIdentity};
 use hyperion_vault_core::mount::{KvVersion, MountId};
 use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
-use hyperion_vault_core::state::table::auth_settings::StoredSetting;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::{
-    auth_settings, engine_rows, identities, kv_mounts, leases, policies, roles, secret_ids, secrets,
+    cluster_settings, engine_rows, identities, kv_mounts, leases, policies, roles, secret_ids, secrets,
     service_tokens, tokens,
 };
 use hyperion_vault_core::state::{Bearer, Rows, StateFault, find_bearer};
@@ -113,8 +113,8 @@ impl TableComparison<'_> {
 
     fn settings(&mut self) -> Result<(), AppError> {
         self.each::<StoredSetting>(
-            auth_settings::page_all,
-            |rows, stored| auth_settings::get(rows, &stored.mount, stored.setting.kind(), &stored.name),
+            cluster_settings::page_all,
+            |rows, stored| cluster_settings::get(rows, &stored.mount, stored.setting.kind(), &stored.name),
             |this, stored, (old, new)| {
                 // A mount that the restore disables is as good as removed.
                 let is_enabled = |stored: &StoredSetting| stored.kv_mount().is_some_and(KvMount::is_enabled);
@@ -125,7 +125,7 @@ impl TableComparison<'_> {
                 )?;
                 this.of(Kind::Settings).note(&path, (old, new), |old, new| {
                     // A live destination is carried over, in its sealed form.
-                    old.setting == new.setting || old.setting.kind() == AuthKind::Destination
+                    old.setting == new.setting || old.setting.kind() == SettingKind::Destination
                 });
                 Ok(())
             },
@@ -279,41 +279,41 @@ fn identity_label(identity: &Identity) -> String {
 }
 
 fn setting_path(rows: &dyn Rows, stored: &StoredSetting) -> Result<String, StateFault> {
-    let method = auth_settings::get(rows, &stored.mount, AuthKind::Mount, &AuthName::default())?;
+    let method = cluster_settings::get(rows, &stored.mount, SettingKind::Mount, &AuthName::default())?;
     let is_jwt = method.is_some_and(
-        |row| matches!(row.setting, AuthSetting::Mount(mount) if mount.method == AuthMethod::Jwt),
+        |row| matches!(row.setting, ClusterSetting::Mount(mount) if mount.method == AuthMethod::Jwt),
     );
     let mount = stored.mount.as_str();
     let name = stored.name.as_str();
     Ok(match stored.setting.kind() {
-        AuthKind::Mount => format!("auth/{mount}"),
-        AuthKind::TokenRole => format!("auth/token/roles/{name}"),
-        AuthKind::JwtConfig | AuthKind::KubernetesConfig | AuthKind::CertificateConfig => {
+        SettingKind::Mount => format!("auth/{mount}"),
+        SettingKind::TokenRole => format!("auth/token/roles/{name}"),
+        SettingKind::JwtConfig | SettingKind::KubernetesConfig | SettingKind::CertificateConfig => {
             format!("auth/{mount}/config")
         }
-        AuthKind::AppRole | AuthKind::JwtRole | AuthKind::KubernetesRole => {
+        SettingKind::AppRole | SettingKind::JwtRole | SettingKind::KubernetesRole => {
             format!("auth/{mount}/role/{name}")
         }
-        AuthKind::User | AuthKind::UserMapping => format!("auth/{mount}/users/{name}"),
-        AuthKind::CertificateRole => format!("auth/{mount}/certs/{name}"),
-        AuthKind::Group if is_jwt => format!("auth/{mount}/group/{name}"),
-        AuthKind::Group => format!("auth/{mount}/groups/{name}"),
-        AuthKind::MethodRole if name == "config" => format!("auth/{mount}/config"),
-        AuthKind::MethodRole => format!("auth/{mount}/role/{name}"),
-        AuthKind::MethodData if mount == MethodData::MFA_MOUNT => "identity/mfa".to_owned(),
-        AuthKind::MethodData => format!("auth/{mount}/{name}"),
-        AuthKind::Crl => format!("auth/{mount}/crls/{name}"),
-        AuthKind::KvMount => {
+        SettingKind::User | SettingKind::UserMapping => format!("auth/{mount}/users/{name}"),
+        SettingKind::CertificateRole => format!("auth/{mount}/certs/{name}"),
+        SettingKind::Group if is_jwt => format!("auth/{mount}/group/{name}"),
+        SettingKind::Group => format!("auth/{mount}/groups/{name}"),
+        SettingKind::MethodRole if name == "config" => format!("auth/{mount}/config"),
+        SettingKind::MethodRole => format!("auth/{mount}/role/{name}"),
+        SettingKind::MethodData if mount == MethodData::MFA_MOUNT => "identity/mfa".to_owned(),
+        SettingKind::MethodData => format!("auth/{mount}/{name}"),
+        SettingKind::Crl => format!("auth/{mount}/crls/{name}"),
+        SettingKind::KvMount => {
             format!("sys/mounts/{}", stored.kv_mount().map_or(name, |kv| kv.path.as_str()))
         }
-        AuthKind::PasswordPolicy => format!("sys/policies/password/{name}"),
-        AuthKind::Quotas => "sys/quotas".to_owned(),
-        AuthKind::AuditDevice => format!("sys/audit/{name}"),
-        AuthKind::Destination => format!("admin/notifications/{name}"),
-        AuthKind::Project => match &stored.setting {
-            AuthSetting::Project(project) => format!("admin/projects/{}", project.folder),
+        SettingKind::PasswordPolicy => format!("sys/policies/password/{name}"),
+        SettingKind::Quotas => "sys/quotas".to_owned(),
+        SettingKind::AuditDevice => format!("sys/audit/{name}"),
+        SettingKind::Destination => format!("admin/notifications/{name}"),
+        SettingKind::Project => match &stored.setting {
+            ClusterSetting::Project(project) => format!("admin/projects/{}", project.folder),
             _ => format!("admin/projects/{name}"),
         },
-        AuthKind::SecretsMount => format!("{mount}/config"),
+        SettingKind::SecretsMount => format!("{mount}/config"),
     })
 }

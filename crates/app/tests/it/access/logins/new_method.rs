@@ -5,7 +5,7 @@ use hyperion_vault_auth::{
     Alias, AuthError, Declaration, Host, Method, PresentedCertificates, Request, Route, Verified, required,
     token_fields,
 };
-use hyperion_vault_core::auth::{AuthKind, GuardedBytes, MethodData, MethodRole};
+use hyperion_vault_core::auth::{GuardedBytes, MethodData, MethodRole, SettingKind};
 use hyperion_vault_core::identity::{self, AliasName, Identity, IdentityId, IdentityKind, IdentityName};
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::ChangeIdentities;
@@ -23,17 +23,17 @@ static DECLARATION: Declaration = Declaration {
     types: &[("directory", "Directory")],
     routes: &[
         Route::PASSWORD_LOGIN,
-        Route::new(Write, "config", AuthKind::MethodRole).with_fields(FIELDS),
-        Route::new(Delete, "config", AuthKind::MethodRole),
-        Route::new(List, "users", AuthKind::MethodData),
-        Route::new(Write, "users/{}", AuthKind::MethodData).upsert().with_fields(FIELDS),
-        Route::new(Delete, "users/{}", AuthKind::MethodData),
-        Route::new(Write, "bind", AuthKind::MethodData).with_fields(FIELDS),
-        Route::new(Write, "groups/{*}", AuthKind::Group),
+        Route::new(Write, "config", SettingKind::MethodRole).with_fields(FIELDS),
+        Route::new(Delete, "config", SettingKind::MethodRole),
+        Route::new(List, "users", SettingKind::MethodData),
+        Route::new(Write, "users/{}", SettingKind::MethodData).upsert().with_fields(FIELDS),
+        Route::new(Delete, "users/{}", SettingKind::MethodData),
+        Route::new(Write, "bind", SettingKind::MethodData).with_fields(FIELDS),
+        Route::new(Write, "groups/{*}", SettingKind::Group),
         // The handler writes a `MethodData` row for these two as well.
-        Route::new(Read, "faulty", AuthKind::MethodData).with_fields(FIELDS),
-        Route::new(Write, "faulty", AuthKind::MethodRole).with_fields(FIELDS),
-        Route::new(Write, "undeclared", AuthKind::MethodData),
+        Route::new(Read, "faulty", SettingKind::MethodData).with_fields(FIELDS),
+        Route::new(Write, "faulty", SettingKind::MethodRole).with_fields(FIELDS),
+        Route::new(Write, "undeclared", SettingKind::MethodData),
     ],
     ..Declaration::EMPTY
 };
@@ -91,7 +91,7 @@ impl Method for Directory {
     async fn check_renewal(
         &self,
         host: &dyn Host,
-        _: &AuthSetting,
+        _: &ClusterSetting,
         grant: &TokenGrant,
         _: &PresentedCertificates,
     ) -> Result<(), AuthError> {

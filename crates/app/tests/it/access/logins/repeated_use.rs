@@ -93,7 +93,7 @@ async fn counts_every_use() {
 
 #[tokio::test]
 async fn grace_period_after_restore_ends() {
-    for lost in [Tag::AuthSettings, Tag::Identities] {
+    for lost in [Tag::ClusterSettings, Tag::Identities] {
         let fixture = Fixture::new().await;
         let (token, accessor) = fixture.used_token(json!({"token_ttl": 10_000})).await;
         fixture.change_rows(|rows| remove_table(rows, lost));

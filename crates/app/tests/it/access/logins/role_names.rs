@@ -1,9 +1,9 @@
 //! Roles whose names differ only in case, which earlier releases could store.
 
 use hyperion_vault_auth::Verb;
-use hyperion_vault_core::auth::{AuthMethod, AuthSetting, KubernetesRole};
+use hyperion_vault_core::auth::{AuthMethod, ClusterSetting, KubernetesRole};
 use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::PutAuthSetting;
+use hyperion_vault_core::state::command::PutClusterSetting;
 use serde_json::json;
 
 use super::{Fixture, admin, auth_name};
@@ -13,15 +13,22 @@ async fn exact_name_wins_and_an_ambiguous_one_is_refused() {
     let fixture = Fixture::new().await;
     fixture.enable("pods", AuthMethod::Kubernetes);
     for name in ["Shop", "shop", "SHOPS"] {
-        let (setting, mac) =
-            (AuthSetting::KubernetesRole(KubernetesRole::default()), fixture.node.grants.mac(&[]).unwrap());
-        let mut put =
-            PutAuthSetting { mount: auth_name("pods"), name: auth_name(name), setting, mac, replaces: None };
+        let (setting, mac) = (
+            ClusterSetting::KubernetesRole(KubernetesRole::default()),
+            fixture.node.grants.mac(&[]).unwrap(),
+        );
+        let mut put = PutClusterSetting {
+            mount: auth_name("pods"),
+            name: auth_name(name),
+            setting,
+            mac,
+            replaces: None,
+        };
         put.mac = fixture.node.grants.mac(&put.mac_input().unwrap()).unwrap();
         fixture
             .node
             .replica
-            .change(Command::PutAuthSetting(put), &mut fixture.node.audit_context())
+            .change(Command::PutClusterSetting(put), &mut fixture.node.audit_context())
             .await
             .unwrap();
     }

@@ -1,7 +1,7 @@
 //! Engine mounts, rows and leases, and the other commands of feature level 13.
 
 use super::*;
-use crate::auth::{AuthSetting, GuardedBytes, KvMount, SecretsMount};
+use crate::auth::{ClusterSetting, GuardedBytes, KvMount, SecretsMount};
 use crate::engine_row::{
     EngineKind, EngineRow, LEASE_TABLE, LeaseTerms, PublicPart, RestoreRule, associated_data,
 };
@@ -15,7 +15,12 @@ use crate::time::Seconds;
 const FAR: Timestamp = Timestamp::from_unix_ms(9_000_000);
 const RULES: [RestoreRule; 2] = [RestoreRule::Replace, RestoreRule::Keep];
 
-fn put_mount(id: u8, path: &str, purge_at: Option<Timestamp>, replaces: Option<GrantMac>) -> PutAuthSetting {
+fn put_mount(
+    id: u8,
+    path: &str,
+    purge_at: Option<Timestamp>,
+    replaces: Option<GrantMac>,
+) -> PutClusterSetting {
     let record = KvMount {
         id: [id; 16],
         path: MountPath::parse(path).unwrap(),
@@ -27,7 +32,7 @@ fn put_mount(id: u8, path: &str, purge_at: Option<Timestamp>, replaces: Option<G
         engine: EngineKind::parse("database").ok(),
     };
     let (mount, name) = kv_mounts::setting_key(&[id; 16]);
-    PutAuthSetting { mount, name, setting: AuthSetting::KvMount(record), mac: MAC, replaces }
+    PutClusterSetting { mount, name, setting: ClusterSetting::KvMount(record), mac: MAC, replaces }
 }
 
 fn create(name: SecretName) -> CreateSecret {
@@ -189,7 +194,7 @@ fn disabled_mount_releases_its_leases_and_is_purged_after_them() {
     let ids: Vec<_> = (0..SWEPT_ACCESS_MAX + 5).map(|n| format!("{n:04}")).collect();
     let steps = ids.iter().map(|id| lease(id, Some(fingerprint(0)))).chain([put(RULES[0], "a", 1)]);
     vault.commit(change(1, steps.collect())).unwrap();
-    vault.run(Command::PutAuthSetting(put_mount(1, "db", Some(vault.now()), Some(MAC)))).unwrap();
+    vault.run(Command::PutClusterSetting(put_mount(1, "db", Some(vault.now()), Some(MAC)))).unwrap();
     assert_eq!(vault.commit(change(1, vec![lease("new", None)])), Err(Refusal::MountNotFound));
     vault.run(Command::SweepAccess(SweepAccess {})).unwrap();
     assert_eq!(vault.due_keys().len(), SWEPT_ACCESS_MAX, "one batch");
@@ -222,7 +227,7 @@ fn kept_tables_outlast_a_purge_and_a_restore() {
     let mut vault = Vault::with_engine();
     let in_table = |table| RowStep { table, ..put(RestoreRule::Keep, "a", 1) };
     vault.overwrite(1, (0..5).map(in_table).collect());
-    vault.run(Command::PutAuthSetting(put_mount(1, "db", Some(Timestamp::EPOCH), Some(MAC)))).unwrap();
+    vault.run(Command::PutClusterSetting(put_mount(1, "db", Some(Timestamp::EPOCH), Some(MAC)))).unwrap();
     let purge = PurgeMount { id: MountId::Kv([1; 16]), kept_tables: Some(vec![0, 3]) };
     assert_eq!(Command::PurgeMount(purge.clone()).level(), 16);
     for count in [3, 0] {
@@ -271,8 +276,8 @@ fn newer_mount_stays_whole_or_goes() {
     assert!(vault.row(2, 0, "role").is_some() && has_key(&vault, 2));
     assert!(vault.row(3, 0, "role").is_none() && !has_key(&vault, 3));
 
-    vault.run(Command::PutAuthSetting(put_mount(1, "old", None, Some(MAC)))).unwrap();
-    vault.run(Command::PutAuthSetting(put_mount(2, "db", None, Some(MAC)))).unwrap();
+    vault.run(Command::PutClusterSetting(put_mount(1, "old", None, Some(MAC)))).unwrap();
+    vault.run(Command::PutClusterSetting(put_mount(2, "db", None, Some(MAC)))).unwrap();
     let (id, caller) = ([2; 16], fingerprint(0));
     vault.run(Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: false })).unwrap();
     vault.run(Command::StageRecords(StageRecords { id, chunk: 0, records: backup })).unwrap();
@@ -318,7 +323,7 @@ fn level_13_encoding_is_stable() {
     let steps = vec![put(RULES[1], "a", 1), lease("l", Some(fingerprint(0))), check, delete];
     let mut vault = Vault::with_engine();
     vault.overwrite(1, steps[..2].to_vec());
-    vault.run(Command::PutAuthSetting(put_mount(1, "db", Some(FAR), Some(MAC)))).unwrap();
+    vault.run(Command::PutClusterSetting(put_mount(1, "db", Some(FAR), Some(MAC)))).unwrap();
     let stored =
         |vault: &Vault, tag: Tag| vault.rows.clone().into_iter().filter(move |(key, _)| key[0] == tag as u8);
     let mut rows: Vec<_> = stored(&vault, Tag::Deadlines).chain(vault.engine_tables()).collect();
@@ -330,7 +335,7 @@ fn level_13_encoding_is_stable() {
     let (path, unleased) = (MountPath::parse("db").ok(), vec!["db".to_owned()]);
     let commands = [
         enable(1, "db"),
-        Command::PutAuthSetting(put_mount(1, "db", None, None)),
+        Command::PutClusterSetting(put_mount(1, "db", None, None)),
         Command::Engine(EngineCommand::ChangeRows(ChangeEngineRows { path, unleased, ..change(1, steps) })),
         Command::Engine(EngineCommand::ReleaseLeases(ReleaseLeases { owners: vec![fingerprint(1)] })),
         Command::Engine(EngineCommand::SetPause(SetEnginePause::WithRestore([2; 16]))),

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::auth_settings::{app_role, name, secret_id};
+use super::cluster_settings::{app_role, name, secret_id};
 use super::*;
 use crate::auth::{
-    AppRoleId, AuthKind, AuthMethod, AuthMount, AuthSetting, CertificateRole, Group, GuardedBytes, JwtConfig,
-    JwtKeys, JwtRole, KubernetesConfig, KubernetesRole, SecretIdGrant, SecretsMount, TokenRole,
+    AppRoleId, AuthMethod, AuthMount, CertificateRole, ClusterSetting, Group, GuardedBytes, JwtConfig,
+    JwtKeys, JwtRole, KubernetesConfig, KubernetesRole, SecretIdGrant, SecretsMount, SettingKind, TokenRole,
     TokenSettings, User,
 };
 use crate::history::VersionsMax;
@@ -95,7 +95,7 @@ fn one_time_responses() -> Vec<Command> {
 fn settings_put() -> Vec<Command> {
     let put = |(mount, called, setting)| {
         let (mount, name) = (name(mount), name(called));
-        Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac: MAC, replaces: None })
+        Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac: MAC, replaces: None })
     };
     settings().into_iter().map(put).collect()
 }
@@ -132,9 +132,9 @@ fn secret_ids() -> Vec<Command> {
                 charge: None,
             },
         }),
-        Command::DeleteAuthSetting(DeleteAuthSetting {
+        Command::DeleteClusterSetting(DeleteClusterSetting {
             mount: name("jwt"),
-            kind: AuthKind::Group,
+            kind: SettingKind::Group,
             name: name("gone"),
         }),
         Command::DeleteAuthMount(DeleteAuthMount { mount: name("old") }),
@@ -142,10 +142,10 @@ fn secret_ids() -> Vec<Command> {
 }
 
 /// Returns one fully populated setting of each kind.
-fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
+fn settings() -> Vec<(&'static str, &'static str, ClusterSetting)> {
     let token = token_settings();
     let mut app = app_role(1, "role-id");
-    if let AuthSetting::AppRole(role) = &mut app {
+    if let ClusterSetting::AppRole(role) = &mut app {
         (role.secret_id_ttl, role.secret_id_uses_max) = (Some(Seconds::new(60)), Some(3));
         role.secret_id_allowed_ips = Some(single_item_list("::1"));
     }
@@ -161,28 +161,28 @@ fn settings() -> Vec<(&'static str, &'static str, AuthSetting)> {
     };
     let group = Group { policies: some_policies(), roles: some_roles() };
     vec![
-        ("jwt", "", AuthSetting::Mount(mount())),
-        ("token", "ci", AuthSetting::TokenRole(token_role(&token))),
+        ("jwt", "", ClusterSetting::Mount(mount())),
+        ("token", "ci", ClusterSetting::TokenRole(token_role(&token))),
         ("approle", "app", app),
         (
             "jwt",
             "",
-            AuthSetting::JwtConfig(config(JwtKeys::Jwks("https://issuer.example/keys".to_owned()), &[1])),
+            ClusterSetting::JwtConfig(config(JwtKeys::Jwks("https://issuer.example/keys".to_owned()), &[1])),
         ),
         (
             "gitlab",
             "",
-            AuthSetting::JwtConfig(config(JwtKeys::Discovery("https://gitlab.example".to_owned()), &[2])),
+            ClusterSetting::JwtConfig(config(JwtKeys::Discovery("https://gitlab.example".to_owned()), &[2])),
         ),
-        ("old", "", AuthSetting::JwtConfig(config(JwtKeys::Public(single_item_list("pem")), &[3]))),
-        ("jwt", "ci", AuthSetting::JwtRole(jwt_role(&token))),
-        ("kubernetes", "", AuthSetting::KubernetesConfig(kubernetes())),
-        ("kubernetes", "app", AuthSetting::KubernetesRole(kubernetes_role(&token))),
-        ("userpass", "bob", AuthSetting::User(user(&token))),
-        ("cert", "app", AuthSetting::CertificateRole(certificate(&token))),
-        ("jwt", "team", AuthSetting::Group(group.clone())),
-        ("jwt", "gone", AuthSetting::Group(group)),
-        ("secret", "", AuthSetting::SecretsMount(secrets_mount())),
+        ("old", "", ClusterSetting::JwtConfig(config(JwtKeys::Public(single_item_list("pem")), &[3]))),
+        ("jwt", "ci", ClusterSetting::JwtRole(jwt_role(&token))),
+        ("kubernetes", "", ClusterSetting::KubernetesConfig(kubernetes())),
+        ("kubernetes", "app", ClusterSetting::KubernetesRole(kubernetes_role(&token))),
+        ("userpass", "bob", ClusterSetting::User(user(&token))),
+        ("cert", "app", ClusterSetting::CertificateRole(certificate(&token))),
+        ("jwt", "team", ClusterSetting::Group(group.clone())),
+        ("jwt", "gone", ClusterSetting::Group(group)),
+        ("secret", "", ClusterSetting::SecretsMount(secrets_mount())),
     ]
 }
 
@@ -328,7 +328,7 @@ fn access_command_encoding_is_stable() {
     assert!(read.eq(proposals.clone()));
     for proposal in proposals {
         // The sample token role has `allowed_roles`, which no release could write.
-        let is_token_role = matches!(&proposal.command, Command::PutAuthSetting(put) if matches!(put.setting, AuthSetting::TokenRole(_)));
+        let is_token_role = matches!(&proposal.command, Command::PutClusterSetting(put) if matches!(put.setting, ClusterSetting::TokenRole(_)));
         assert_eq!(proposal.command.level(), if is_token_role { 14 } else { 9 }, "{:?}", proposal.command);
     }
 }
@@ -356,7 +356,7 @@ fn mac_input_is_stable() {
     let (_, record) = mac_input.split_at(b"hyperion-vault service token\0".len());
     assert_eq!(minicbor::decode::<TokenGrant>(record).unwrap(), grant(accessor(1)));
     assert!(secret_id(1).mac_input().unwrap().starts_with(b"hyperion-vault secret id\0"));
-    let setting = table::auth_settings::mac_input(&name("a"), &name("b"), &app_role(1, "c"));
+    let setting = table::cluster_settings::mac_input(&name("a"), &name("b"), &app_role(1, "c"));
     assert!(setting.unwrap().starts_with(b"hyperion-vault auth setting\0"));
     let put = PutPolicy {
         sealed: None,

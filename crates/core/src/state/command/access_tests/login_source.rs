@@ -1,15 +1,15 @@
 //! Tests for login tokens whose auth method, role or user has been deleted.
 
-use super::auth_settings::{app_role, name};
+use super::cluster_settings::{app_role, name};
 use super::*;
 use crate::auth::{
-    AuthKind, AuthMethod, AuthMount, AuthSetting, CertificateRole, GuardedBytes, JwtRole, KubernetesRole,
-    TokenSettings, User,
+    AuthMethod, AuthMount, CertificateRole, ClusterSetting, GuardedBytes, JwtRole, KubernetesRole,
+    SettingKind, TokenSettings, User,
 };
 use crate::state::{find_bearer, has_valid_login_chain, login_source_exists};
 
-pub(super) fn user() -> AuthSetting {
-    AuthSetting::User(User {
+pub(super) fn user() -> ClusterSetting {
+    ClusterSetting::User(User {
         fallback: None,
         password_hash: GuardedBytes::new(vec![1]),
         token: TokenSettings::default(),
@@ -18,23 +18,23 @@ pub(super) fn user() -> AuthSetting {
 
 /// Helpers that create a setting or token first advance the clock by one second.
 impl Vault {
-    pub(super) fn put_setting(&mut self, mount: &str, called: &str, setting: AuthSetting) {
+    pub(super) fn put_setting(&mut self, mount: &str, called: &str, setting: ClusterSetting) {
         self.now_ms += 1_000;
         let (mount, name) = (name(mount), name(called));
-        let put = PutAuthSetting { mount, name, setting, mac: MAC, replaces: None };
-        self.run(Command::PutAuthSetting(put)).unwrap();
+        let put = PutClusterSetting { mount, name, setting, mac: MAC, replaces: None };
+        self.run(Command::PutClusterSetting(put)).unwrap();
     }
 
     pub(super) fn enable(&mut self, mount: &str, method: AuthMethod) {
         let accessor = accessor(1);
         let (description, default_ttl, max_ttl) = (text(""), None, None);
         let setting = AuthMount { method, accessor, description, default_ttl, max_ttl, inert: None };
-        self.put_setting(mount, "", AuthSetting::Mount(setting));
+        self.put_setting(mount, "", ClusterSetting::Mount(setting));
     }
 
-    pub(super) fn delete_setting(&mut self, mount: &str, kind: AuthKind, called: &str) {
+    pub(super) fn delete_setting(&mut self, mount: &str, kind: SettingKind, called: &str) {
         let (mount, name) = (name(mount), name(called));
-        self.run(Command::DeleteAuthSetting(DeleteAuthSetting { mount, kind, name })).unwrap();
+        self.run(Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind, name })).unwrap();
     }
 
     pub(super) fn issue_to(&mut self, byte: u8, path: &str, holder: (&str, &str)) {
@@ -71,7 +71,7 @@ fn deleting_user_or_mount_invalidates_tokens() {
     vault.issue(grant(accessor(4))).unwrap();
     assert_eq!(vault.valid_tokens(1..=4), [1, 2, 3, 4]);
 
-    vault.delete_setting("people", AuthKind::User, "login");
+    vault.delete_setting("people", SettingKind::User, "login");
     assert_eq!(vault.valid_tokens(1..=4), [2, 4], "descendants are invalidated too");
     vault.put_setting("people", "login", user());
     vault.issue_to(5, "auth/people/login/login", ("username", "login"));
@@ -86,16 +86,16 @@ fn deleting_user_or_mount_invalidates_tokens() {
 
 #[test]
 fn checks_source_for_every_method() {
-    let settings: [(AuthMethod, &str, &str, AuthSetting); 6] = [
+    let settings: [(AuthMethod, &str, &str, ClusterSetting); 6] = [
         (AuthMethod::AppRole, "login", "role_name", app_role(1, "id")),
-        (AuthMethod::Jwt, "login", "role", AuthSetting::JwtRole(JwtRole::default())),
-        (AuthMethod::Jwt, "oidc/callback", "role", AuthSetting::JwtRole(JwtRole::default())),
-        (AuthMethod::Kubernetes, "login", "role", AuthSetting::KubernetesRole(KubernetesRole::default())),
+        (AuthMethod::Jwt, "login", "role", ClusterSetting::JwtRole(JwtRole::default())),
+        (AuthMethod::Jwt, "oidc/callback", "role", ClusterSetting::JwtRole(JwtRole::default())),
+        (AuthMethod::Kubernetes, "login", "role", ClusterSetting::KubernetesRole(KubernetesRole::default())),
         (
             AuthMethod::Certificate,
             "login",
             "cert_name",
-            AuthSetting::CertificateRole(CertificateRole::default()),
+            ClusterSetting::CertificateRole(CertificateRole::default()),
         ),
         (AuthMethod::UserPass, "login/it", "username", user()),
     ];
@@ -124,10 +124,10 @@ fn tolerates_future_creation_time() {
     vault.put_setting("people", "ada", user());
     vault.issue_to(1, "auth/people/login/ada", ("username", "ada"));
     let mut rows = vault.visible_rows();
-    let found = table::auth_settings::get(&rows, &name("people"), AuthKind::User, &name("ada"));
+    let found = table::cluster_settings::get(&rows, &name("people"), SettingKind::User, &name("ada"));
     let mut ahead = found.unwrap().unwrap();
     ahead.created_at = vault.now().plus(crate::time::Seconds::new(3_600));
-    table::auth_settings::put(&mut rows, &ahead).unwrap();
+    table::cluster_settings::put(&mut rows, &ahead).unwrap();
     let bearer = find_bearer(&rows, &fingerprint_for(accessor(1))).unwrap().unwrap();
     assert!(has_valid_login_chain(&rows, &bearer, vault.now()).unwrap());
 }

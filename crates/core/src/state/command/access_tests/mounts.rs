@@ -1,7 +1,7 @@
 //! KV mounts and the other commands of feature level 12.
 
 use super::*;
-use crate::auth::{AuthSetting, CertificateConfig, Crl, IssuerCrl, KvMount, SecretsMount};
+use crate::auth::{CertificateConfig, ClusterSetting, Crl, IssuerCrl, KvMount, SecretsMount};
 use crate::mount::{KvVersion, MountId, MountPath};
 use crate::state::table::kv_mounts;
 
@@ -21,9 +21,9 @@ fn mount(id: u8, path: &str) -> KvMount {
     }
 }
 
-fn put(setting: AuthSetting, id: u8, replaces: Option<GrantMac>) -> Command {
+fn put(setting: ClusterSetting, id: u8, replaces: Option<GrantMac>) -> Command {
     let (mount, name) = kv_mounts::setting_key(&[id; 16]);
-    Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac: MAC, replaces })
+    Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac: MAC, replaces })
 }
 
 fn purge(id: u8) -> Command {
@@ -35,7 +35,7 @@ fn paths_never_overlap_and_an_expired_mount_stays_disabled() {
     let mut vault = Vault::new();
     let mut save = |mount: KvMount, replaces| {
         let id = mount.id[0];
-        vault.run(put(AuthSetting::KvMount(mount), id, replaces)).map(drop)
+        vault.run(put(ClusterSetting::KvMount(mount), id, replaces)).map(drop)
     };
     assert_eq!(save(mount(1, "a/b"), None), Ok(()));
     assert_eq!(save(mount(2, "a/bc"), None), Ok(()));
@@ -61,7 +61,7 @@ fn crls_per_issuer_need_level_15_and_have_a_stable_encoding() {
         (Crl::new(issuer_crl(), vec![issuer_crl()]), "8465434e3d63618141c8f6818265434e3d63618141c8"),
     ] {
         assert_eq!(hex::encode(minicbor::to_vec(&crl).unwrap()), encoded);
-        assert_eq!(put(AuthSetting::Crl(crl), 1, None).level(), 15);
+        assert_eq!(put(ClusterSetting::Crl(crl), 1, None).level(), 15);
     }
 }
 
@@ -72,10 +72,10 @@ fn level_12_encoding_is_stable() {
     let crl = Crl::new(issuer_crl(), Vec::new());
     let orphaned = OrphanedToken { accessor: accessor(1), replaces: MAC, mac: MAC };
     let commands = [
-        put(AuthSetting::KvMount(disabled), 1, None),
-        put(AuthSetting::Crl(crl), 1, None),
+        put(ClusterSetting::KvMount(disabled), 1, None),
+        put(ClusterSetting::Crl(crl), 1, None),
         put(
-            AuthSetting::CertificateConfig(CertificateConfig {
+            ClusterSetting::CertificateConfig(CertificateConfig {
                 disables_binding: true,
                 inert: None,
                 has_alias_metadata: None,

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::auth::{
-    Allowance, AuthKind, AuthName, AuthSetting, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate,
-    RateLimit,
+    Allowance, AuthName, ClusterSetting, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate,
+    RateLimit, SettingKind,
 };
 use crate::time::Seconds;
 
@@ -25,16 +25,18 @@ fn put() -> Command {
     });
     let config =
         Some(QuotaConfig { exempt_paths: vec![path("e")], sends_headers: true, audits_refusals: false });
-    let setting = AuthSetting::Quotas(Quotas { config, rate_limits: limits.into() });
+    let setting = ClusterSetting::Quotas(Quotas { config, rate_limits: limits.into() });
     let (mount, name) = Quotas::setting_key();
-    Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac: MAC, replaces: None })
+    Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac: MAC, replaces: None })
 }
 
 #[test]
 fn quota_encoding_is_stable() {
     let (mount, name) = Quotas::setting_key();
-    let commands =
-        [put(), Command::DeleteAuthSetting(DeleteAuthSetting { mount, kind: AuthKind::Quotas, name })];
+    let commands = [
+        put(),
+        Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind: SettingKind::Quotas, name }),
+    ];
     assert!(commands.iter().all(|command| command.level() == 14));
     let encoded = commands.map(|command| hex::encode(minicbor::to_vec(command).unwrap()));
     let expected = include_str!("../../../../tests/vectors/quota_commands.txt");

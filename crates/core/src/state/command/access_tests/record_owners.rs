@@ -1,6 +1,6 @@
 //! Tests for the quotas of stored certificates, leases and secret IDs.
 
-use super::auth_settings::{name, secret_id};
+use super::cluster_settings::{name, secret_id};
 use super::engines::{change, enable, lease, put};
 use super::*;
 use crate::auth::SecretIdGrant;

@@ -3,7 +3,7 @@
 use super::login_source::user;
 use super::one_time::response;
 use super::*;
-use crate::auth::{AuthKind, AuthMethod, AuthName};
+use crate::auth::{AuthMethod, AuthName, SettingKind};
 use crate::identity::IdentityId;
 use crate::limits::{ADMIN_EXTRA_TOKENS, ADMIN_RESERVE_TOKENS, CHARGED_BYTES_MIN, SERVICE_TOKENS_MAX};
 use crate::mount::MountId;
@@ -161,7 +161,7 @@ fn reclaims_only_dead_tokens() {
     let mut vault = Vault::new();
     vault.log_in_with_child();
     assert_eq!(vault.run_on_items(UsageCommand::Reclaim), Effect::Swept(0));
-    vault.delete_setting("people", AuthKind::User, "ada");
+    vault.delete_setting("people", SettingKind::User, "ada");
     vault.put_setting("people", "ada", user());
     vault.issue_to(3, "auth/people/login/ada", ("username", "ada"));
     assert_eq!(vault.run_on_items(UsageCommand::Reclaim), Effect::Swept(2));

@@ -50,7 +50,7 @@ impl Level for AccessRecord {
     fn level(&self) -> u32 {
         match self {
             AccessRecord::Policy(stored) => since(PERMISSIONS_SINCE, stored.allows_slashes.is_some()),
-            AccessRecord::AuthSetting(stored) => stored.level(),
+            AccessRecord::ClusterSetting(stored) => stored.level(),
             AccessRecord::SecretId(stored) => stored.grant.level(),
             AccessRecord::ServiceToken(stored) => stored.grant.level(),
             AccessRecord::Identity(stored) => stored.level(),

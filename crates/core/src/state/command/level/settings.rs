@@ -3,21 +3,21 @@
 use super::{Level, levels, since};
 use crate::audit_device::AUDIT_DEVICES_SINCE;
 use crate::auth::{
-    AppRole, AuthKind, AuthMethod, AuthMount, AuthSetting, CertificateConfig, CertificateRole, Crl, Group,
-    JwtConfig, JwtRole, KubernetesConfig, KubernetesRole, KvMount, MethodRole, SecretsMount, TokenRole,
-    TokenSettings, User, UserMapping,
+    AppRole, AuthMethod, AuthMount, CertificateConfig, CertificateRole, ClusterSetting, Crl, Group,
+    JwtConfig, JwtRole, KubernetesConfig, KubernetesRole, KvMount, MethodRole, SecretsMount, SettingKind,
+    TokenRole, TokenSettings, User, UserMapping,
 };
 use crate::notification::NOTIFICATIONS_SINCE;
 use crate::project::PROJECTS_SINCE;
-use crate::state::command::{DeleteAuthMount, DeleteAuthSetting, PutAuthSetting};
+use crate::state::command::{DeleteAuthMount, DeleteClusterSetting, PutClusterSetting};
 use crate::state::feature_level::{
     ACCOUNTS_SINCE, ENGINES_SINCE, INERT_FIELDS_SINCE, MOUNTS_SINCE, PERMISSIONS_SINCE, QUOTAS_SINCE,
     SERVED_VERSION_SINCE, SERVICE_TOKENS_SINCE,
 };
-use crate::state::table::auth_settings::StoredSetting;
+use crate::state::table::cluster_settings::StoredSetting;
 
 levels! {
-    PutAuthSetting(SERVICE_TOKENS_SINCE) {
+    PutClusterSetting(SERVICE_TOKENS_SINCE) {
         name, mac, replaces,
         mount => since(MOUNTS_SINCE, mount.as_str().contains('/')),
         setting => setting.level(),
@@ -27,7 +27,7 @@ levels! {
         mount => since(MOUNTS_SINCE, mount.as_str().contains('/')),
         setting => setting.level(),
     }
-    DeleteAuthSetting(SERVICE_TOKENS_SINCE) { mount, name, kind => kind.level() }
+    DeleteClusterSetting(SERVICE_TOKENS_SINCE) { mount, name, kind => kind.level() }
     DeleteAuthMount(SERVICE_TOKENS_SINCE) { mount }
 
     AuthMount(SERVICE_TOKENS_SINCE) {
@@ -113,59 +113,59 @@ levels! {
     }
 }
 
-impl Level for AuthSetting {
+impl Level for ClusterSetting {
     fn level(&self) -> u32 {
         match self {
-            AuthSetting::Mount(setting) => setting.level(),
-            AuthSetting::TokenRole(setting) => setting.level(),
-            AuthSetting::AppRole(setting) => setting.level(),
-            AuthSetting::JwtConfig(setting) => setting.level(),
-            AuthSetting::JwtRole(setting) => setting.level(),
-            AuthSetting::KubernetesConfig(setting) => setting.level(),
-            AuthSetting::KubernetesRole(setting) => setting.level(),
-            AuthSetting::User(setting) => setting.level(),
-            AuthSetting::CertificateRole(setting) => setting.level(),
-            AuthSetting::Group(setting) => setting.level(),
-            AuthSetting::SecretsMount(setting) => setting.level(),
-            AuthSetting::KvMount(setting) => setting.level(),
-            AuthSetting::CertificateConfig(setting) => setting.level(),
-            AuthSetting::Crl(setting) => setting.level(),
-            AuthSetting::MethodRole(setting) => setting.level(),
-            AuthSetting::UserMapping(setting) => setting.level(),
-            AuthSetting::Quotas(_)
-            | AuthSetting::PasswordPolicy(_)
-            | AuthSetting::Destination(_)
-            | AuthSetting::Project(_)
-            | AuthSetting::AuditDevice(_)
-            | AuthSetting::MethodData(_)
-            | AuthSetting::Sealed(_) => self.kind().level(),
+            ClusterSetting::Mount(setting) => setting.level(),
+            ClusterSetting::TokenRole(setting) => setting.level(),
+            ClusterSetting::AppRole(setting) => setting.level(),
+            ClusterSetting::JwtConfig(setting) => setting.level(),
+            ClusterSetting::JwtRole(setting) => setting.level(),
+            ClusterSetting::KubernetesConfig(setting) => setting.level(),
+            ClusterSetting::KubernetesRole(setting) => setting.level(),
+            ClusterSetting::User(setting) => setting.level(),
+            ClusterSetting::CertificateRole(setting) => setting.level(),
+            ClusterSetting::Group(setting) => setting.level(),
+            ClusterSetting::SecretsMount(setting) => setting.level(),
+            ClusterSetting::KvMount(setting) => setting.level(),
+            ClusterSetting::CertificateConfig(setting) => setting.level(),
+            ClusterSetting::Crl(setting) => setting.level(),
+            ClusterSetting::MethodRole(setting) => setting.level(),
+            ClusterSetting::UserMapping(setting) => setting.level(),
+            ClusterSetting::Quotas(_)
+            | ClusterSetting::PasswordPolicy(_)
+            | ClusterSetting::Destination(_)
+            | ClusterSetting::Project(_)
+            | ClusterSetting::AuditDevice(_)
+            | ClusterSetting::MethodData(_)
+            | ClusterSetting::Sealed(_) => self.kind().level(),
         }
     }
 }
 
-impl Level for AuthKind {
+impl Level for SettingKind {
     fn level(&self) -> u32 {
         match self {
-            AuthKind::Mount
-            | AuthKind::TokenRole
-            | AuthKind::AppRole
-            | AuthKind::JwtConfig
-            | AuthKind::JwtRole
-            | AuthKind::KubernetesConfig
-            | AuthKind::KubernetesRole
-            | AuthKind::User
-            | AuthKind::CertificateRole
-            | AuthKind::Group
-            | AuthKind::SecretsMount => SERVICE_TOKENS_SINCE,
-            AuthKind::KvMount | AuthKind::CertificateConfig | AuthKind::Crl => MOUNTS_SINCE,
-            AuthKind::Quotas
-            | AuthKind::PasswordPolicy
-            | AuthKind::MethodRole
-            | AuthKind::MethodData
-            | AuthKind::UserMapping => QUOTAS_SINCE,
-            AuthKind::Destination => NOTIFICATIONS_SINCE,
-            AuthKind::Project => PROJECTS_SINCE,
-            AuthKind::AuditDevice => AUDIT_DEVICES_SINCE,
+            SettingKind::Mount
+            | SettingKind::TokenRole
+            | SettingKind::AppRole
+            | SettingKind::JwtConfig
+            | SettingKind::JwtRole
+            | SettingKind::KubernetesConfig
+            | SettingKind::KubernetesRole
+            | SettingKind::User
+            | SettingKind::CertificateRole
+            | SettingKind::Group
+            | SettingKind::SecretsMount => SERVICE_TOKENS_SINCE,
+            SettingKind::KvMount | SettingKind::CertificateConfig | SettingKind::Crl => MOUNTS_SINCE,
+            SettingKind::Quotas
+            | SettingKind::PasswordPolicy
+            | SettingKind::MethodRole
+            | SettingKind::MethodData
+            | SettingKind::UserMapping => QUOTAS_SINCE,
+            SettingKind::Destination => NOTIFICATIONS_SINCE,
+            SettingKind::Project => PROJECTS_SINCE,
+            SettingKind::AuditDevice => AUDIT_DEVICES_SINCE,
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::engine_row::{EngineRow, LEASE_TABLE};
 use crate::name::TokenName;
 use crate::service_token::ServiceToken;
 use crate::state::command::{RevokeToken, remove_secret_id, service_token_end};
-use crate::state::table::auth_settings::{self, StoredSetting};
+use crate::state::table::cluster_settings::{self, StoredSetting};
 use crate::state::table::deadlines::{self, Deadline, ExpiringItem};
 use crate::state::table::engine_due::DueRow;
 use crate::state::table::one_time::{self, OneTimeResponse};
@@ -117,12 +117,12 @@ impl Rewind {
 
     /// A login is valid only if its role is older, and a role from the future would admit every earlier login.
     pub(super) fn move_login_sources(self, rows: &mut dyn RowsMut) -> Result<(), StateFault> {
-        edit_each_record(rows, Tag::AuthSettings, |rows, setting: StoredSetting| {
+        edit_each_record(rows, Tag::ClusterSettings, |rows, setting: StoredSetting| {
             if setting.created_at.max(setting.updated_at) <= self.to {
                 return Ok(());
             }
             let created_at = setting.created_at.min(self.to);
-            auth_settings::put(rows, &StoredSetting { created_at, updated_at: self.to, ..setting })
+            cluster_settings::put(rows, &StoredSetting { created_at, updated_at: self.to, ..setting })
         })
     }
 }

@@ -4,7 +4,7 @@ use hyperion_vault_app::access::logins::Relink;
 use hyperion_vault_app::access::review::Subject;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::Action;
-use hyperion_vault_core::auth::{AuthKind, AuthMethod};
+use hyperion_vault_core::auth::{AuthMethod, SettingKind};
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::policy::call::LookUpIdentity;
 use hyperion_vault_core::state::table::identities::UniqueKey;
@@ -16,7 +16,8 @@ use crate::view::AdminPage;
 
 pub(super) fn offer(ui: &WebUi, person: &Subject, page: &mut AdminPage) {
     let is_in_directory = |method| {
-        method == AuthMethod::Jwt || ui.logins.declaration(method).route_for(AuthKind::UserMapping).is_some()
+        method == AuthMethod::Jwt
+            || ui.logins.declaration(method).route_for(SettingKind::UserMapping).is_some()
     };
     if person.id.is_some() && person.method.as_ref().is_some_and(|(_, method)| is_in_directory(*method)) {
         let effect = "Whoever has this name at the identity provider now becomes this person, with all their rights. Use \

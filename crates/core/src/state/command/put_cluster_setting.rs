@@ -1,25 +1,25 @@
-//! Creates or replaces an auth setting.
+//! Creates or replaces a cluster setting.
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AuthName, AuthSetting, KvMount};
+use crate::auth::{AuthName, ClusterSetting, KvMount};
 use crate::grant::GrantMac;
-use crate::limits::{AUTH_SETTING_BYTES_MAX, AUTH_SETTINGS_MAX, KV_MOUNTS_MAX};
+use crate::limits::{CLUSTER_SETTING_BYTES_MAX, CLUSTER_SETTINGS_MAX, KV_MOUNTS_MAX};
 use crate::state::EncodeError;
-use crate::state::table::auth_settings::{self, StoredSetting};
+use crate::state::table::cluster_settings::{self, StoredSetting};
 use crate::state::table::{access_counts, kv_mounts, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, Rows, RowsMut, StateFault};
 use crate::time::Timestamp;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct PutAuthSetting {
+pub struct PutClusterSetting {
     #[n(0)]
     pub mount: AuthName,
     #[n(1)]
     pub name: AuthName,
     #[n(2)]
-    pub setting: AuthSetting,
-    /// MAC over [`PutAuthSetting::mac_input`].
+    pub setting: ClusterSetting,
+    /// MAC over [`PutClusterSetting::mac_input`].
     #[n(3)]
     pub mac: GrantMac,
     /// The MAC of the setting being replaced, or `None` for a new one. Prevents lost updates.
@@ -27,10 +27,10 @@ pub struct PutAuthSetting {
     pub replaces: Option<GrantMac>,
 }
 
-impl PutAuthSetting {
+impl PutClusterSetting {
     /// Returns the MAC input for the setting.
     pub fn mac_input(&self) -> Result<Vec<u8>, EncodeError> {
-        auth_settings::mac_input(&self.mount, &self.name, &self.setting)
+        cluster_settings::mac_input(&self.mount, &self.name, &self.setting)
     }
 
     pub(in crate::state) fn apply(
@@ -38,7 +38,7 @@ impl PutAuthSetting {
         now: Timestamp,
         rows: &mut dyn RowsMut,
     ) -> Result<Outcome, StateFault> {
-        let old = auth_settings::get(rows, &self.mount, self.setting.kind(), &self.name)?;
+        let old = cluster_settings::get(rows, &self.mount, self.setting.kind(), &self.name)?;
         if let Some(refusal) = self.refusal(old.as_ref(), now, rows)? {
             return Ok(refusal.outcome());
         }
@@ -50,7 +50,7 @@ impl PutAuthSetting {
             updated_at: now,
             mac: self.mac,
         };
-        auth_settings::put(rows, &stored)?;
+        cluster_settings::put(rows, &stored)?;
         if let Some(old) =
             old.and_then(|old| old.app_role_id()).filter(|old| Some(*old) != stored.app_role_id())
         {
@@ -66,25 +66,25 @@ impl PutAuthSetting {
         rows: &dyn Rows,
     ) -> Result<Option<Refusal>, StateFault> {
         if old.map(|old| old.mac) != self.replaces {
-            return Ok(Some(Refusal::AuthSettingChanged));
+            return Ok(Some(Refusal::ClusterSettingChanged));
         }
-        let is_full = access_counts::get(rows)?.auth_settings >= AUTH_SETTINGS_MAX;
+        let is_full = access_counts::get(rows)?.cluster_settings >= CLUSTER_SETTINGS_MAX;
         // Size limits apply to the open form, which the proposer has previewed.
-        let is_too_large = !matches!(self.setting, AuthSetting::Sealed(_))
-            && self.mac_input()?.len() > AUTH_SETTING_BYTES_MAX;
+        let is_too_large = !matches!(self.setting, ClusterSetting::Sealed(_))
+            && self.mac_input()?.len() > CLUSTER_SETTING_BYTES_MAX;
         if (old.is_none() && is_full) || is_too_large {
-            return Ok(Some(Refusal::TooManyAuthSettings));
+            return Ok(Some(Refusal::TooManyClusterSettings));
         }
         if let Some((_, role_id)) = self.setting.app_role_ids() {
-            let same_id = auth_settings::by_role_id(rows, &self.mount, role_id)?;
+            let same_id = cluster_settings::by_role_id(rows, &self.mount, role_id)?;
             return Ok(same_id.filter(|other| other.name != self.name).map(|_| Refusal::RoleIdTaken));
         }
         match &self.setting {
-            AuthSetting::Mount(_) if old.is_none() => {
-                let other = auth_settings::overlapping_mount(rows, &self.mount)?;
+            ClusterSetting::Mount(_) if old.is_none() => {
+                let other = cluster_settings::overlapping_mount(rows, &self.mount)?;
                 Ok(other.map(|other| Refusal::MountPathTaken(other.to_string())))
             }
-            AuthSetting::KvMount(mount) => {
+            ClusterSetting::KvMount(mount) => {
                 kv_refusal(mount, old.and_then(StoredSetting::kv_mount), now, rows)
             }
             _ => Ok(None),

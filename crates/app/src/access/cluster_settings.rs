@@ -1,4 +1,4 @@
-//! Stores the settings of mounts, auth methods and their roles. Rows that fail MAC verification are rejected.
+//! Stores the cluster settings. Rows that fail MAC verification are rejected.
 
 mod admin_logins;
 mod authorized;
@@ -6,10 +6,10 @@ mod authorized;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthMount, AuthName, AuthSetting, MethodSetting};
+use hyperion_vault_core::auth::{AuthMount, AuthName, ClusterSetting, MethodSetting, SettingKind};
 use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::state::command::{DeleteAuthSetting, PutAuthSetting};
-use hyperion_vault_core::state::table::auth_settings::{self, StoredSetting};
+use hyperion_vault_core::state::command::{DeleteClusterSetting, PutClusterSetting};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Refusal};
 
@@ -26,16 +26,16 @@ const PAGE_SETTINGS: usize = 1_000;
 const PUT_TRIES_MAX: usize = 5;
 
 /// Settings storage shared by mounts and auth methods.
-pub struct AuthSettings {
+pub struct ClusterSettings {
     replica: Arc<Replica>,
     pub(crate) grants: Arc<GrantVerifier>,
     verified_mounts: DerivedCache<String, (AuthName, AuthMount)>,
 }
 
-impl AuthSettings {
+impl ClusterSettings {
     #[must_use]
-    pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>) -> AuthSettings {
-        AuthSettings { replica, grants, verified_mounts: DerivedCache::default() }
+    pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>) -> ClusterSettings {
+        ClusterSettings { replica, grants, verified_mounts: DerivedCache::default() }
     }
 
     pub(crate) fn replica(&self) -> &Replica {
@@ -47,17 +47,17 @@ impl AuthSettings {
     pub(crate) fn get(
         &self,
         mount: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         name: &AuthName,
-    ) -> Result<Option<AuthSetting>, AppError> {
-        let found = auth_settings::get(&*self.replica.view(), mount, kind, name)?;
+    ) -> Result<Option<ClusterSetting>, AppError> {
+        let found = cluster_settings::get(&*self.replica.view(), mount, kind, name)?;
         Ok(self.grants.verified(found)?.map(|found| found.setting))
     }
 
     /// Returns the auth method mounted at `name`. The token mount has a row only once it is tuned.
     pub(crate) fn mount(&self, name: &AuthName) -> Result<Option<AuthMount>, AppError> {
-        Ok(match self.get(name, AuthKind::Mount, &AuthName::default())? {
-            Some(AuthSetting::Mount(mount)) => Some(mount),
+        Ok(match self.get(name, SettingKind::Mount, &AuthName::default())? {
+            Some(ClusterSetting::Mount(mount)) => Some(mount),
             _ => None,
         })
     }
@@ -65,15 +65,15 @@ impl AuthSettings {
     /// Returns the auth method mounted at or above `path`, and its name.
     pub(crate) fn mount_containing(&self, path: &str) -> Result<Option<(AuthName, AuthMount)>, AppError> {
         self.verified_mounts.mount_containing(path, &self.replica.view(), |rows| {
-            let found = self.grants.verified(auth_settings::mount_containing(rows, path)?)?;
-            let Some(StoredSetting { mount: name, setting: AuthSetting::Mount(mount), .. }) = found else {
+            let found = self.grants.verified(cluster_settings::mount_containing(rows, path)?)?;
+            let Some(StoredSetting { mount: name, setting: ClusterSetting::Mount(mount), .. }) = found else {
                 return Ok(None);
             };
             Ok(Some((name.to_string(), (name, mount))))
         })
     }
 
-    /// Like [`AuthSettings::get`], with the kind given as a type.
+    /// Like [`ClusterSettings::get`], with the kind given as a type.
     pub(crate) fn find<S: MethodSetting>(
         &self,
         mount: &AuthName,
@@ -83,7 +83,7 @@ impl AuthSettings {
     }
 
     /// Returns the sorted names of all settings of one kind.
-    pub(crate) fn names(&self, mount: &AuthName, kind: AuthKind) -> Result<Vec<String>, AppError> {
+    pub(crate) fn names(&self, mount: &AuthName, kind: SettingKind) -> Result<Vec<String>, AppError> {
         self.scan(mount, kind, |row| Ok(Some(row.name.to_string())))
     }
 
@@ -91,7 +91,7 @@ impl AuthSettings {
     pub(crate) fn filter_map<T>(
         &self,
         mount: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         select: impl Fn(StoredSetting) -> Option<T>,
     ) -> Result<Vec<T>, AppError> {
         self.scan(mount, kind, |row| Ok(self.grants.verified(Some(row))?.and_then(&select)))
@@ -100,14 +100,14 @@ impl AuthSettings {
     fn scan<T>(
         &self,
         mount: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         select: impl Fn(StoredSetting) -> Result<Option<T>, AppError>,
     ) -> Result<Vec<T>, AppError> {
         let view = self.replica.view();
         let mut selected = Vec::new();
         let mut last = None;
         loop {
-            let page = auth_settings::page(&*view, mount, kind, last.as_ref(), PAGE_SETTINGS)?;
+            let page = cluster_settings::page(&*view, mount, kind, last.as_ref(), PAGE_SETTINGS)?;
             let Some(end) = page.last() else { return Ok(selected) };
             last = Some(end.name.clone());
             for row in page {
@@ -121,9 +121,9 @@ impl AuthSettings {
         let view = self.replica.view();
         let mut mounts = Vec::new();
         let mut last = None;
-        while let Some(first) = auth_settings::first_of_next_mount(&*view, last.as_ref())? {
+        while let Some(first) = cluster_settings::first_of_next_mount(&*view, last.as_ref())? {
             last = Some(first.mount.clone());
-            if first.setting.kind() == AuthKind::Mount {
+            if first.setting.kind() == SettingKind::Mount {
                 mounts.extend(self.grants.authentic(first)?);
             }
         }
@@ -137,16 +137,16 @@ impl AuthSettings {
     pub(crate) async fn put(
         &self,
         mount: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         name: &AuthName,
-        make: impl Fn(Option<AuthSetting>) -> Result<AuthSetting, AppError>,
+        make: impl Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let expected = request::take_expected_revision();
         let lock = self.replica.lock_grants().await;
         for _ in 0..PUT_TRIES_MAX {
             let found =
-                self.grants.verified(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
+                self.grants.verified(cluster_settings::get(&*self.replica.view(), mount, kind, name)?)?;
             let replaces = found.as_ref().map(|found| found.mac);
             let had =
                 found.as_ref().map(|old| Name::of_setting(mount, name, &old.setting)).unwrap_or_default();
@@ -165,7 +165,7 @@ impl AuthSettings {
                     }
                     return Ok(());
                 }
-                Err(ChangeError::Refused(Refusal::AuthSettingChanged)) => {}
+                Err(ChangeError::Refused(Refusal::ClusterSettingChanged)) => {}
                 Err(other) => return Err(other.into()),
             }
         }
@@ -180,20 +180,20 @@ impl AuthSettings {
         &self,
         mount: &AuthName,
         name: &AuthName,
-        setting: AuthSetting,
+        setting: ClusterSetting,
         replaces: Option<GrantMac>,
     ) -> Result<Command, AppError> {
         let mac = GrantMac::from_bytes([0; 32]);
-        let mut put = PutAuthSetting { mount: mount.clone(), name: name.clone(), setting, mac, replaces };
+        let mut put = PutClusterSetting { mount: mount.clone(), name: name.clone(), setting, mac, replaces };
         put.mac = self.grants.mac(&put.mac_input()?)?;
-        Ok(Command::PutAuthSetting(put))
+        Ok(Command::PutClusterSetting(put))
     }
 
     /// Deletes a setting if it exists.
     pub(crate) async fn remove(
         &self,
         mount: &AuthName,
-        kind: AuthKind,
+        kind: SettingKind,
         name: &AuthName,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
@@ -202,14 +202,15 @@ impl AuthSettings {
         let mount = mount.clone();
         let name = name.clone();
         let _lock = self.replica.lock_grants().await;
-        let deleted =
-            self.replica.change(Command::DeleteAuthSetting(DeleteAuthSetting { mount, kind, name }), audit);
+        let deleted = self
+            .replica
+            .change(Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind, name }), audit);
         let deleted = deleted.await;
-        if deleted.is_ok() && kind == AuthKind::User {
+        if deleted.is_ok() && kind == SettingKind::User {
             user.announce_freed(&self.replica, audit).await;
         }
         match deleted {
-            Ok(_) | Err(ChangeError::Refused(Refusal::AuthSettingNotFound)) => Ok(()),
+            Ok(_) | Err(ChangeError::Refused(Refusal::ClusterSettingNotFound)) => Ok(()),
             Err(other) => Err(other.into()),
         }
     }

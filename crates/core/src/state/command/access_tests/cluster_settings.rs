@@ -1,12 +1,12 @@
-//! Tests for storing, validating and counting auth settings and secret IDs.
+//! Tests for storing, validating and counting cluster settings and secret IDs.
 
 use super::*;
 use crate::auth::{
-    AppRole, AppRoleId, AuthKind, AuthMethod, AuthMount, AuthName, AuthSetting, Group, InertChange, JwtRole,
-    SecretIdGrant, TokenRole, TokenSettings,
+    AppRole, AppRoleId, AuthMethod, AuthMount, AuthName, ClusterSetting, Group, InertChange, JwtRole,
+    SecretIdGrant, SettingKind, TokenRole, TokenSettings,
 };
-use crate::limits::{AUTH_SETTING_BYTES_MAX, AUTH_SETTINGS_MAX, SECRET_IDS_MAX};
-use crate::state::table::auth_settings::{self, StoredSetting};
+use crate::limits::{CLUSTER_SETTING_BYTES_MAX, CLUSTER_SETTINGS_MAX, SECRET_IDS_MAX};
+use crate::state::table::cluster_settings::{self, StoredSetting};
 use crate::state::table::{access_counts, secret_ids};
 use crate::time::Seconds;
 
@@ -14,8 +14,8 @@ pub(super) fn name(text: &str) -> AuthName {
     AuthName::parse(text).unwrap()
 }
 
-pub(super) fn app_role(id: u8, role_id: &str) -> AuthSetting {
-    AuthSetting::AppRole(AppRole {
+pub(super) fn app_role(id: u8, role_id: &str) -> ClusterSetting {
+    ClusterSetting::AppRole(AppRole {
         fallback: None,
         id: AppRoleId::from_bytes([id; 16]),
         role_id: name(role_id),
@@ -30,8 +30,8 @@ pub(super) fn app_role(id: u8, role_id: &str) -> AuthSetting {
 #[test]
 fn fields_that_older_builds_drop_need_level_11() {
     let level = |role| {
-        let (setting, mac) = (AuthSetting::JwtRole(role), GrantMac::from_bytes([0; 32]));
-        Command::PutAuthSetting(PutAuthSetting {
+        let (setting, mac) = (ClusterSetting::JwtRole(role), GrantMac::from_bytes([0; 32]));
+        Command::PutClusterSetting(PutClusterSetting {
             mount: name("jwt"),
             name: name("ci"),
             setting,
@@ -64,8 +64,8 @@ pub(super) fn secret_id(byte: u8) -> SecretIdGrant {
 }
 
 /// Returns a fake MAC that, like a real one, differs between settings.
-fn mac_for(mount: &str, called: &str, setting: &AuthSetting) -> GrantMac {
-    let mac_input = auth_settings::mac_input(&name(mount), &name(called), setting);
+fn mac_for(mount: &str, called: &str, setting: &ClusterSetting) -> GrantMac {
+    let mac_input = cluster_settings::mac_input(&name(mount), &name(called), setting);
     GrantMac::from_bytes(*TokenFingerprint::of(&mac_input.unwrap()).as_bytes())
 }
 
@@ -74,17 +74,17 @@ impl Vault {
         &mut self,
         mount: &str,
         called: &str,
-        setting: AuthSetting,
-        replaces: Option<&AuthSetting>,
+        setting: ClusterSetting,
+        replaces: Option<&ClusterSetting>,
     ) -> Result<Effect, Refusal> {
         let (mac, replaces) =
             (mac_for(mount, called, &setting), replaces.map(|old| mac_for(mount, called, old)));
         let (mount, name) = (name(mount), name(called));
-        self.run(Command::PutAuthSetting(PutAuthSetting { mount, name, setting, mac, replaces }))
+        self.run(Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac, replaces }))
     }
 
-    fn setting(&self, mount: &str, kind: AuthKind, called: &str) -> Option<StoredSetting> {
-        auth_settings::get(&self.visible_rows(), &name(mount), kind, &name(called)).unwrap()
+    fn setting(&self, mount: &str, kind: SettingKind, called: &str) -> Option<StoredSetting> {
+        cluster_settings::get(&self.visible_rows(), &name(mount), kind, &name(called)).unwrap()
     }
 
     fn add_secret_id(&mut self, grant: SecretIdGrant) -> Result<Effect, Refusal> {
@@ -118,31 +118,32 @@ impl Vault {
 #[test]
 fn prevents_lost_updates() {
     let mut vault = Vault::new();
-    let one = AuthSetting::TokenRole(TokenRole::default());
-    let other = AuthSetting::TokenRole(TokenRole { is_orphan: true, ..TokenRole::default() });
+    let one = ClusterSetting::TokenRole(TokenRole::default());
+    let other = ClusterSetting::TokenRole(TokenRole { is_orphan: true, ..TokenRole::default() });
     vault.set("token", "ci", one.clone(), None).unwrap();
-    assert_eq!(vault.set("token", "ci", other.clone(), None), Err(Refusal::AuthSettingChanged));
+    assert_eq!(vault.set("token", "ci", other.clone(), None), Err(Refusal::ClusterSettingChanged));
     vault.set("token", "ci", other.clone(), Some(&one)).unwrap();
-    assert_eq!(vault.set("token", "ci", other.clone(), Some(&one)), Err(Refusal::AuthSettingChanged));
-    let found = vault.setting("token", AuthKind::TokenRole, "ci").unwrap();
+    assert_eq!(vault.set("token", "ci", other.clone(), Some(&one)), Err(Refusal::ClusterSettingChanged));
+    let found = vault.setting("token", SettingKind::TokenRole, "ci").unwrap();
     assert_eq!((&found.setting, found.mac), (&other, mac_for("token", "ci", &other)));
-    assert_eq!(found.mac_input(), auth_settings::mac_input(&name("token"), &name("ci"), &other));
-    let delete = DeleteAuthSetting { mount: name("token"), kind: AuthKind::TokenRole, name: name("ci") };
-    vault.run(Command::DeleteAuthSetting(delete.clone())).unwrap();
-    assert_eq!(vault.run(Command::DeleteAuthSetting(delete)), Err(Refusal::AuthSettingNotFound));
+    assert_eq!(found.mac_input(), cluster_settings::mac_input(&name("token"), &name("ci"), &other));
+    let delete =
+        DeleteClusterSetting { mount: name("token"), kind: SettingKind::TokenRole, name: name("ci") };
+    vault.run(Command::DeleteClusterSetting(delete.clone())).unwrap();
+    assert_eq!(vault.run(Command::DeleteClusterSetting(delete)), Err(Refusal::ClusterSettingNotFound));
     assert_eq!(vault.access_rows(), Table::new());
 }
 
 #[test]
 fn scopes_names_by_mount_and_kind() {
     let mut vault = Vault::with_app_role();
-    vault.set("approle", "app", AuthSetting::Group(Group::default()), None).unwrap();
+    vault.set("approle", "app", ClusterSetting::Group(Group::default()), None).unwrap();
     vault.set("approle/x", "app", app_role(2, "id"), None).unwrap();
     let seen = vault.visible_rows();
-    let page = auth_settings::page(&seen, &name("approle"), AuthKind::AppRole, None, 9).unwrap();
+    let page = cluster_settings::page(&seen, &name("approle"), SettingKind::AppRole, None, 9).unwrap();
     assert_eq!(page.len(), 1);
-    assert_eq!(page, [vault.setting("approle", AuthKind::AppRole, "app").unwrap()]);
-    let next = auth_settings::page(&seen, &name("approle"), AuthKind::AppRole, Some(&name("app")), 9);
+    assert_eq!(page, [vault.setting("approle", SettingKind::AppRole, "app").unwrap()]);
+    let next = cluster_settings::page(&seen, &name("approle"), SettingKind::AppRole, Some(&name("app")), 9);
     assert_eq!(next, Ok(vec![]));
 }
 
@@ -152,8 +153,9 @@ fn role_ids_are_unique() {
     assert_eq!(vault.set("approle", "other", app_role(2, "id"), None), Err(Refusal::RoleIdTaken));
     vault.set("approle", "app", app_role(1, "new"), Some(&app_role(1, "id"))).unwrap();
     vault.set("approle", "other", app_role(2, "id"), None).unwrap();
-    let found =
-        |role_id| auth_settings::by_role_id(&vault.visible_rows(), &name("approle"), &name(role_id)).unwrap();
+    let found = |role_id| {
+        cluster_settings::by_role_id(&vault.visible_rows(), &name("approle"), &name(role_id)).unwrap()
+    };
     assert_eq!(found("new").unwrap().name, name("app"));
     assert_eq!(found("id").unwrap().name, name("other"));
     assert_eq!(found("none"), None);
@@ -192,13 +194,14 @@ fn secret_id_is_not_a_token() {
 fn recreated_role_rejects_old_secret_ids() {
     let mut vault = Vault::with_app_role();
     vault.add_secret_id(secret_id(1)).unwrap();
-    let delete = DeleteAuthSetting { mount: name("approle"), kind: AuthKind::AppRole, name: name("app") };
-    vault.run(Command::DeleteAuthSetting(delete)).unwrap();
+    let delete =
+        DeleteClusterSetting { mount: name("approle"), kind: SettingKind::AppRole, name: name("app") };
+    vault.run(Command::DeleteClusterSetting(delete)).unwrap();
     assert_eq!(vault.log_in(1, 1), Err(Refusal::SecretIdGone));
     assert_eq!(vault.backup().iter().filter(|record| matches!(record, ContentRecord::Access(_))).count(), 0);
     vault.set("approle", "app", app_role(2, "id"), None).unwrap();
     assert_eq!(vault.log_in(1, 1), Err(Refusal::SecretIdGone));
-    assert_eq!(vault.add_secret_id(secret_id(2)), Err(Refusal::AuthSettingNotFound));
+    assert_eq!(vault.add_secret_id(secret_id(2)), Err(Refusal::ClusterSettingNotFound));
     vault.sweep();
     assert_eq!(access_counts::get(&vault.visible_rows()).unwrap().secret_ids, 0);
 }
@@ -206,7 +209,7 @@ fn recreated_role_rejects_old_secret_ids() {
 #[test]
 fn deleting_mount_removes_settings() {
     let mut vault = Vault::new();
-    vault.set("jwt", "b", AuthSetting::Group(Group::default()), None).unwrap();
+    vault.set("jwt", "b", ClusterSetting::Group(Group::default()), None).unwrap();
     let rows = vault.access_rows();
     let mount = AuthMount {
         method: AuthMethod::AppRole,
@@ -216,13 +219,17 @@ fn deleting_mount_removes_settings() {
         max_ttl: None,
         inert: None,
     };
-    vault.set("approle", "", AuthSetting::Mount(mount), None).unwrap();
+    vault.set("approle", "", ClusterSetting::Mount(mount), None).unwrap();
     for number in 0..SWEPT_ACCESS_MAX + 5 {
-        vault.set("approle", &number.to_string(), AuthSetting::Group(Group::default()), None).unwrap();
+        vault.set("approle", &number.to_string(), ClusterSetting::Group(Group::default()), None).unwrap();
     }
     let delete = Command::DeleteAuthMount(DeleteAuthMount { mount: name("approle") });
     assert_eq!(vault.run(delete.clone()), Ok(Effect::Swept(SWEPT_ACCESS_MAX as u64)));
-    assert_eq!(vault.setting("approle", AuthKind::Mount, ""), None, "the mount must no longer allow logins");
+    assert_eq!(
+        vault.setting("approle", SettingKind::Mount, ""),
+        None,
+        "the mount must no longer allow logins"
+    );
     assert_eq!(vault.run(delete), Ok(Effect::Swept(6)));
     assert_eq!(vault.access_rows(), rows);
 }
@@ -230,15 +237,15 @@ fn deleting_mount_removes_settings() {
 #[test]
 fn enforces_setting_and_secret_id_limits() {
     let mut vault = Vault::with_app_role();
-    let names = vec![RoleName::parse(&"x".repeat(128)).unwrap(); AUTH_SETTING_BYTES_MAX / 128];
-    let large = AuthSetting::Group(Group { roles: names, ..Group::default() });
-    assert_eq!(vault.set("jwt", "a", large, None), Err(Refusal::TooManyAuthSettings));
+    let names = vec![RoleName::parse(&"x".repeat(128)).unwrap(); CLUSTER_SETTING_BYTES_MAX / 128];
+    let large = ClusterSetting::Group(Group { roles: names, ..Group::default() });
+    assert_eq!(vault.set("jwt", "a", large, None), Err(Refusal::TooManyClusterSettings));
     access_counts::change(&mut vault.rows, |counts| {
-        (counts.auth_settings, counts.secret_ids) = (AUTH_SETTINGS_MAX, SECRET_IDS_MAX);
+        (counts.cluster_settings, counts.secret_ids) = (CLUSTER_SETTINGS_MAX, SECRET_IDS_MAX);
     })
     .unwrap();
-    let small = AuthSetting::Group(Group::default());
-    assert_eq!(vault.set("jwt", "a", small, None), Err(Refusal::TooManyAuthSettings));
+    let small = ClusterSetting::Group(Group::default());
+    assert_eq!(vault.set("jwt", "a", small, None), Err(Refusal::TooManyClusterSettings));
     vault.set("approle", "app", app_role(1, "new"), Some(&app_role(1, "id"))).unwrap();
     assert_eq!(vault.add_secret_id(secret_id(1)), Err(Refusal::TooManySecretIds));
 }
@@ -260,7 +267,7 @@ fn restore_keeps_secret_ids_revoked() {
         assert_eq!(existing, [revive, true, false]);
         assert_eq!(vault.access_rows() == rows, revive);
         assert!(
-            auth_settings::by_role_id(&vault.visible_rows(), &name("approle"), &name("id"))
+            cluster_settings::by_role_id(&vault.visible_rows(), &name("approle"), &name("id"))
                 .unwrap()
                 .is_some()
         );

@@ -3,17 +3,17 @@
 //! Admin access is equivalent to the `root` policy. The right to manage an auth method is therefore not enough to assign
 //! it, or to control who can log in with it.
 
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, JwtRole, MethodSetting, SettingName};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, JwtRole, MethodSetting, SettingKind, SettingName};
 use hyperion_vault_core::policy::Principal;
 
-use super::AuthSettings;
+use super::ClusterSettings;
 use crate::access::identity::{Admin, IdentityReader, RightsReader};
 use crate::error::AppError;
 
 const ADMIN_LOGIN: AppError =
     AppError::denied("permission denied: only an admin can manage a login that can lead to admin access");
 
-impl AuthSettings {
+impl ClusterSettings {
     /// Checks that the caller may change or delete a stored setting, or obtain its credentials.
     pub(crate) fn check_manageable<S: MethodSetting>(
         &self,
@@ -25,7 +25,7 @@ impl AuthSettings {
 
     pub(crate) fn check_row_manageable(
         &self,
-        (mount, kind, name): (&AuthName, AuthKind, &AuthName),
+        (mount, kind, name): (&AuthName, SettingKind, &AuthName),
         caller: &Principal,
     ) -> Result<(), AppError> {
         // Checked first, so that an admin can delete a row that fails verification.
@@ -39,14 +39,14 @@ impl AuthSettings {
     pub(crate) fn check_replaceable(
         &self,
         (mount, name): (&AuthName, &AuthName),
-        old: Option<&AuthSetting>,
-        new: &AuthSetting,
+        old: Option<&ClusterSetting>,
+        new: &ClusterSetting,
         caller: &Principal,
     ) -> Result<(), AppError> {
         if caller.authorize_admin().is_ok() {
             return Ok(());
         }
-        let old_roles = old.map(AuthSetting::roles).unwrap_or_default();
+        let old_roles = old.map(ClusterSetting::roles).unwrap_or_default();
         IdentityReader::new(&self.replica.view(), &self.grants)
             .roles()
             .check_delegated(old_roles, new.roles())?;
@@ -56,13 +56,13 @@ impl AuthSettings {
     /// Examines the stored and the requested version of a row.
     fn reject_admin_logins<'a>(
         &self,
-        (path, kind, name): (&AuthName, AuthKind, &AuthName),
-        versions: impl Iterator<Item = &'a AuthSetting>,
+        (path, kind, name): (&AuthName, SettingKind, &AuthName),
+        versions: impl Iterator<Item = &'a ClusterSetting>,
     ) -> Result<(), AppError> {
         let view = self.replica.view();
         let rights = RightsReader::new(IdentityReader::new(&view, &self.grants))?;
         // A user's name is its alias, whether or not the user exists.
-        if kind == AuthKind::User && is_admin_alias(&rights, path, name)? {
+        if kind == SettingKind::User && is_admin_alias(&rights, path, name)? {
             return Err(ADMIN_LOGIN);
         }
         for setting in versions {
@@ -86,12 +86,12 @@ fn is_admin_alias(rights: &RightsReader<'_>, path: &AuthName, name: &AuthName) -
 fn controls_admin_alias(
     rights: &RightsReader<'_>,
     path: &AuthName,
-    setting: &AuthSetting,
+    setting: &ClusterSetting,
 ) -> Result<bool, AppError> {
     match setting {
         // These don't decide the alias of a login.
-        AuthSetting::User(_) | AuthSetting::Group(_) | AuthSetting::TokenRole(_) => Ok(false),
-        AuthSetting::AppRole(role) => is_admin_alias(rights, path, &role.role_id),
+        ClusterSetting::User(_) | ClusterSetting::Group(_) | ClusterSetting::TokenRole(_) => Ok(false),
+        ClusterSetting::AppRole(role) => is_admin_alias(rights, path, &role.role_id),
         // Any other setting may choose the trusted issuer, or the claim that becomes the alias.
         _ => rights.mounts().get(path).map_or(Ok(false), |mount| rights.has_admin_alias(mount)),
     }
@@ -99,32 +99,32 @@ fn controls_admin_alias(
 
 /// The other settings of the mount whose roles the author of `setting` can obtain: a configuration chooses the trusted
 /// issuer, a CRL the revoked certificates, and a JWT role the claim that lists the groups.
-const fn controlled_kinds(setting: &AuthSetting) -> &'static [AuthKind] {
+const fn controlled_kinds(setting: &ClusterSetting) -> &'static [SettingKind] {
     match setting {
-        AuthSetting::JwtConfig(_) => &[AuthKind::JwtRole, AuthKind::Group],
-        AuthSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => &[AuthKind::Group],
-        AuthSetting::MethodData(_) => {
-            &[AuthKind::MethodRole, AuthKind::Group, AuthKind::User, AuthKind::AppRole]
+        ClusterSetting::JwtConfig(_) => &[SettingKind::JwtRole, SettingKind::Group],
+        ClusterSetting::JwtRole(JwtRole { groups_claim: Some(_), .. }) => &[SettingKind::Group],
+        ClusterSetting::MethodData(_) => {
+            &[SettingKind::MethodRole, SettingKind::Group, SettingKind::User, SettingKind::AppRole]
         }
-        AuthSetting::MethodRole(_) => &[AuthKind::Group, AuthKind::UserMapping],
-        AuthSetting::UserMapping(_) => &[AuthKind::Group],
-        AuthSetting::KubernetesConfig(_) => &[AuthKind::KubernetesRole],
-        AuthSetting::CertificateConfig(_) | AuthSetting::Crl(_) => &[AuthKind::CertificateRole],
-        AuthSetting::Mount(_)
-        | AuthSetting::TokenRole(_)
-        | AuthSetting::AppRole(_)
-        | AuthSetting::JwtRole(_)
-        | AuthSetting::KubernetesRole(_)
-        | AuthSetting::User(_)
-        | AuthSetting::CertificateRole(_)
-        | AuthSetting::Group(_)
-        | AuthSetting::SecretsMount(_)
-        | AuthSetting::Quotas(_)
-        | AuthSetting::PasswordPolicy(_)
-        | AuthSetting::Destination(_)
-        | AuthSetting::Project(_)
-        | AuthSetting::AuditDevice(_)
-        | AuthSetting::Sealed(_)
-        | AuthSetting::KvMount(_) => &[],
+        ClusterSetting::MethodRole(_) => &[SettingKind::Group, SettingKind::UserMapping],
+        ClusterSetting::UserMapping(_) => &[SettingKind::Group],
+        ClusterSetting::KubernetesConfig(_) => &[SettingKind::KubernetesRole],
+        ClusterSetting::CertificateConfig(_) | ClusterSetting::Crl(_) => &[SettingKind::CertificateRole],
+        ClusterSetting::Mount(_)
+        | ClusterSetting::TokenRole(_)
+        | ClusterSetting::AppRole(_)
+        | ClusterSetting::JwtRole(_)
+        | ClusterSetting::KubernetesRole(_)
+        | ClusterSetting::User(_)
+        | ClusterSetting::CertificateRole(_)
+        | ClusterSetting::Group(_)
+        | ClusterSetting::SecretsMount(_)
+        | ClusterSetting::Quotas(_)
+        | ClusterSetting::PasswordPolicy(_)
+        | ClusterSetting::Destination(_)
+        | ClusterSetting::Project(_)
+        | ClusterSetting::AuditDevice(_)
+        | ClusterSetting::Sealed(_)
+        | ClusterSetting::KvMount(_) => &[],
     }
 }

@@ -1,11 +1,11 @@
 //! The use cases that all roles, users, groups and auth method configurations share.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthKind, AuthName, AuthSetting, MethodSetting, SettingName};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, MethodSetting, SettingKind, SettingName};
 use hyperion_vault_core::policy::{ApiCall, Permit, Principal, call};
-use hyperion_vault_core::state::table::auth_settings;
+use hyperion_vault_core::state::table::cluster_settings;
 
-use super::AuthSettings;
+use super::ClusterSettings;
 use crate::access::roles::assignment::check_constraints;
 use crate::error::AppError;
 use crate::operations::rate_limits::meter;
@@ -13,13 +13,13 @@ use crate::state::replica::request;
 use crate::state::revision;
 
 /// The mount, kind and name of a setting.
-type RowKey<'a> = (&'a AuthName, AuthKind, &'a AuthName);
+type RowKey<'a> = (&'a AuthName, SettingKind, &'a AuthName);
 
 fn key_of<S: MethodSetting>(name: &SettingName<S>) -> RowKey<'_> {
     (name.mount(), S::KIND, name.name())
 }
 
-impl AuthSettings {
+impl ClusterSettings {
     /// Returns the sorted names.
     pub fn list<S: MethodSetting>(
         &self,
@@ -38,8 +38,11 @@ impl AuthSettings {
     }
 
     /// Reads a setting, and notes its revision for a conditional write.
-    pub(crate) fn read_row(&self, (mount, kind, name): RowKey<'_>) -> Result<Option<AuthSetting>, AppError> {
-        let found = self.grants.verified(auth_settings::get(&*self.replica.view(), mount, kind, name)?)?;
+    pub(crate) fn read_row(
+        &self,
+        (mount, kind, name): RowKey<'_>,
+    ) -> Result<Option<ClusterSetting>, AppError> {
+        let found = self.grants.verified(cluster_settings::get(&*self.replica.view(), mount, kind, name)?)?;
         request::set_seen_revision(revision::of_record(found.as_ref().map(|found| &found.mac)));
         Ok(found.map(|found| found.setting))
     }
@@ -71,7 +74,7 @@ impl AuthSettings {
         change: impl Fn(Option<S>) -> Result<S, AppError>,
     ) -> Result<(), AppError> {
         let change =
-            move |old: Option<AuthSetting>| Ok(change(old.and_then(S::from_setting))?.into_setting());
+            move |old: Option<ClusterSetting>| Ok(change(old.and_then(S::from_setting))?.into_setting());
         self.change_row(permit, key_of(permit.target()), audit, change).await
     }
 
@@ -90,20 +93,20 @@ impl AuthSettings {
         self.find(name.mount(), name.name())
     }
 
-    /// Like [`AuthSettings::write`], for a route that an auth method declares.
+    /// Like [`ClusterSettings::write`], for a route that an auth method declares.
     pub(crate) async fn change_row(
         &self,
         permit: &Permit<impl ApiCall>,
         (mount, kind, name): RowKey<'_>,
         audit: &mut AuditContext,
-        change: impl Fn(Option<AuthSetting>) -> Result<AuthSetting, AppError>,
+        change: impl Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError>,
     ) -> Result<(), AppError> {
         meter::charge_path(|| permit.path())?;
-        let make = |old: Option<AuthSetting>| {
+        let make = |old: Option<ClusterSetting>| {
             permit.check_write(old.is_some())?;
             let new = change(old.clone())?;
-            if matches!(new, AuthSetting::TokenRole(_))
-                && new.roles() != old.as_ref().map(AuthSetting::roles).unwrap_or_default()
+            if matches!(new, ClusterSetting::TokenRole(_))
+                && new.roles() != old.as_ref().map(ClusterSetting::roles).unwrap_or_default()
             {
                 check_constraints(permit)?;
             }

@@ -1,9 +1,9 @@
-//! Auth settings by mount, kind and name.
+//! Cluster settings by mount, kind and name.
 
 use minicbor::{Decode, Encode};
 
 use super::{Keyed, SEPARATOR, Tag, access_counts, after, key, kv_mounts, leases, record, records};
-use crate::auth::{AppRoleId, AuthKind, AuthName, AuthSetting, KvMount};
+use crate::auth::{AppRoleId, AuthName, ClusterSetting, KvMount, SettingKind};
 use crate::grant::{self, GrantMac};
 use crate::mount::enclosing_paths;
 use crate::state::sealed::{Domain, Sealable};
@@ -19,7 +19,7 @@ pub struct StoredSetting {
     #[n(1)]
     pub name: AuthName,
     #[n(2)]
-    pub setting: AuthSetting,
+    pub setting: ClusterSetting,
     #[n(3)]
     pub created_at: Timestamp,
     #[n(4)]
@@ -44,7 +44,7 @@ impl StoredSetting {
     #[must_use]
     pub fn kv_mount(&self) -> Option<&KvMount> {
         match &self.setting {
-            AuthSetting::KvMount(mount) => Some(mount),
+            ClusterSetting::KvMount(mount) => Some(mount),
             _ => None,
         }
     }
@@ -60,8 +60,12 @@ impl StoredSetting {
 }
 
 /// Returns the MAC input for a setting.
-pub fn mac_input(mount: &AuthName, name: &AuthName, setting: &AuthSetting) -> Result<Vec<u8>, EncodeError> {
-    encode_after(grant::AUTH_SETTING_LABEL, &(mount, name, setting))
+pub fn mac_input(
+    mount: &AuthName,
+    name: &AuthName,
+    setting: &ClusterSetting,
+) -> Result<Vec<u8>, EncodeError> {
+    encode_after(grant::CLUSTER_SETTING_LABEL, &(mount, name, setting))
 }
 
 impl Keyed for StoredSetting {
@@ -74,9 +78,9 @@ impl Keyed for StoredSetting {
     }
 }
 
-fn key_of(mount: &AuthName, kind: AuthKind, name: &AuthName) -> Vec<u8> {
+fn key_of(mount: &AuthName, kind: SettingKind, name: &AuthName) -> Vec<u8> {
     let mount = mount.as_str().as_bytes();
-    key(Tag::AuthSettings, &[mount, &[SEPARATOR], &[kind as u8], name.as_str().as_bytes()])
+    key(Tag::ClusterSettings, &[mount, &[SEPARATOR], &[kind as u8], name.as_str().as_bytes()])
 }
 
 fn role_id_key(mount: &AuthName, role_id: &AuthName) -> Vec<u8> {
@@ -88,7 +92,7 @@ fn role_id_key(mount: &AuthName, role_id: &AuthName) -> Vec<u8> {
 pub fn get(
     rows: &dyn Rows,
     mount: &AuthName,
-    kind: AuthKind,
+    kind: SettingKind,
     name: &AuthName,
 ) -> Result<Option<StoredSetting>, StateFault> {
     record(rows, &key_of(mount, kind, name))
@@ -99,7 +103,7 @@ pub fn get(
 pub fn spellings(
     rows: &dyn Rows,
     mount: &AuthName,
-    kind: AuthKind,
+    kind: SettingKind,
     name: &AuthName,
 ) -> Result<Vec<AuthName>, StateFault> {
     let mut prefixes = vec![key_of(mount, kind, &AuthName::default())];
@@ -128,7 +132,7 @@ pub fn by_role_id(
     let hashes = hashes.iter().filter_map(|hash| AuthName::parse(&hex::encode(hash)).ok());
     for indexed in hashes.chain([role_id.clone()]) {
         let Some(name) = row::get(rows, &role_id_key(mount, &indexed))? else { continue };
-        let Some(found) = get(rows, mount, AuthKind::AppRole, &name)? else { continue };
+        let Some(found) = get(rows, mount, SettingKind::AppRole, &name)? else { continue };
         // An open record must have the role ID itself, so a hash from the disk is no credential.
         let expected = if found.is_sealed() { &indexed } else { role_id };
         if found.setting.app_role_ids().is_some_and(|(_, own)| own == expected) {
@@ -142,7 +146,7 @@ pub fn by_role_id(
 pub fn page(
     rows: &dyn Rows,
     mount: &AuthName,
-    kind: AuthKind,
+    kind: SettingKind,
     last: Option<&AuthName>,
     limit: usize,
 ) -> Result<Vec<StoredSetting>, StateFault> {
@@ -156,13 +160,13 @@ pub(crate) fn for_mount(
     mount: &AuthName,
     limit: usize,
 ) -> Result<Vec<StoredSetting>, StateFault> {
-    records(rows, &key(Tag::AuthSettings, &[mount.as_str().as_bytes(), &[SEPARATOR]]), &[], limit)
+    records(rows, &key(Tag::ClusterSettings, &[mount.as_str().as_bytes(), &[SEPARATOR]]), &[], limit)
 }
 
 /// Looks up the auth method mounted at or above `path`.
 pub fn mount_containing(rows: &dyn Rows, path: &str) -> Result<Option<StoredSetting>, StateFault> {
     for mount in enclosing_paths(path).filter_map(|path| AuthName::parse(path).ok()) {
-        if let Some(found) = get(rows, &mount, AuthKind::Mount, &AuthName::default())? {
+        if let Some(found) = get(rows, &mount, SettingKind::Mount, &AuthName::default())? {
             return Ok(Some(found));
         }
     }
@@ -171,7 +175,7 @@ pub fn mount_containing(rows: &dyn Rows, path: &str) -> Result<Option<StoredSett
 
 /// Returns the path of an auth method that is mounted at, above or below `mount`.
 pub(crate) fn overlapping_mount(rows: &dyn Rows, mount: &AuthName) -> Result<Option<AuthName>, StateFault> {
-    let below = records(rows, &key(Tag::AuthSettings, &[mount.as_str().as_bytes(), b"/"]), &[], 1)?.pop();
+    let below = records(rows, &key(Tag::ClusterSettings, &[mount.as_str().as_bytes(), b"/"]), &[], 1)?.pop();
     Ok(mount_containing(rows, mount.as_str())?.or(below).map(|found| found.mount))
 }
 
@@ -182,7 +186,7 @@ pub fn page_all(
     limit: usize,
 ) -> Result<Vec<StoredSetting>, StateFault> {
     let from = last.map_or(Vec::new(), |last| after(last.key()));
-    records(rows, &key(Tag::AuthSettings, &[]), &from, limit)
+    records(rows, &key(Tag::ClusterSettings, &[]), &from, limit)
 }
 
 /// Returns the first setting of the next mount after `last`. For an auth method, this is the mount's own row.
@@ -191,9 +195,9 @@ pub fn first_of_next_mount(
     last: Option<&AuthName>,
 ) -> Result<Option<StoredSetting>, StateFault> {
     // No name contains this byte, so mounts with longer names sort after it.
-    let behind = |mount: &AuthName| key(Tag::AuthSettings, &[mount.as_str().as_bytes(), &[SEPARATOR + 1]]);
+    let behind = |mount: &AuthName| key(Tag::ClusterSettings, &[mount.as_str().as_bytes(), &[SEPARATOR + 1]]);
     let from = last.map_or(Vec::new(), behind);
-    Ok(records(rows, &key(Tag::AuthSettings, &[]), &from, 1)?.pop())
+    Ok(records(rows, &key(Tag::ClusterSettings, &[]), &from, 1)?.pop())
 }
 
 /// Inserts or replaces a setting.
@@ -208,7 +212,7 @@ pub(crate) fn put(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<(),
     if let Some(disabled) = setting.engine_mount().filter(|mount| !mount.is_enabled()) {
         leases::schedule_mount_release(rows, disabled.id, None)?;
     }
-    access_counts::change(rows, |counts| counts.auth_settings += 1)?;
+    access_counts::change(rows, |counts| counts.cluster_settings += 1)?;
     row::put(rows, &setting.key(), setting)
 }
 
@@ -218,6 +222,8 @@ pub(crate) fn remove(rows: &mut dyn RowsMut, setting: &StoredSetting) -> Result<
         rows.remove(&role_id_key(&setting.mount, role_id))?;
     }
     kv_mounts::remove_path(rows, setting)?;
-    access_counts::change(rows, |counts| counts.auth_settings = counts.auth_settings.saturating_sub(1))?;
+    access_counts::change(rows, |counts| {
+        counts.cluster_settings = counts.cluster_settings.saturating_sub(1)
+    })?;
     Ok(rows.remove(&setting.key())?)
 }
