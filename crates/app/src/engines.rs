@@ -21,7 +21,7 @@ mod published;
 pub mod store;
 mod worker;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use hyperion_vault_audit::{AuditContext, AuditLog};
 use hyperion_vault_core::allowlist::Allowlist;
@@ -33,6 +33,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::usage::Owner;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_telemetry::request_id::RequestIds;
+use parking_lot::Mutex;
 
 pub(crate) use authorities::KeptRevocations;
 pub use authorities::{AuthorityUpkeep, ExpiringIssuer};

@@ -21,7 +21,7 @@ mod tracker;
 mod traffic;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::{join, join_all};
@@ -29,6 +29,7 @@ use hyperion_vault_core::policy::MonitorPermit;
 use hyperion_vault_core::state::table::health;
 pub use hyperion_vault_core::state::table::health::Silence;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 pub use self::access::{AccessProblems, QuotaProblems, TokenlessReads};
@@ -110,14 +111,14 @@ impl Problems {
     /// Returns the result of the latest check, which is at most a few seconds old.
     #[must_use]
     pub fn latest(&self) -> Option<Arc<ProblemList>> {
-        lock(&self.latest).as_ref().map(|(_, list)| Arc::clone(list))
+        self.latest.lock().as_ref().map(|(_, list)| Arc::clone(list))
     }
 
     /// Like [`Problems::list`], for workers. Callers that wait at the same time share one check.
     pub async fn refresh(&self) -> Arc<ProblemList> {
         let asked_at = Instant::now();
         let mut tracker = self.tracker.lock().await;
-        let shared = lock(&self.latest).clone().filter(|(began_at, _)| *began_at > asked_at);
+        let shared = self.latest.lock().clone().filter(|(began_at, _)| *began_at > asked_at);
         if let Some((_, list)) = shared {
             return list;
         }
@@ -131,7 +132,7 @@ impl Problems {
         tracker.backdate(&mut findings, now);
         let list = Arc::new(ProblemList::new(findings, silences, now));
         tracker.log_changes(&list);
-        *lock(&self.latest) = Some((began_at, Arc::clone(&list)));
+        *self.latest.lock() = Some((began_at, Arc::clone(&list)));
         list
     }
 
@@ -186,7 +187,7 @@ impl Problems {
 
     async fn check_source(&self, registered: &Registered, now: Timestamp) -> Vec<Problem> {
         let checked = timeout(CHECK_TIMEOUT, registered.source.check(now)).await;
-        let mut found = lock(&registered.found);
+        let mut found = registered.found.lock();
         let mut failure = None;
         match checked.unwrap_or_else(|_| Err(AppError::internal("the check timed out"))) {
             Ok(problems) => {
@@ -221,10 +222,6 @@ impl Problems {
     fn now(&self) -> Timestamp {
         self.replica.now(&self.replica.view()).unwrap_or_else(|_| self.replica.present_time())
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the time that lies `elapsed` before `now`.

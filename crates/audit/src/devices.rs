@@ -16,7 +16,6 @@ use hyperion_vault_core::audit_device::{AuditDevice, Sink};
 use self::follower::{End, Follower, Output, Progress};
 use crate::AuditLog;
 use crate::segment::with_suffix;
-use crate::shared::lock;
 use crate::stdout_copy::StdoutCopy;
 
 /// A device is reported if it has not been up to date for this long.
@@ -91,7 +90,7 @@ impl AuditLog {
         if !self.config().runs_devices {
             return Ok(());
         }
-        let mut devices = lock(&self.devices);
+        let mut devices = self.devices.lock();
         let head = self.head();
         let wanted = read()?;
         devices.running.retain(|id, running| {
@@ -145,9 +144,9 @@ impl AuditLog {
     /// Returns the devices that lack records, with their names.
     #[must_use]
     pub fn device_faults(&self) -> Vec<(String, DeviceFault)> {
-        let devices = lock(&self.devices);
+        let devices = self.devices.lock();
         let faults = devices.running.values().filter_map(|running| {
-            let status = lock(&running.progress.status).clone();
+            let status = running.progress.status.lock().clone();
             let behind = self.head().seq.saturating_sub(status.position.seq);
             let fault = match status.error {
                 Some(error) => DeviceFault::Failing(error),
@@ -164,7 +163,7 @@ impl AuditLog {
 
     /// Waits briefly for the devices to get the last records. They get any others after the next start.
     pub(super) async fn close_devices(&self) {
-        let running = std::mem::take(&mut lock(&self.devices).running);
+        let running = std::mem::take(&mut self.devices.lock().running);
         if running.is_empty() {
             return;
         }

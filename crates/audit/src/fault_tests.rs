@@ -10,10 +10,11 @@ use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_fixtures::clock::MockClock;
+use parking_lot::Mutex;
 
 use super::disk::{Disk, OsDisk};
 use super::{
@@ -58,7 +59,7 @@ impl FaultyDisk {
     }
 
     fn fail(&self, failing: FaultPlan) {
-        *self.failing.lock().unwrap() = failing;
+        *self.failing.lock() = failing;
     }
 
     fn heal(&self) {
@@ -66,7 +67,7 @@ impl FaultyDisk {
     }
 
     fn inject_fault(&self, operation: &'static str) -> io::Result<()> {
-        let mut failing = self.failing.lock().unwrap();
+        let mut failing = self.failing.lock();
         if failing.only.is_some_and(|only| only != operation) {
             return Ok(());
         }
@@ -76,13 +77,13 @@ impl FaultyDisk {
     }
 
     fn partial_write(&self, file: &File, bytes: &[u8]) {
-        let len = if self.failing.lock().unwrap().completes_writes { bytes.len() } else { bytes.len() / 2 };
+        let len = if self.failing.lock().completes_writes { bytes.len() } else { bytes.len() / 2 };
         OsDisk.append(file, &bytes[..len]).unwrap();
     }
 
     fn lose_unsynced(&self, file: &File) {
         let metadata = file.metadata().unwrap();
-        let synced = self.synced.lock().unwrap().get(&metadata.ino()).copied().unwrap_or(0);
+        let synced = self.synced.lock().get(&metadata.ino()).copied().unwrap_or(0);
         // Use a second handle, because an append-mode handle cannot write at an offset.
         let path = format!("/proc/self/fd/{}", file.as_raw_fd());
         let pages = OpenOptions::new().write(true).open(path).unwrap();
@@ -111,14 +112,14 @@ impl Disk for FaultyDisk {
         drop(self.busy.blocking_lock());
         let metadata = file.metadata()?;
         self.inject_fault("sync").inspect_err(|_| self.lose_unsynced(file))?;
-        self.synced.lock().unwrap().insert(metadata.ino(), metadata.len());
+        self.synced.lock().insert(metadata.ino(), metadata.len());
         Ok(())
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.inject_fault("rename")?;
         let metadata = std::fs::metadata(from)?;
-        let synced = self.synced.lock().unwrap().get(&metadata.ino()).copied();
+        let synced = self.synced.lock().get(&metadata.ino()).copied();
         assert_eq!(synced, Some(metadata.len()), "file must be synced before rotation");
         OsDisk.rename(from, to)
     }

@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Clock;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::Instrument;
 

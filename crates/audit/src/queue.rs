@@ -4,9 +4,10 @@
 //! write. Waking the writer for each record would preempt the requests that are about to join the batch.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::chain::Head;
@@ -118,9 +119,7 @@ impl Jobs {
     pub(super) fn next(&self, timeout: Duration) -> Work {
         let mut state = self.0.lock();
         while !state.is_due && !state.is_abandoned {
-            let waited = self.0.woken.wait_timeout(state, timeout).unwrap_or_else(PoisonError::into_inner);
-            state = waited.0;
-            if waited.1.timed_out() && !state.is_due {
+            if self.0.woken.wait_for(&mut state, timeout).timed_out() && !state.is_due {
                 return Work::Idle;
             }
         }
@@ -166,6 +165,6 @@ impl State {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

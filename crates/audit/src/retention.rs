@@ -9,8 +9,10 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::config::AuditConfig;
 use super::reach::ArchiveState;
@@ -51,7 +53,7 @@ impl RetentionMark {
     }
 
     pub(super) fn archives(&self) -> MutexGuard<'_, Vec<ArchiveState>> {
-        self.archives.lock().unwrap_or_else(PoisonError::into_inner)
+        self.archives.lock()
     }
 
     /// Returns whether every archive has come as far as the record before `seq`.

@@ -1,10 +1,11 @@
 //! State shared between the writer thread and the log handle.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::chain::Head;
 use super::digest::Digest;
@@ -93,7 +94,7 @@ impl Shared {
     }
 
     pub(super) fn advance(&self, head: Head, records: u64) {
-        *lock(&self.head) = head;
+        *self.head.lock() = head;
         self.records.fetch_add(records, Ordering::Relaxed);
         self.groups.fetch_add(u64::from(records > 0), Ordering::Relaxed);
     }
@@ -101,28 +102,28 @@ impl Shared {
     /// Records a failure. Returns `true` if the log was previously healthy.
     pub(super) fn failed(&self, error: AuditError) -> bool {
         self.failures.fetch_add(u64::from(error != AuditError::Closed), Ordering::Relaxed);
-        lock(&self.failure).replace(error).is_none()
+        self.failure.lock().replace(error).is_none()
     }
 
     /// Clears the failure. Returns `true` if there was one.
     pub(super) fn recovered(&self) -> bool {
-        lock(&self.failure).take().is_some()
+        self.failure.lock().take().is_some()
     }
 
     pub(super) fn refusals(&self) -> MutexGuard<'_, Refusals> {
-        lock(&self.refusals)
+        self.refusals.lock()
     }
 
     pub(super) fn digest(&self) -> MutexGuard<'_, Digest> {
-        lock(&self.digest)
+        self.digest.lock()
     }
 
     pub(super) fn head(&self) -> Head {
-        *lock(&self.head)
+        *self.head.lock()
     }
 
     pub(super) fn health(&self, now: Timestamp) -> Result<(), AuditError> {
-        if let Some(failure) = *lock(&self.failure) {
+        if let Some(failure) = *self.failure.lock() {
             return Err(failure);
         }
         if self.is_reserved.load(Ordering::Relaxed) {
@@ -136,7 +137,7 @@ impl Shared {
     }
 
     pub(super) fn pending_write(&self, has_queue: bool) -> Option<u64> {
-        if lock(&self.failure).is_some() || self.is_reserved.load(Ordering::Relaxed) {
+        if self.failure.lock().is_some() || self.is_reserved.load(Ordering::Relaxed) {
             return Some(u64::MAX);
         }
         let syncs = self.syncs.count.load(Ordering::Relaxed);
@@ -169,8 +170,4 @@ impl Shared {
             stdout_dropped: self.stdout_copy.as_ref().map_or(0, StdoutCopy::dropped),
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

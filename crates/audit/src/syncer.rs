@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::disk::Disk;
@@ -87,11 +88,7 @@ impl Syncer {
         let mut state = self.shared.lock();
         state.urgent = true;
         self.shared.changed.notify_all();
-        let mut state = self
-            .shared
-            .changed
-            .wait_while(state, |state| state.is_due())
-            .unwrap_or_else(PoisonError::into_inner);
+        self.shared.changed.wait_while(&mut state, |state| state.is_due());
         state.urgent = false;
         state.failed.map_or(Ok(()), |kind| Err(AuditError::Failed { step: Step::Sync, kind }))
     }
@@ -110,7 +107,7 @@ impl Drop for Syncer {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn work(&self, disk: &dyn Disk, syncs: &Syncs) {
@@ -125,18 +122,12 @@ impl Shared {
 
     /// Waits until a sync is due, then returns the file and its written length. Returns `None` on shutdown.
     fn wait_for_work(&self) -> Option<(Arc<File>, u64)> {
-        let state = self.lock();
-        let state = self
-            .changed
-            .wait_while(state, |state| !state.is_due() && !state.stopping)
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.lock();
+        self.changed.wait_while(&mut state, |state| !state.is_due() && !state.stopping);
         if !state.is_due() {
             return None;
         }
-        let (state, _) = self
-            .changed
-            .wait_timeout_while(state, SYNC_DELAY, |state| !state.urgent && !state.stopping)
-            .unwrap_or_else(PoisonError::into_inner);
+        self.changed.wait_while_for(&mut state, |state| !state.urgent && !state.stopping, SYNC_DELAY);
         Some((Arc::clone(state.file.as_ref()?), state.written))
     }
 

@@ -2,7 +2,7 @@
 //! after a caller times out, and later callers use its result. Nobody waits for the replacement of valid credentials.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_credential_types::Credentials as SdkCredentials;
@@ -10,6 +10,7 @@ use aws_credential_types::provider::error::CredentialsError;
 use aws_credential_types::provider::{ProvideCredentials, future};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -86,7 +87,7 @@ impl Ambient {
 
     /// Subscribes to the running or recently completed fetch, or starts a new one.
     fn fetch(&self) -> watch::Receiver<Fetch> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if let Some(fetch) = last.as_ref().filter(|fetch| is_reusable(fetch)) {
             return fetch.clone();
         }

@@ -1,7 +1,7 @@
 //! Sends the SDK's requests with the outbound client.
 
 use std::error::Error;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_smithy_runtime_api::client::http::{
@@ -10,6 +10,7 @@ use aws_smithy_runtime_api::client::http::{
 use aws_smithy_runtime_api::client::orchestrator::{HttpRequest, HttpResponse};
 use aws_smithy_runtime_api::client::result::ConnectorError;
 use hyperion_vault_outbound::{self as outbound, Client};
+use parking_lot::Mutex;
 use reqwest::Method;
 use reqwest::header::CONTENT_LENGTH;
 
@@ -41,7 +42,7 @@ pub(crate) struct LastExchange(Arc<Mutex<Option<(String, CallError)>>>);
 
 impl LastExchange {
     pub(crate) fn take(&self) -> Option<(String, CallError)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.lock().take()
     }
 
     fn set(&self, url: &str, result: &Result<outbound::Reply, outbound::Error>) {
@@ -49,7 +50,7 @@ impl LastExchange {
             Ok(reply) => credentials_failure(reply.status, &reply.body),
             Err(error) => CallError::Unavailable(error.to_string()),
         };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((authority(url).to_owned(), meaning));
+        *self.0.lock() = Some((authority(url).to_owned(), meaning));
     }
 }
 

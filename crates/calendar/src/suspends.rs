@@ -4,8 +4,9 @@
 //! clock is set. Setting the clock forward counts too, which makes timers early. Setting it back delays nothing.
 
 use std::cell::Cell;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
+
+use parking_lot::Mutex;
 
 /// Smaller steps are corrections of the wall clock, or due to its resolution.
 const STEP_MIN: Duration = Duration::from_secs(1);
@@ -19,9 +20,7 @@ thread_local! {
 /// Returns the total length of the suspends since the first call.
 #[must_use]
 pub fn time_suspended() -> Duration {
-    SIMULATED
-        .get()
-        .unwrap_or_else(|| MEASURED.lock().unwrap_or_else(PoisonError::into_inner).observe(Reading::take()))
+    SIMULATED.get().unwrap_or_else(|| MEASURED.lock().observe(Reading::take()))
 }
 
 /// For tests and simulations: adds a suspend that only this thread sees. The thread ignores real ones from then on.

@@ -1,10 +1,10 @@
 //! Shows the progress of a long request on standard error: in one line on a terminal, and otherwise as a log.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_api::progress::Progress;
 use indicatif::ProgressBar;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::output::{printable, report_error};
@@ -19,7 +19,7 @@ struct Shown {
 }
 
 pub(crate) fn show(progress: Option<&Progress>) {
-    let mut shown = SHOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shown = SHOWN.lock();
     let Some(progress) = progress else {
         if let Some(shown) = shown.take() {
             shown.spinner.finish_and_clear();

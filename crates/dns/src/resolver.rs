@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -155,7 +155,7 @@ impl Resolver {
     }
 
     fn names(&self) -> MutexGuard<'_, HashMap<String, watch::Sender<Name>>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+        self.names.lock()
     }
 }
 
@@ -183,7 +183,7 @@ mod tests {
     fn scripted(script: Vec<(Duration, Result<u8, LookupError>)>) -> Resolver {
         let script = Arc::new(Mutex::new(script.into_iter()));
         Resolver::new(Box::new(move |lookup| {
-            let (latency, answer) = script.lock().unwrap().next().expect("too many lookups");
+            let (latency, answer) = script.lock().next().expect("too many lookups");
             tokio::spawn(async move {
                 sleep(latency).await;
                 lookup.finish(answer.map(|byte| vec![address(byte)]));

@@ -5,9 +5,9 @@
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use hyperion_vault_core::time::Seconds;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::{MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -205,7 +205,7 @@ impl<'a> Fields<'a> {
     /// Returns the names that the handler tried to read but the body lacks.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         known.iter().copied().filter(|name| !self.has(name)).collect()
     }
 
@@ -225,7 +225,7 @@ impl<'a> Fields<'a> {
         expected: &'static str,
         convert: impl FnOnce(&'a RawValue) -> Option<T>,
     ) -> Result<Option<T>, InvalidFields> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner).push(field);
+        self.known.lock().push(field);
         let Some(value) = self.raw(field) else { return Ok(None) };
         convert(value).map(Some).ok_or(InvalidFields::WrongType { field, expected })
     }

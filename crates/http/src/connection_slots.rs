@@ -9,9 +9,10 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use hyperion_vault_telemetry::throttle::LogThrottle;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -94,8 +95,7 @@ impl ConnectionSlots {
     }
 
     fn holders(&self) -> MutexGuard<'_, Holders> {
-        // Poisoning is harmless: no critical section can panic midway.
-        self.holders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.holders.lock()
     }
 }
 

@@ -6,7 +6,7 @@
 mod any_certificate;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, fs, io, mem};
 
@@ -14,6 +14,7 @@ use any_certificate::AnyCertificate;
 use arc_swap::ArcSwap;
 use hyperion_vault_core::text_file::{TextFileError, decode_pem};
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -199,7 +200,7 @@ impl ReloadableTls {
 
     /// Stores the fingerprint of `content` and returns the previous one.
     fn swap_fingerprint(&self, content: &PemFiles) -> Fingerprint {
-        let mut last_fingerprint = self.last_fingerprint.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_fingerprint = self.last_fingerprint.lock();
         mem::replace(&mut last_fingerprint, content.fingerprint())
     }
 

@@ -23,7 +23,7 @@ mod store;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -31,6 +31,7 @@ use futures::future::{BoxFuture, join3};
 use futures::{FutureExt, StreamExt, stream};
 use hyperion_vault_core::limits::PERIOD_MAX;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
+use parking_lot::Mutex;
 use tokio::sync::{OnceCell, mpsc};
 use tokio::time::sleep;
 
@@ -120,7 +121,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
             hits: self.hits.load(Ordering::Relaxed),
             misses: self.misses.load(Ordering::Relaxed),
             provider_calls: self.provider_calls.load(Ordering::Relaxed),
-            entries: lock(&self.store).len() as u64,
+            entries: self.store.lock().len() as u64,
         }
     }
 
@@ -150,7 +151,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
 
     /// Erases expired keys. If some are kept for an outage, tests whether there is one.
     pub async fn evict_expired(&self) {
-        if self.sweep() && lock(&self.store).contact.try_start_probe() {
+        if self.sweep() && self.store.lock().contact.try_start_probe() {
             // The call is recorded, so its result is not needed.
             let _ = self.generate_data_key(&EncryptionContext::for_probe()).await;
             self.sweep();
@@ -159,13 +160,13 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
 
     /// Returns whether stale keys remain.
     fn sweep(&self) -> bool {
-        lock(&self.loads).retain(|_, load| load.strong_count() > 0);
-        lock(&self.store).sweep()
+        self.loads.lock().retain(|_, load| load.strong_count() > 0);
+        self.store.lock().sweep()
     }
 
     async fn refresh(&self, (wrapped, context): Refresh) {
         let fingerprint = self.fingerprint(&wrapped, &context);
-        if lock(&self.store).awaits_refresh(&fingerprint) {
+        if self.store.lock().awaits_refresh(&fingerprint) {
             // The store has recorded the result.
             let _ = self.load(fingerprint, &wrapped, &context).await;
         }
@@ -184,8 +185,8 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
             let result = self.provider.unwrap_data_key(wrapped, context).await;
             // The refusal of a retired version says nothing about the others.
             let master_key = self.hashers[0].hash_one((&wrapped.key_id, wrapped.key_version()));
-            lock(&self.store).update(fingerprint, master_key, &result);
-            lock(&self.loads).remove(&fingerprint);
+            self.store.lock().update(fingerprint, master_key, &result);
+            self.loads.lock().remove(&fingerprint);
             result
         };
         let load = self.shared_load(fingerprint);
@@ -193,7 +194,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
     }
 
     fn shared_load(&self, fingerprint: Fingerprint) -> Arc<Load> {
-        let mut loads = lock(&self.loads);
+        let mut loads = self.loads.lock();
         loads.get(&fingerprint).and_then(Weak::upgrade).unwrap_or_else(|| {
             let load = Arc::default();
             loads.insert(fingerprint, Arc::downgrade(&load));
@@ -207,9 +208,9 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
         wrapped: &WrappedDataKey,
         context: &EncryptionContext,
     ) -> Option<DataKey> {
-        let hit = lock(&self.store).hit(&fingerprint)?;
+        let hit = self.store.lock().hit(&fingerprint)?;
         if hit.needs_refresh && self.refreshes.try_send((wrapped.clone(), context.clone())).is_err() {
-            lock(&self.store).postpone_refresh(&fingerprint);
+            self.store.lock().postpone_refresh(&fingerprint);
         }
         Some(hit.key)
     }
@@ -224,7 +225,7 @@ impl<P: KeyProvider> CachingKeyProvider<P> {
 impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
         let result = self.provider.generate_data_key(context).await;
-        lock(&self.store).contact.record(None, result.as_ref().err());
+        self.store.lock().contact.record(None, result.as_ref().err());
         result
     }
 
@@ -246,7 +247,7 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
         self.misses.fetch_add(1, Ordering::Relaxed);
         match self.load(fingerprint, wrapped, context).await {
             Err(error @ KmsError::Unavailable { .. }) => {
-                lock(&self.store).fallback(&fingerprint).ok_or(error)
+                self.store.lock().fallback(&fingerprint).ok_or(error)
             }
             result => result,
         }
@@ -287,8 +288,4 @@ impl<P: KeyProvider> KeyProvider for CachingKeyProvider<P> {
     fn other_service_for(&self, key_id: &str) -> Option<String> {
         self.provider.other_service_for(key_id)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,10 +4,10 @@
 //! immediately. After a delay, one probe is allowed. Any response closes the circuit, and another failure increases the
 //! delay.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_backoff::Backoff;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// Number of consecutive failures that opens the circuit.
@@ -73,7 +73,7 @@ impl Circuit {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,9 +4,9 @@
 //! starts below what was just served, falls with each throttled call and rises with each served one. Retries take
 //! turns too, so they add no load.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep_until};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -89,7 +89,7 @@ impl Pacer {
 
     /// Returns the state as of now.
     fn lock(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let now = Instant::now();
         state.pace.take_if(|pace| now >= pace.decreased_at + PACING_PERIOD);
         let counted_for = state.counting_since.map_or(Duration::MAX, |since| now - since);

@@ -5,8 +5,8 @@
 
 use std::collections::HashMap;
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -59,7 +59,7 @@ pub struct RetryingKeyProvider<P> {
     /// The service that hosts the current master key.
     service: Arc<Service>,
     /// Services that host other master keys.
-    others: std::sync::Mutex<HashMap<String, Arc<Service>>>,
+    others: parking_lot::Mutex<HashMap<String, Arc<Service>>>,
     slots: Semaphore,
     /// Time and result of the last health check.
     last_health_check: Mutex<Option<(Instant, Result<(), KmsError>)>>,
@@ -73,7 +73,7 @@ struct Service {
     /// Whether an attempt has failed or been refused since the last health check began.
     has_failed: AtomicBool,
     /// The error that last opened the circuit.
-    opened_by: std::sync::Mutex<String>,
+    opened_by: parking_lot::Mutex<String>,
 }
 
 impl Service {
@@ -82,14 +82,14 @@ impl Service {
             (Some(CircuitChange::Closed), _) => tracing::info!("KMS is reachable again"),
             (Some(CircuitChange::Open), Some(error)) => {
                 tracing::warn!("KMS circuit breaker opened: {error}");
-                *self.opened_by.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
+                *self.opened_by.lock() = error.to_string();
             }
             _ => {}
         }
     }
 
     fn circuit_open(&self) -> KmsError {
-        let cause = self.opened_by.lock().unwrap_or_else(PoisonError::into_inner);
+        let cause = self.opened_by.lock();
         KmsError::Unavailable {
             outage: Outage::CircuitOpen,
             detail: format!("requests are paused after repeated failures: {cause}"),
@@ -111,7 +111,7 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
             entropy,
             observer,
             service: Arc::default(),
-            others: std::sync::Mutex::default(),
+            others: parking_lot::Mutex::default(),
             slots: Semaphore::new(CONCURRENT_CALLS_MAX),
             last_health_check: Mutex::new(None),
         }
@@ -120,7 +120,7 @@ impl<P: KeyProvider> RetryingKeyProvider<P> {
     /// Returns the service that hosts `key_id`.
     fn service_for(&self, key_id: &str) -> Arc<Service> {
         let Some(other) = self.provider.other_service_for(key_id) else { return Arc::clone(&self.service) };
-        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut others = self.others.lock();
         if others.len() >= SERVICES_MAX && !others.contains_key(&other) {
             return Arc::default();
         }

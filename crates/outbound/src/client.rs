@@ -5,10 +5,11 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyperion_vault_trust::{client_config, system_certificates};
+use parking_lot::{Mutex, MutexGuard};
 use reqwest::redirect::Policy;
 use reqwest::{ClientBuilder, Method, RequestBuilder, Response, Url};
 use rustls::ClientConfig;
@@ -79,12 +80,8 @@ impl Client {
     /// Makes later requests start with another address of a configured server's name. Otherwise they move on only if TCP fails.
     pub fn prefer_next_address(&self, url: &str) {
         let Some(url) = parse(url).ok().filter(|url| url.domain().is_some()) else { return };
-        *self.turns().entry(origin(&url)).or_default() += 1;
+        *self.0.turns.lock().entry(origin(&url)).or_default() += 1;
         self.pools().remove(&origin(&url));
-    }
-
-    fn turns(&self) -> MutexGuard<'_, HashMap<String, usize>> {
-        self.0.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the whole response, whatever its status.
@@ -126,7 +123,7 @@ impl Client {
     fn builder(&self, url: &Url) -> Result<ClientBuilder, Error> {
         let settings = &self.0.settings;
         let is_encrypted = url.scheme() == "https";
-        let turn = self.turns().get(&origin(url)).copied().unwrap_or(0);
+        let turn = self.0.turns.lock().get(&origin(url)).copied().unwrap_or(0);
         // A redirect could send a token to another host.
         let mut builder = reqwest::Client::builder()
             .user_agent(USER_AGENT)
@@ -191,7 +188,7 @@ impl Client {
     }
 
     fn pools(&self) -> MutexGuard<'_, HashMap<String, Pool>> {
-        self.0.pools.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.pools.lock()
     }
 
     async fn look_up_first_hop(&self, url: &Url) {

@@ -1,8 +1,8 @@
 //! Rate limiting for repeated log messages.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Allows one message per interval and counts the suppressed ones.
@@ -24,7 +24,7 @@ impl LogThrottle {
 
     /// If a message may be logged now, returns the number suppressed since the last one.
     pub(crate) fn next(&self) -> Option<u64> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.logged_at.is_some_and(|at| at.elapsed() < self.interval) {
             state.count = state.count.saturating_add(1);
             return None;

@@ -11,7 +11,7 @@ mod status;
 #[allow(clippy::unwrap_used, clippy::panic)]
 mod tests;
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -19,6 +19,7 @@ use hyperion_vault_cluster::{KmsFinding, Standing};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -427,7 +428,7 @@ impl Node {
     }
 
     async fn stop(&self) -> Result<(), Fault> {
-        let running = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let running = self.running.lock().take();
         let Some(mut running) = running else { return Ok(()) };
         // The tasks stop first, or they would call a stopped Raft and report the clean shutdown as a fault.
         running.tasks.shutdown().await;

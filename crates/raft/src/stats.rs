@@ -1,10 +1,11 @@
 //! Storage statistics for metrics and tests.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_cluster::CompactionStatus;
+use parking_lot::Mutex;
 
 /// A monotonic counter.
 #[derive(Debug, Default)]
@@ -127,11 +128,10 @@ impl StorageStats {
     /// Returns the progress of requested compactions.
     #[must_use]
     pub fn compaction(&self) -> CompactionStatus {
-        self.compaction.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.compaction.lock().clone()
     }
 
     pub(crate) fn set_compaction(&self, completed: u64, obstacle: Option<String>) {
-        *self.compaction.lock().unwrap_or_else(PoisonError::into_inner) =
-            CompactionStatus { completed, obstacle };
+        *self.compaction.lock() = CompactionStatus { completed, obstacle };
     }
 }

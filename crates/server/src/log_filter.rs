@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::callsite::Identifier;
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -67,7 +67,7 @@ impl<E> LibraryLogThrottle<E> {
         if is_stopping || metadata.target() == SDK_CONNECTION_TARGET {
             return false;
         }
-        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self.logged_at.lock();
         let is_due = logged_at.get(&metadata.callsite()).is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL);
         if is_due {
             logged_at.insert(metadata.callsite(), Instant::now());
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn outage_logs_no_sdk_noise() {
         let (output, writer) = pipe().unwrap();
-        let log = tracing_subscriber::fmt().without_time().with_writer(Mutex::new(writer));
+        let log = tracing_subscriber::fmt().without_time().with_writer(std::sync::Arc::new(writer));
         tracing::subscriber::with_default(log.map_event_format(LibraryLogThrottle::new).finish(), || {
             for _ in 0..2 {
                 tracing::error!(target: "aws_smithy_runtime::client::http::connection_poisoning", "no connection");
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn drops_only_repeated_and_shutdown_warnings_of_openraft() {
         let (output, writer) = pipe().unwrap();
-        let log = tracing_subscriber::fmt().without_time().with_writer(Mutex::new(writer));
+        let log = tracing_subscriber::fmt().without_time().with_writer(std::sync::Arc::new(writer));
         tracing::subscriber::with_default(log.map_event_format(LibraryLogThrottle::new).finish(), || {
             for attempt in 1..=2 {
                 tracing::warn!(target: "openraft::replication", attempt, "unreachable");

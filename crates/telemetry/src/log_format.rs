@@ -42,8 +42,9 @@ where
 #[allow(clippy::unwrap_used)]
 mod tests {
     use std::io;
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
+    use parking_lot::Mutex;
     use tracing_subscriber::Layer;
     use tracing_subscriber::layer::SubscriberExt;
     use tracing_subscriber::registry::Registry;
@@ -56,7 +57,7 @@ mod tests {
 
     impl io::Write for Log {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0.lock().unwrap().write(bytes)
+            self.0.lock().write(bytes)
         }
 
         fn flush(&mut self) -> io::Result<()> {
@@ -70,7 +71,7 @@ mod tests {
         let _guard = tracing::subscriber::set_default(Registry::default().with(layer(log.clone())));
         tracing::warn!(count = 1, "outside");
         in_request("0123".to_owned(), async { tracing::warn!(count = 2, "inside") }).await;
-        let bytes = log.0.lock().unwrap().clone();
+        let bytes = log.0.lock().clone();
         String::from_utf8(bytes).unwrap().lines().map(str::to_owned).collect()
     }
 

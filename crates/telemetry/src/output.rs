@@ -8,9 +8,11 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Buffer capacity. The writer thread may hold the same amount again in flight.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
@@ -69,8 +71,9 @@ impl LineWriter {
     /// Waits for all queued lines to be written. Returns `false` on timeout.
     pub fn flush(&self, timeout: Duration) -> bool {
         let is_busy = |state: &mut State| !state.buffer.is_empty() || state.is_writing;
-        let waited = self.0.written.wait_timeout_while(self.0.state(), timeout, is_busy);
-        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+        let mut state = self.0.state();
+        self.0.written.wait_while_for(&mut state, is_busy, timeout);
+        !is_busy(&mut state)
     }
 
     /// Returns the number of lines lost to a full buffer or a write error.
@@ -101,8 +104,7 @@ impl Write for &LineWriter {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        // Ignoring poisoning is safe because no critical section can panic mid-update.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Writes queued lines until the writer is dropped and the buffer is empty.
@@ -122,7 +124,7 @@ impl Shared {
             if state.is_closed {
                 return None;
             }
-            state = self.filled.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.filled.wait(&mut state);
         }
         state.is_writing = true;
         Some(std::mem::take(&mut state.buffer))

@@ -2,9 +2,10 @@
 //! request would cost about 10% of read latency.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use hyperion_vault_core::ports::Entropy;
+use parking_lot::Mutex;
 use tokio::task::futures::TaskLocalFuture;
 
 const ID_BYTES: usize = 16;
@@ -31,7 +32,7 @@ impl RequestIds {
     /// Returns a new random ID.
     #[must_use]
     pub fn next(&self) -> String {
-        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = self.pool.lock();
         let id = pool.pop().unwrap_or_else(|| {
             let mut bytes = [0; ID_BYTES * BATCH_SIZE];
             self.entropy.fill(&mut bytes);

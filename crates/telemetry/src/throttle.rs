@@ -1,8 +1,8 @@
 //! Rate limiting for repeated log messages.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Each reason is logged at most once per interval.
@@ -17,7 +17,7 @@ pub struct LogThrottle(Mutex<Vec<(String, Instant)>>);
 impl LogThrottle {
     /// Returns whether `reason` should be logged now, and records it if so.
     pub fn allows(&self, reason: &str) -> bool {
-        let mut throttle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut throttle = self.0.lock();
         throttle.retain(|(_, at)| at.elapsed() < REPEAT_INTERVAL);
         let is_allowed = throttle.len() < REASONS_MAX && throttle.iter().all(|(known, _)| known != reason);
         if is_allowed {

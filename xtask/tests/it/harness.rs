@@ -1,11 +1,11 @@
 //! Checks the test attributes, by running sample tests in a child process as `cargo test` does.
 
 use std::process::Command;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use hyperion_vault_fixtures::prerequisite::{require, require_program};
 use hyperion_vault_fixtures::runner::run_alone;
+use parking_lot::Mutex;
 
 /// Asserts the totals of the samples whose names start with `prefix`, and returns their output.
 fn run_samples(prefix: &str, ci: &str, totals: &str) -> String {

@@ -4,7 +4,8 @@
 //! recent responses are kept here instead, under their request IDs (ADR 0063).
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::{ClientError, uncoded};
 use crate::error::ErrorCode;
@@ -31,14 +32,14 @@ impl RecentCodes {
 
     fn insert(&self, request_id: &str, code: Option<ErrorCode>) {
         if request_id.len() <= REQUEST_ID_BYTES_MAX {
-            let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut entries = self.0.lock();
             entries.truncate(REFUSALS_MAX - 1);
             entries.push_front(Entry { request_id: request_id.to_owned(), code });
         }
     }
 
     fn find(&self, request_id: &str) -> Option<Entry> {
-        let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.0.lock();
         entries.iter().find(|entry| entry.request_id == request_id).cloned()
     }
 }

@@ -1,9 +1,10 @@
 //! Makes secret writes safe to retry, if the cluster has advertised support for idempotency keys.
 
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use hyperion_vault_calendar::Instant;
+use parking_lot::Mutex;
 use reqwest::{Method, Response};
 
 use super::{
@@ -24,13 +25,12 @@ impl KeySupport {
     pub(super) fn note(&self, response: &Response) {
         // A proxy's own response, or that of a node that is starting, says nothing about the cluster.
         if header(response, X_VAULT_INDEX).is_some() && !response.status().is_server_error() {
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some(header(response, X_VAULT_IDEMPOTENCY).is_some());
+            *self.0.lock() = Some(header(response, X_VAULT_IDEMPOTENCY).is_some());
         }
     }
 
     fn get(&self) -> Option<bool> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 }
 

@@ -3,12 +3,13 @@
 //! Results use the form of the request: a secret that was selected by a full path has its full path as its name.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_calendar::Instant;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion};
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use reqwest::Response;
 use serde::Deserialize;
@@ -55,13 +56,13 @@ struct Envelope<T> {
 
 impl KnownMounts {
     fn containing(&self, path: &FullPath) -> Option<MountEntry> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         known.retain(|(_, since)| since.elapsed() < KNOWN_FOR);
         known.iter().map(|(mount, _)| mount).find(|mount| path.within(&mount.path).is_some()).cloned()
     }
 
     fn add(&self, mount: &MountEntry) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         known.truncate(KNOWN_MOUNTS_MAX - 1);
         known.insert(0, (mount.clone(), Instant::now()));
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -191,7 +191,7 @@ impl Engines {
     /// Returns the result of the latest check, without waiting for the KMS.
     #[must_use]
     pub fn known_expiring_issuers(&self) -> Vec<ExpiringIssuer> {
-        self.expiring_issuers.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.expiring_issuers.lock().clone()
     }
 
     /// Checks the issuers of all mounts. An unreadable mount becomes a problem, and does not hide the others.
@@ -209,8 +209,8 @@ impl Engines {
                 }
             }
         }
-        self.expiring_issuers.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&expiring);
-        *self.unchecked_issuers.lock().unwrap_or_else(PoisonError::into_inner) = unchecked;
+        self.expiring_issuers.lock().clone_from(&expiring);
+        *self.unchecked_issuers.lock() = unchecked;
         Ok(expiring)
     }
 

@@ -1,6 +1,6 @@
 //! Implements the services that an engine uses, for one mount during one request or background task.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{AccessEffect, AuditContext, CertificateRecord};
@@ -18,6 +18,7 @@ use hyperion_vault_engine::{
     AccountUse, Change, Effect, Engine, EngineError, Host, Lease, LeaseLimits, MountInfo, Mounts, NewLease,
     Revision, Row, SignedCertificate, Table, Transaction,
 };
+use parking_lot::Mutex;
 
 use super::dispatch::Authorized;
 use super::leases::BegunLease;
@@ -102,30 +103,26 @@ impl<'a> MountHost<'a> {
         })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn view(&self) -> View {
-        Arc::clone(&self.state().view)
+        Arc::clone(&self.state.lock().view)
     }
 
     /// Moves the snapshot to the latest applied state.
     pub(super) fn advance(&self) {
-        self.state().view = self.engines.replica.view();
+        self.state.lock().view = self.engines.replica.view();
     }
 
     pub(super) fn has_committed(&self) -> bool {
-        self.state().has_committed
+        self.state.lock().has_committed
     }
 
     /// Whether the engine has returned [`EngineError::Unfinished`].
     pub(super) fn is_unfinished(&self) -> bool {
-        self.state().is_unfinished
+        self.state.lock().is_unfinished
     }
 
     pub(super) fn take_begun_lease(&self) -> Option<BegunLease> {
-        self.state().lease.take()
+        self.state.lock().lease.take()
     }
 
     /// Fails if the mount was moved or disabled, because the request was authorized for its path.
@@ -139,7 +136,7 @@ impl<'a> MountHost<'a> {
     /// Decides between `create` and `update` from the snapshot.
     pub(super) fn check_upsert(&self) -> Result<(), AppError> {
         const BOTH: CapabilitySet = CapabilitySet::of(&[Capability::Create, Capability::Update]);
-        let Some(request) = self.request.filter(|_| !self.state().has_upserted) else { return Ok(()) };
+        let Some(request) = self.request.filter(|_| !self.state.lock().has_upserted) else { return Ok(()) };
         let Some((table, key, permit)) = request.upserted_row() else { return Ok(()) };
         if permit.caller().acl.permits(&permit.target().0, BOTH) {
             return Ok(());
@@ -151,7 +148,7 @@ impl<'a> MountHost<'a> {
     /// Checks a transaction against the request's authorization. Returns whether it covers the row of an upsert.
     fn check_transaction(&self, transaction: &Transaction) -> Result<bool, AppError> {
         let Some(request) = self.request else { return Ok(false) };
-        let row = request.upserted_row().filter(|_| !self.state().has_upserted);
+        let row = request.upserted_row().filter(|_| !self.state.lock().has_upserted);
         let Some((table, key, permit)) = row else { return Ok(false) };
         let step = transaction.steps.iter().find(|step| step.table.id == table.id && step.key == key);
         step.map_or(Ok(()), |step| permit.check_write(step.expected.is_some()))?;
@@ -234,7 +231,7 @@ impl<'a> MountHost<'a> {
         audit.continue_change();
         let result = self.engines.store.commit(&rows, transaction, leases, &mut audit).await;
         self.advance();
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.has_committed |= matches!(result, Ok(_) | Err(CommitError::Failed(_)));
         state.has_upserted |= is_upsert && result.is_ok();
         result
@@ -256,7 +253,7 @@ impl<'a> MountHost<'a> {
             AppError::Internal { detail } => EngineError::Internal(detail.clone()),
             other => EngineError::Unavailable(other.to_string()),
         };
-        self.state().failure = Some((converted.clone(), error));
+        self.state.lock().failure = Some((converted.clone(), error));
         converted
     }
 
@@ -269,7 +266,7 @@ impl<'a> MountHost<'a> {
 
     pub(super) fn app_error(&self, error: EngineError) -> AppError {
         if let Some((_, original)) =
-            self.state().failure.as_ref().filter(|(converted, _)| *converted == error)
+            self.state.lock().failure.as_ref().filter(|(converted, _)| *converted == error)
         {
             return original.clone();
         }
@@ -281,7 +278,7 @@ impl<'a> MountHost<'a> {
             EngineError::Conflict => CommitError::Conflict.into(),
             EngineError::External(message) => AppError::External(message),
             EngineError::Unfinished(message) => {
-                self.state().is_unfinished = true;
+                self.state.lock().is_unfinished = true;
                 AppError::External(message)
             }
             EngineError::Unavailable(message) => AppError::unavailable(message.clone(), message),
@@ -291,13 +288,13 @@ impl<'a> MountHost<'a> {
 
     async fn wait_for_leader_state(&self) -> Result<(), AppError> {
         let may_be_stale = matches!(request::basis(), None | Some(Basis::Local));
-        if may_be_stale && !self.state().has_caught_up {
+        if may_be_stale && !self.state.lock().has_caught_up {
             let has_leader = self.engines.replica.catch_up().await?;
             // The handler is about to reject the request, and a client would take that as final.
             if !has_leader && self.request.is_some_and(|request| request.route.effect == Effect::Compute) {
                 return Err(AppError::unavailable(UNCONFIRMED_REJECTION, "no leader"));
             }
-            self.state().has_caught_up = true;
+            self.state.lock().has_caught_up = true;
         }
         self.advance();
         if self.request.is_some() && !self.has_committed() {
@@ -417,12 +414,12 @@ impl Host for MountHost<'_> {
     }
 
     async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError> {
-        if self.state().lease.is_some() {
+        if self.state.lock().lease.is_some() {
             return Err(EngineError::Internal("a request can begin only one lease".to_owned()));
         }
         let begun = self.commit_pending_lease(lease, transaction).await?;
         let lease = begun.lease();
-        self.state().lease = Some(begun);
+        self.state.lock().lease = Some(begun);
         Ok(lease)
     }
 

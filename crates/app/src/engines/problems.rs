@@ -1,18 +1,19 @@
 //! The problems of all secrets engines, found through their deadlines, routes and issuers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_core::state::table::{engine_due, engine_rows, engine_state, meta};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{Table, Verb};
+use parking_lot::Mutex;
 
 use super::host::MountHost;
 use super::store::LEASES;
 use super::{EngineMount, Engines, Pause};
 use crate::error::AppError;
-use crate::problems::{Code, Problem, Scope, Source, Subject, lock};
+use crate::problems::{Code, Problem, Scope, Source, Subject};
 
 /// How long after its deadline unfinished work is a problem, unless it is known to have failed.
 const OVERDUE_AFTER: Seconds = Seconds::new(60);
@@ -42,7 +43,7 @@ impl Engines {
 
     pub(super) fn record_failure(&self, row: RowId, error: &AppError) {
         let failure = (self.replica.present_time(), error.cause());
-        let mut failures = lock(&self.failures);
+        let mut failures = self.failures.lock();
         if failures.len() >= FAILURES_MAX {
             let oldest = failures.values().map(|(at, _)| *at).min();
             failures.retain(|_, (at, _)| Some(*at) != oldest);
@@ -52,7 +53,7 @@ impl Engines {
 
     /// Returns why the work that was due at `due_at` is late, or `None` if it is not late yet.
     fn lateness(&self, row: &RowId, due_at: Timestamp, now: Timestamp) -> Option<String> {
-        let failure = lock(&self.failures).get(row).filter(|(at, _)| due_at <= now.min(*at)).cloned();
+        let failure = self.failures.lock().get(row).filter(|(at, _)| due_at <= now.min(*at)).cloned();
         failure
             .map(|(_, cause)| cause)
             .or_else(|| (due_at.plus(OVERDUE_AFTER) <= now).then(|| NO_KNOWN_CAUSE.to_owned()))
@@ -211,7 +212,7 @@ impl Source for PostponedWork {
                 }
             }
         }
-        *lock(&self.known) = seen;
+        *self.known.lock() = seen;
         Ok(found)
     }
 }
@@ -226,7 +227,7 @@ impl PostponedWork {
         let (_, _, key) = row;
         let stored = engine_rows::get(&*self.engines.replica.view(), &mount.id, table.id, key)?;
         let Some(stored) = stored.filter(|stored| stored.due_at().is_some()) else { return Ok(None) };
-        let known = lock(&self.known).get(row).copied().filter(|(revision, _)| *revision == stored.revision);
+        let known = self.known.lock().get(row).copied().filter(|(revision, _)| *revision == stored.revision);
         if known.is_some() {
             return Ok(known);
         }
@@ -234,7 +235,7 @@ impl PostponedWork {
         let host = MountHost::open(&self.engines, mount, None, &mut audit).await?;
         let due_at = host.engine.due_since(&host, table, key).map_err(|error| host.app_error(error))?;
         // Stored at once, so that a check which times out has still made progress.
-        lock(&self.known).insert(row.clone(), (stored.revision, due_at));
+        self.known.lock().insert(row.clone(), (stored.revision, due_at));
         Ok(Some((stored.revision, due_at)))
     }
 }
@@ -261,10 +262,10 @@ impl Source for Issuers {
         let view = engines.replica.view();
         let occasion =
             [engine_state::revision(&*view)?, meta::settings_revision(&*view)?, now.as_unix_ms() / HOUR_MS];
-        let is_current = *lock(&self.checked) == occasion && lock(&engines.unchecked_issuers).is_empty();
+        let is_current = *self.checked.lock() == occasion && engines.unchecked_issuers.lock().is_empty();
         if !is_current && engines.replica.can_use_kms() {
             engines.expiring_issuers().await?;
-            *lock(&self.checked) = occasion;
+            *self.checked.lock() = occasion;
         }
         let expiring = engines.known_expiring_issuers().into_iter().map(|issuer| {
             let subject = Subject::EngineItem {
@@ -276,7 +277,7 @@ impl Source for Issuers {
             let code = if issuer.is_invalid() { Code::IssuerInvalid } else { Code::IssuerExpiring };
             Problem::new(code, subject, now, format!("the {issuer}"), fix)
         });
-        let unchecked = lock(&engines.unchecked_issuers).clone().into_iter().map(|(mount, cause)| {
+        let unchecked = engines.unchecked_issuers.lock().clone().into_iter().map(|(mount, cause)| {
             let subject = Subject::EngineItem { mount, path: String::new() };
             Problem::new(
                 Code::NotChecked,

@@ -7,10 +7,11 @@ mod publisher;
 pub(super) mod sources;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_engine::{Host, MediaType, Publication, Request, Response, Route, Status, Verb};
+use parking_lot::{Mutex, MutexGuard};
 use zeroize::Zeroizing;
 
 pub use publisher::Publisher;
@@ -110,7 +111,7 @@ impl Engines {
 
 impl KeptResponses {
     fn entries(&self) -> MutexGuard<'_, Entries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn paths_in(&self, mount: [u8; 16]) -> Vec<String> {

@@ -7,8 +7,8 @@ mod schedule;
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,6 +18,7 @@ use hyperion_vault_audit::{Action, AuditContext, Completion, Outcome};
 use hyperion_vault_core::state::table::engine_due::{self, DueRow};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_engine::Host;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -161,7 +162,7 @@ impl EngineWorker {
     }
 
     fn schedule(&self) -> MutexGuard<'_, Schedule> {
-        self.schedule.lock().unwrap_or_else(PoisonError::into_inner)
+        self.schedule.lock()
     }
 
     fn should_continue(&self) -> bool {

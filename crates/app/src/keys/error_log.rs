@@ -2,12 +2,11 @@
 //!
 //! A missing permission or a disabled key fails every request in the same way, so the log messages are throttled.
 
-use std::sync::{Mutex, PoisonError};
-
 use async_trait::async_trait;
 use hyperion_vault_crypto::{DataKey, EncryptionContext};
 use hyperion_vault_kms::{CurrentKey, GeneratedDataKey, KeyProvider, KmsError, WrappedDataKey};
 use hyperion_vault_telemetry::throttle::LogThrottle;
+use parking_lot::Mutex;
 
 /// Wraps a key provider and logs its configuration errors.
 pub struct LoggingKeyProvider<P> {
@@ -32,7 +31,7 @@ impl<P: KeyProvider> LoggingKeyProvider<P> {
     /// Returns the ID of the master key that wrapped the most recently generated data key, if any.
     #[must_use]
     pub fn sealing_key_id(&self) -> Option<String> {
-        self.sealing_key_id.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.sealing_key_id.lock().clone()
     }
 
     fn report<T>(&self, result: Result<T, KmsError>) -> Result<T, KmsError> {
@@ -49,7 +48,7 @@ impl<P: KeyProvider> LoggingKeyProvider<P> {
 impl<P: KeyProvider> KeyProvider for LoggingKeyProvider<P> {
     async fn generate_data_key(&self, context: &EncryptionContext) -> Result<GeneratedDataKey, KmsError> {
         let generated = self.report(self.provider.generate_data_key(context).await)?;
-        let mut seen = self.sealing_key_id.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.sealing_key_id.lock();
         if seen.as_ref() != Some(&generated.wrapped.key_id) {
             *seen = Some(generated.wrapped.key_id.clone());
         }

@@ -5,7 +5,7 @@
 //!
 //! A multi-Region key of AWS has an ARN in each region. Each wrap gets the ARN that the cluster already uses.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,6 +16,7 @@ use hyperion_vault_kms::{
     Backend, CurrentKey, GeneratedDataKey, KeyProvider, KmsError, Operation, ProviderKind, WrappedDataKey,
     is_same_key,
 };
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::error::AppError;
@@ -253,12 +254,12 @@ impl Backend for GuardedBackend {
     }
 
     async fn cluster_id(&self) -> Result<Option<String>, KmsError> {
-        let known = self.cluster_id.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self.cluster_id.lock().clone();
         if let Some((_, id)) = known.filter(|(at, _)| at.elapsed() < CLUSTER_ID_TTL) {
             return Ok(id);
         }
         let id = self.backend.cluster_id().await?;
-        *self.cluster_id.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), id.clone()));
+        *self.cluster_id.lock() = Some((Instant::now(), id.clone()));
         Ok(id)
     }
 }

@@ -5,7 +5,7 @@
 //! rewrap to that key has started. The keys can be in two providers or in one, and an alias can change at any time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,6 +16,7 @@ use hyperion_vault_kms::{
     CALL_MAX, EncryptionContext, GeneratedDataKey, KeyProvider, KeyRing, KmsError, WrappedDataKey,
     is_same_key,
 };
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -116,7 +117,7 @@ impl KeyMove {
         keys: &dyn KeyProvider,
         context: &EncryptionContext,
     ) -> Result<GeneratedDataKey, AppError> {
-        let known = self.lock().key_id.clone();
+        let known = self.tests.lock().key_id.clone();
         let source = self.source(view, known.as_deref())?;
         if let Some(old) = source.as_ref().filter(|_| !self.unconfirmed(known.as_deref()).is_empty()) {
             return self.generate_under_old_key(view, old, keys, context).await;
@@ -126,8 +127,8 @@ impl KeyMove {
         if known.as_ref() == Some(key_id) && source.is_none() {
             return Ok(generated);
         }
-        self.lock().observe(key_id);
-        let is_tested = self.lock().results.contains_key(&self.peers.own_id());
+        self.tests.lock().observe(key_id);
+        let is_tested = self.tests.lock().results.contains_key(&self.peers.own_id());
         if !is_tested && self.source(view, Some(key_id))?.is_some() {
             self.test_this_node(&generated.wrapped, context).await;
         }
@@ -152,7 +153,7 @@ impl KeyMove {
         };
         let generated = keys.generate_data_key(context).await?;
         let is_rejected =
-            self.lock().results.values().any(|result| matches!(result, UnwrapResult::Rejected(_)));
+            self.tests.lock().results.values().any(|result| matches!(result, UnwrapResult::Rejected(_)));
         if is_rejected || wraps::count_for_key(&**view, &generated.wrapped.key_id)? == 0 {
             let detail =
                 format!("a member has not confirmed the new master key, and the old one fails: {refusal}");
@@ -163,7 +164,7 @@ impl KeyMove {
 
     /// Returns the members that hold back the move.
     pub(crate) fn waiting_for(&self) -> Result<Vec<UnconfirmedNode>, StateFault> {
-        let key_id = self.lock().key_id.clone();
+        let key_id = self.tests.lock().key_id.clone();
         let is_moving = self.source(&self.replica.view(), key_id.as_deref())?.is_some();
         Ok(if is_moving { self.unconfirmed(key_id.as_deref()) } else { Vec::new() })
     }
@@ -210,7 +211,7 @@ impl KeyMove {
 
     fn unconfirmed(&self, key_id: Option<&str>) -> Vec<UnconfirmedNode> {
         let mut members = self.peers.others();
-        let tests = self.lock();
+        let tests = self.tests.lock();
         let result_of = |node_id| tests.results.get(&node_id).filter(|_| tests.key_id.as_deref() == key_id);
         // This node tests itself before it uses the key, so it holds nothing back until then.
         members.extend(Some(self.peers.own_id()).filter(|own| result_of(*own).is_some()));
@@ -230,7 +231,7 @@ impl KeyMove {
         let context = EncryptionContext::for_probe();
         let test_key = self.ring.generate_data_key(&context).await?.wrapped;
         let key_id = test_key.key_id.clone();
-        self.lock().observe(&key_id);
+        self.tests.lock().observe(&key_id);
         if self.source(&self.replica.view(), Some(&key_id))?.is_none() {
             return Ok(());
         }
@@ -238,7 +239,7 @@ impl KeyMove {
         let request = PeerRequest::UnwrapTestKey { key_id: key_id.clone(), wrapped: test_key.bytes };
         let request = serde_json::to_vec(&request).map_err(AppError::internal)?;
         let results = join_all(members.iter().map(|node| self.test_member(*node, request.clone()))).await;
-        let mut tests = self.lock();
+        let mut tests = self.tests.lock();
         if tests.key_id == Some(key_id) {
             tests.results.retain(|node, _| members.contains(node) || *node == self.peers.own_id());
             members.into_iter().zip(results).for_each(|(node, result)| tests.record(node, result));
@@ -249,7 +250,7 @@ impl KeyMove {
     /// The permission to wrap does not include that to unwrap.
     async fn test_this_node(&self, wrapped: &WrappedDataKey, context: &EncryptionContext) {
         let result = test_unwrap(&*self.ring, wrapped, context).await;
-        let mut tests = self.lock();
+        let mut tests = self.tests.lock();
         if tests.key_id.as_ref() == Some(&wrapped.key_id) {
             tests.record(self.peers.own_id(), result);
         }
@@ -258,7 +259,7 @@ impl KeyMove {
     /// Returns `None` between tests.
     async fn test_if_due(&self) -> Result<Option<()>, AppError> {
         let key_id = {
-            let tests = self.lock();
+            let tests = self.tests.lock();
             if tests.due_at.is_some_and(|due_at| Instant::now() < due_at) {
                 return Ok(None);
             }
@@ -274,7 +275,7 @@ impl KeyMove {
         }
         let tested = self.test_members().await;
         let is_waiting = tested.is_ok() && !self.waiting_for()?.is_empty();
-        self.lock().due_at =
+        self.tests.lock().due_at =
             Some(Instant::now() + if is_waiting { WAITING_INTERVAL } else { CONFIRMED_INTERVAL });
         tested.map(Some)
     }
@@ -286,10 +287,6 @@ impl KeyMove {
         result.unwrap_or_else(|reason| {
             UnwrapResult::Unavailable(format!("it is unreachable or runs an older version ({reason})"))
         })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Tests> {
-        self.tests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

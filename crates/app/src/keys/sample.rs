@@ -1,7 +1,7 @@
 //! Unwraps a few stored keys in the background on every node, to notice a lost master key before a reader does.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,6 +9,7 @@ use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::wraps::{self, Wrap};
 use hyperion_vault_core::wrap::WrapEpochId;
 use hyperion_vault_kms::{KeyProvider, KmsError};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::keys::stored::{KeyOwner, cluster_keys};
@@ -53,26 +54,26 @@ impl KeySample {
     /// Describes the keys that the KMS refused at their last test.
     #[must_use]
     pub fn failures(&self) -> Vec<String> {
-        self.lock().failures.iter().map(|(owner, error)| format!("{owner}: {error}")).collect()
+        self.state.lock().failures.iter().map(|(owner, error)| format!("{owner}: {error}")).collect()
     }
 
     /// Returns why the latest probe of the KMS failed.
     pub(crate) fn probe_failure(&self) -> Option<String> {
-        self.lock().probe_failure.clone()
+        self.state.lock().probe_failure.clone()
     }
 
     pub(crate) fn record_probe(&self, failure: Option<String>) {
-        self.lock().probe_failure = failure;
+        self.state.lock().probe_failure = failure;
     }
 
     /// Returns whether the integrity key has failed a test since the last call, for any reason.
     pub(crate) fn take_integrity_key_failure(&self) -> bool {
-        std::mem::take(&mut self.lock().has_integrity_key_failed)
+        std::mem::take(&mut self.state.lock().has_integrity_key_failed)
     }
 
     /// Records the result of a test. An outage says nothing about the key.
     pub(crate) fn record(&self, owner: &KeyOwner, result: &Result<(), KmsError>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.has_integrity_key_failed |= *owner == KeyOwner::IntegrityKey && result.is_err();
         let failures = &mut state.failures;
         match result {
@@ -101,7 +102,7 @@ impl KeySample {
 
     fn choose(&self) -> Result<Vec<KeyOwner>, StateFault> {
         let view = self.replica.view();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let groups: Vec<_> = wraps::epochs(&*view)?.iter().map(|counted| counted.group().id()).collect();
         state.cursors.retain(|group, _| groups.contains(group));
         state.rounds = state.rounds.wrapping_add(1);
@@ -114,10 +115,6 @@ impl KeySample {
             owners.push(next.into());
         }
         Ok(owners)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -132,7 +129,7 @@ impl Job for Arc<KeySample> {
     }
 
     async fn round(&self) -> Duration {
-        let left = self.lock().due_at.saturating_duration_since(Instant::now());
+        let left = self.state.lock().due_at.saturating_duration_since(Instant::now());
         if !left.is_zero() {
             return left;
         }
@@ -142,7 +139,7 @@ impl Job for Arc<KeySample> {
         {
             tracing::error!(%fault, "failed to sample the stored keys");
         }
-        self.lock().due_at = Instant::now() + INTERVAL;
+        self.state.lock().due_at = Instant::now() + INTERVAL;
         INTERVAL
     }
 }

@@ -6,7 +6,7 @@ mod run;
 mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -18,6 +18,7 @@ use hyperion_vault_core::state::table::compaction::{self, COMPACTION_SINCE};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::wrap::KeyVersion;
 use hyperion_vault_kms::{EncryptionContext, KeyProvider};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -107,7 +108,7 @@ impl KeyVerifier {
     }
 
     fn handle(&self, request: PeerRequest) -> Option<Findings> {
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut latest = self.latest.lock();
         if let PeerRequest::StartKeyVerification(id) = request
             && let Some(replaced) = latest.replace(Run::spawn(Arc::clone(&self.dependencies), id))
         {

@@ -1,6 +1,6 @@
 //! Problems of access: no admin, expiring tokens, tokenless reads and nearly used quotas.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_core::limits::ONE_TIME_RESPONSES_MAX;
@@ -8,9 +8,10 @@ use hyperion_vault_core::state::table::{meta, one_time, tokens};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::Token;
 use hyperion_vault_core::usage::Resource;
+use parking_lot::Mutex;
 
 use super::problem::date;
-use super::{Code, Problem, Scope, Source, Subject, lock};
+use super::{Code, Problem, Scope, Source, Subject};
 use crate::access::identity::{IdentityReader, RightsReader};
 use crate::access::tokenless_reads::has_policies;
 use crate::error::AppError;
@@ -53,12 +54,12 @@ impl Source for AccessProblems {
     async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
         let view = self.replica.view();
         let occasion = (meta::settings_revision(&*view)?, now.as_unix_ms() / SCAN_PERIOD_MS);
-        let known = lock(&self.scanned).clone().filter(|scan| scan.occasion == occasion);
+        let known = self.scanned.lock().clone().filter(|scan| scan.occasion == occasion);
         if let Some(scan) = known {
             return Ok(scan.found);
         }
         let found = self.scan(&view, now).await?;
-        *lock(&self.scanned) = Some(Scan { occasion, found: found.clone() });
+        *self.scanned.lock() = Some(Scan { occasion, found: found.clone() });
         Ok(found)
     }
 }

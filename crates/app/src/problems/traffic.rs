@@ -1,12 +1,12 @@
 //! Requests and KMS calls that keep failing or being refused on this node.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 
 use async_trait::async_trait;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 
-use super::{Code, Problem, Scope, Source, Subject, lock};
+use super::{Code, Problem, Scope, Source, Subject};
 use crate::error::AppError;
 
 const WINDOW_MS: u64 = 30_000;
@@ -95,7 +95,7 @@ impl Source for TrafficProblems {
     }
 
     async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
-        let mut samples = lock(&self.samples);
+        let mut samples = self.samples.lock();
         if samples.back().is_none_or(|(at, _)| at.as_unix_ms().abs_diff(now.as_unix_ms()) >= WINDOW_MS) {
             samples.push_back((now, (self.read)()));
         }
@@ -123,11 +123,11 @@ mod tests {
     async fn only_lasting_failures_are_a_problem() {
         let traffic = Arc::new(Mutex::new(Traffic::default()));
         let counts = Arc::clone(&traffic);
-        let source = TrafficProblems::new(1, move || *lock(&counts));
+        let source = TrafficProblems::new(1, move || *counts.lock());
         let mut listed = Vec::new();
         for (window, failed) in (0..).zip([0, 90, 90, 5, 6, 6, 6, 6, 0]) {
-            lock(&traffic).failed += failed;
-            lock(&traffic).answered += 100 - failed;
+            traffic.lock().failed += failed;
+            traffic.lock().answered += 100 - failed;
             listed.push(source.check(Timestamp::from_unix_ms(window * WINDOW_MS)).await.unwrap().len());
         }
         assert_eq!(listed, [0, 0, 0, 0, 0, 0, 1, 1, 0]);

@@ -4,7 +4,7 @@
 //! what changed, as after its start or a restore.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_core::full_path::FullPath;
@@ -15,6 +15,7 @@ use hyperion_vault_core::state::table::{changes, histories, kv_mounts, meta, sec
 use hyperion_vault_core::state::{Rows, StateFault, WATCH_SINCE};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::vendor_expiry::{dates, join, parse_date};
+use parking_lot::Mutex;
 
 use crate::error::AppError;
 use crate::problems::{Code, Problem, Scope, Source, Subject};
@@ -70,7 +71,7 @@ impl ExpiringSecrets {
     /// Reads one page, and returns whether the index is current. A cancelled check keeps its progress.
     fn advance(&self) -> Result<bool, StateFault> {
         // The lock comes first, so that the index never sees an older view after a newer one.
-        let mut index = self.index();
+        let mut index = self.index.lock();
         let view = self.replica.view();
         if meta::feature_level(&*view)? < WATCH_SINCE {
             return Ok(true);
@@ -79,7 +80,7 @@ impl ExpiringSecrets {
     }
 
     fn problems(&self, now: Timestamp) -> Result<Vec<Problem>, StateFault> {
-        let due = self.index().due_by(now.plus_ms(NOTICE_MS));
+        let due = self.index.lock().due_by(now.plus_ms(NOTICE_MS));
         let view = self.replica.view();
         let mut problems = Vec::new();
         for (_, name) in due {
@@ -95,10 +96,6 @@ impl ExpiringSecrets {
             }
         }
         Ok(problems)
-    }
-
-    fn index(&self) -> MutexGuard<'_, Index> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,11 +10,12 @@ mod tests;
 use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::Arc;
 
 use hyperion_vault_core::mount::enclosing_paths;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Rows, StateFault};
+use parking_lot::{Mutex, RwLock};
 
 use self::recording::Read;
 pub(crate) use self::recording::Recording;
@@ -65,7 +66,7 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
         K: Borrow<Q>,
         Q: Eq + Hash + ?Sized,
     {
-        let entry = self.entries.read().unwrap_or_else(PoisonError::into_inner).by_key.get(key).cloned();
+        let entry = self.entries.read().by_key.get(key).cloned();
         let Some(entry) = entry else { return Ok(None) };
         Ok(entry.holds_in(view)?.then(|| Arc::clone(&entry.value)))
     }
@@ -80,7 +81,7 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
             return;
         }
         let entry = Entry { value, reads, bytes, confirmed: Mutex::new(WeakView::of(&view)) };
-        let mut entries = self.entries.write().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.entries.write();
         if let Some(replaced) = entries.by_key.remove(&key) {
             entries.bytes -= replaced.bytes;
         }
@@ -143,7 +144,7 @@ impl<V: Clone> DerivedCache<String, V> {
 
 impl<V> Entry<V> {
     fn holds_in(&self, view: &View) -> Result<bool, StateFault> {
-        let confirmed = || self.confirmed.lock().unwrap_or_else(PoisonError::into_inner);
+        let confirmed = || self.confirmed.lock();
         if confirmed().is(view) {
             return Ok(true);
         }

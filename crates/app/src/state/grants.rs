@@ -14,13 +14,14 @@ mod mark;
 mod signed_row;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use hyperion_vault_auth::Declaration;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
+use parking_lot::{Mutex, RwLock};
 
 pub(crate) use key::{generate_integrity_key, unwrap_integrity_key};
 pub(crate) use key_set::{KeySet, Phase};
@@ -128,19 +129,19 @@ impl GrantVerifier {
 
     /// Starts accepting tokens.
     pub(crate) fn mark_ready(&self) {
-        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.fault.lock() = None;
         self.ready.store(true, Ordering::Release);
     }
 
     /// Records why tokens cannot be verified yet.
     pub(crate) fn record_fault(&self, reason: String) {
-        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        *self.fault.lock() = Some(reason);
     }
 
     /// Returns the most recent initialization error, or `None` before the first failure and after success.
     #[must_use]
     pub fn fault(&self) -> Option<String> {
-        self.fault.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.fault.lock().clone()
     }
 
     /// Returns whether this node accepts tokens.
@@ -250,7 +251,7 @@ impl GrantVerifier {
     }
 
     pub(crate) fn installed(&self) -> Option<Arc<KeySet>> {
-        self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.keys.read().clone()
     }
 
     fn not_ready(&self) -> AppError {

@@ -1,10 +1,10 @@
 //! Tells a lasting failure of the leader's work on a database or the backup store from a passing one (ADR 0061).
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_calendar::Instant;
+use parking_lot::Mutex;
 
 /// Outlasts the restart or failover of a database.
 const LASTING_AFTER: Duration = Duration::from_secs(120);
@@ -23,7 +23,7 @@ struct Outage {
 impl Outages {
     /// Records an attempt at `work`. If its failures are lasting, returns the time since the first.
     pub(crate) fn record(&self, work: &str, has_failed: bool) -> Option<Duration> {
-        let mut outages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outages = self.0.lock();
         if !has_failed {
             outages.remove(work);
             return None;

@@ -1,7 +1,7 @@
 //! Takes scheduled backups on the leader, for each configured store.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,6 +12,7 @@ use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::metrics::Metrics;
 use hyperion_vault_telemetry::request_id::RequestIds;
+use parking_lot::Mutex;
 
 use super::agenda::Agenda;
 use super::failures::{mark_recorded, report, report_readiness};
@@ -21,7 +22,6 @@ use crate::error::AppError;
 use crate::keys::recovery::RecoveryKeys;
 use crate::operations::backup::{BackupName, BackupStore, Backups, OwnBackups, Reason, Schedule, StoreError};
 use crate::ports::View;
-use crate::problems::lock;
 
 const FAILED: &str = "scheduled backup failed";
 const CAUSE_CHARS_MAX: usize = 800;
@@ -152,7 +152,7 @@ impl ScheduledBackup {
             self.next.timer.due_after(Duration::ZERO);
         }
         // Another leader has used the store since, or the last outcome could not be recorded.
-        let own = lock(&self.next.outcome).clone();
+        let own = self.next.outcome.lock().clone();
         if self.backups.outcomes()?.is_some_and(|stored| stored.of_store(&own.location) != Some(&own)) {
             self.next.timer.due_after(Duration::ZERO);
         }
@@ -167,17 +167,17 @@ impl ScheduledBackup {
         let since = stored.failure.as_ref().map_or(now, |(since, _)| now.min(*since));
         let outcome = StoreOutcome {
             location,
-            newest_at: lock(&self.next.outcome).newest_at.max(stored.newest_at.filter(|_| error.is_some())),
+            newest_at: self.next.outcome.lock().newest_at.max(stored.newest_at.filter(|_| error.is_some())),
             failure: error.map(|error| (since, error.cause().chars().take(CAUSE_CHARS_MAX).collect())),
         };
-        lock(&self.next.outcome).clone_from(&outcome);
+        self.next.outcome.lock().clone_from(&outcome);
         Ok(outcome == stored || self.backups.record_outcome(HealthCommand::RecordStore(outcome)).await?)
     }
 
     /// Returns the time until the next backup is due.
     async fn take_when_due(&self, now: &BackupName) -> Result<Duration, AppError> {
         let own = OwnBackups::among(&self.store.names().await.map_err(AppError::internal)?, now);
-        lock(&self.next.outcome).newest_at = own.newest().map(BackupName::at);
+        self.next.outcome.lock().newest_at = own.newest().map(BackupName::at);
         if own.newest().is_none() && self.awaits_restore().await? {
             return Ok(Duration::from_secs(self.schedule.interval.get()));
         }
@@ -244,7 +244,7 @@ impl ScheduledBackup {
         audit.finish(Completion { status: None, outcome }).await?;
         let name = taken?;
         self.metrics.record_backup(true);
-        lock(&self.next.outcome).newest_at = Some(name.at());
+        self.next.outcome.lock().newest_at = Some(name.at());
         self.report_newest(name.at());
         tracing::info!(place = self.store.location(), %name, "scheduled backup completed");
         Ok(name)

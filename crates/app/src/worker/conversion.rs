@@ -4,7 +4,7 @@
 //! `kms:Encrypt`, and would keep a key that a leaked branch key reveals. Converted versions leave the index of pending
 //! work, so any leader can continue without a record of progress.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,6 +20,7 @@ use hyperion_vault_core::state::table::{restore, secrets, versions};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::wrap::BranchKeyId;
 use hyperion_vault_telemetry::request_id::RequestIds;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::pace::RateLimit;
@@ -73,7 +74,7 @@ impl Default for ConversionTimer {
 
 impl ConversionTimer {
     fn is_due(&self, active_key: Option<BranchKeyId>) -> bool {
-        let mut known = self.active_key.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.active_key.lock();
         std::mem::replace(&mut *known, active_key) != active_key || self.passes.is_due()
     }
 }

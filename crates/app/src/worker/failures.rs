@@ -4,15 +4,15 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_telemetry::metrics::JobSeries;
 use hyperion_vault_telemetry::throttle::LogThrottle;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::error::{AppError, Unavailability};
-use crate::problems::lock;
 
 /// How long a node normally takes to become ready after a start or an election.
 const READINESS_GRACE: Duration = Duration::from_secs(10);
@@ -32,8 +32,8 @@ impl JobOutcomes {
     #[must_use]
     pub fn failing(&self) -> Vec<JobFailure> {
         let mut failing = Vec::new();
-        for tasks in lock(&self.0).iter() {
-            failing.extend(lock(tasks).values().filter(|failure| failure.is_counted).cloned());
+        for tasks in self.0.lock().iter() {
+            failing.extend(tasks.lock().values().filter(|failure| failure.is_counted).cloned());
         }
         failing
     }
@@ -116,7 +116,7 @@ pub(super) async fn tracked(
     work: impl Future<Output = ()>,
 ) {
     let tasks = Arc::<Tasks>::default();
-    lock(&outcomes.0).push(Arc::clone(&tasks));
+    outcomes.0.lock().push(Arc::clone(&tasks));
     let failures = Failures { job, series, throttle: LogThrottle::default(), tasks, lacked_quorum: false };
     FAILURES.scope(RefCell::new(failures), work).await;
 }
@@ -125,7 +125,7 @@ pub(super) async fn tracked(
 pub(super) fn forget() {
     let _unsupervised = FAILURES.try_with(|failures| {
         let mut failures = failures.borrow_mut();
-        let messages: Vec<_> = lock(&failures.tasks).keys().copied().collect();
+        let messages: Vec<_> = failures.tasks.lock().keys().copied().collect();
         for message in messages {
             failures.succeeded(message);
         }
@@ -135,7 +135,7 @@ pub(super) fn forget() {
 /// Sets [`JobFailure::is_recorded`] for a task of the current job.
 pub(super) fn mark_recorded(message: &'static str) {
     let _unsupervised = FAILURES.try_with(|failures| {
-        lock(&failures.borrow().tasks).entry(message).and_modify(|failure| failure.is_recorded = true);
+        failures.borrow().tasks.lock().entry(message).and_modify(|failure| failure.is_recorded = true);
     });
 }
 
@@ -146,7 +146,7 @@ pub(super) fn take_lacked_quorum() -> bool {
 
 impl Failures {
     fn succeeded(&mut self, message: &'static str) {
-        if lock(&self.tasks).remove(message).is_some_and(|streak| streak.is_counted) {
+        if self.tasks.lock().remove(message).is_some_and(|streak| streak.is_counted) {
             self.series.stop_failing();
         }
     }
@@ -158,7 +158,7 @@ impl Failures {
         let is_kms =
             matches!(error, AppError::Misconfigured { .. }) || error.is_caused_by(Unavailability::Kms);
         self.lacked_quorum |= lacks_quorum;
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         let since = tasks.get(task).map_or_else(Instant::now, |earlier| earlier.since);
         let earlier = tasks.remove(task).filter(|earlier| earlier.is_counted);
         let is_counted = earlier.is_some() || since.elapsed() >= grace;

@@ -1,12 +1,13 @@
 //! Periodically verifies all signed rows on this node, to detect forged grants before they are used.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Outcome};
 use hyperion_vault_telemetry::request_id::RequestIds;
+use parking_lot::Mutex;
 
 use super::failures::report;
 use super::supervisor::{Job, RunsOn};
@@ -91,14 +92,14 @@ impl GrantCheck {
         }
         for row in self.unreported_rows(&altered) {
             self.record(&row).await?;
-            self.recorded().insert(row);
+            self.recorded.lock().insert(row);
         }
         Ok(())
     }
 
     /// Returns the altered rows that have not been audited yet.
     fn unreported_rows(&self, altered: &BTreeSet<AlteredRow>) -> Vec<AlteredRow> {
-        let mut recorded = self.recorded();
+        let mut recorded = self.recorded.lock();
         recorded.retain(|row| altered.contains(row));
         altered.difference(&recorded).take(RECORDS_MAX).cloned().collect()
     }
@@ -111,9 +112,5 @@ impl GrantCheck {
         audit.set_name(row.name());
         audit.detail(row.detail());
         Ok(audit.finish(Completion { status: None, outcome: Outcome::Error }).await?)
-    }
-
-    fn recorded(&self) -> std::sync::MutexGuard<'_, BTreeSet<AlteredRow>> {
-        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

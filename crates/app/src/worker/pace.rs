@@ -1,12 +1,10 @@
 //! Rate limiting, backoff and failure limits for a pass over all data keys.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use hyperion_vault_backoff::Backoff;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
-
-use crate::problems::lock;
 
 /// Backoff while the KMS is unavailable.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
@@ -37,7 +35,7 @@ impl RateLimit {
     }
 
     fn reserve_slot(&self) -> Instant {
-        let mut next = lock(&self.next);
+        let mut next = self.next.lock();
         let next_slot = Instant::now().max(*next);
         *next = next_slot + self.interval;
         next_slot
@@ -62,7 +60,7 @@ impl FailureTracker {
     /// failures count once.
     pub(super) fn outage(&self) -> Option<Duration> {
         let now = Instant::now();
-        let mut streak = lock(&self.0);
+        let mut streak = self.0.lock();
         if streak.pause_ends.is_some_and(|ends| ends > now) {
             return None;
         }
@@ -75,22 +73,22 @@ impl FailureTracker {
     /// Records a permanent failure for one key. Returns whether it completes a run of them, after which the caller should
     /// test whether the pass can work at all.
     pub(super) fn refusal(&self) -> bool {
-        let mut streak = lock(&self.0);
+        let mut streak = self.0.lock();
         streak.refusals = (streak.refusals + 1) % REFUSALS_IN_A_ROW;
         streak.refusals == 0
     }
 
     pub(super) fn give_up(&self) {
-        lock(&self.0).has_given_up = true;
+        self.0.lock().has_given_up = true;
     }
 
     pub(super) fn success(&self) {
-        *lock(&self.0) = FailureStreak::default();
+        *self.0.lock() = FailureStreak::default();
     }
 
     /// Waits for the current backoff, if any.
     pub(super) async fn pause(&self) {
-        let ends = lock(&self.0).pause_ends;
+        let ends = self.0.lock().pause_ends;
         if let Some(ends) = ends {
             sleep_until(ends).await;
         }
@@ -98,7 +96,7 @@ impl FailureTracker {
 
     /// Returns whether the pass should give up.
     pub(super) fn limit_reached(&self) -> bool {
-        let streak = lock(&self.0);
+        let streak = self.0.lock();
         streak.pauses > PAUSES_MAX || streak.has_given_up
     }
 }

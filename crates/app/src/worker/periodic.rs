@@ -1,10 +1,10 @@
 //! A timer for recurring work, with backoff on failure.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_calendar::{Instant, time_suspended};
+use parking_lot::Mutex;
 
 /// Initial retry delay.
 const FAILURE_PAUSE_FIRST: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ impl PeriodicTimer {
 
     /// Returns the time until the timer is due.
     pub(super) fn due_in(&self) -> Duration {
-        let at = self.lock().at;
+        let at = self.next.lock().at;
         at.map_or(Duration::ZERO, |at| at.remaining())
     }
 
@@ -51,20 +51,16 @@ impl PeriodicTimer {
 
     /// Schedules the next run after `pause` and resets the backoff.
     pub(super) fn due_after(&self, pause: Duration) {
-        let mut next = self.lock();
+        let mut next = self.next.lock();
         let suspended = time_suspended();
         let pause = if suspended == next.suspended { pause } else { pause.min(RESUMED_PAUSE_MAX) };
         *next = Next { at: Instant::now().checked_add(pause), failures: 0, suspended };
     }
 
     pub(super) fn failed(&self) {
-        let mut next = self.lock();
+        let mut next = self.next.lock();
         next.failures = next.failures.saturating_add(1);
         next.at = Some(Instant::now() + self.failure_pauses.pause(next.failures));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Next> {
-        self.next.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

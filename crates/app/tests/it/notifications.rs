@@ -1,7 +1,7 @@
 //! Delivery of notifications on a paused clock, with a list of problems and receivers that the test controls.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,6 +18,7 @@ use hyperion_vault_core::state::{Command, Outcome};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_fixtures::clock::MockClock;
 use hyperion_vault_fixtures::entropy::TestEntropy;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -51,8 +52,8 @@ impl Transport for Outside {
     async fn send(&self, request: Outgoing<'_>) -> Result<(), Undelivered> {
         let id = request.headers.first().map(|(_, id)| id.clone());
         let body = serde_json::from_str(request.json.unwrap_or("null")).unwrap();
-        self.attempts.lock().unwrap().entry(request.url.to_owned()).or_default().push(Attempt { id, body });
-        if self.dead.lock().unwrap().iter().all(|dead| *dead != request.url) {
+        self.attempts.lock().entry(request.url.to_owned()).or_default().push(Attempt { id, body });
+        if self.dead.lock().iter().all(|dead| *dead != request.url) {
             return Ok(());
         }
         sleep(Duration::from_secs(5)).await;
@@ -63,7 +64,7 @@ impl Transport for Outside {
 #[async_trait]
 impl ProblemFeed for Outside {
     async fn current(&self) -> Arc<ProblemList> {
-        Arc::new(ProblemList::new(self.problems.lock().unwrap().clone(), Vec::new(), Timestamp::EPOCH))
+        Arc::new(ProblemList::new(self.problems.lock().clone(), Vec::new(), Timestamp::EPOCH))
     }
 }
 
@@ -128,16 +129,16 @@ impl Vault {
         tokio::time::pause();
         sleep(Duration::from_secs(secs)).await;
         tokio::time::resume();
-        self.outside.attempts.lock().unwrap().remove(name).unwrap_or_default()
+        self.outside.attempts.lock().remove(name).unwrap_or_default()
     }
 
     fn list(&self, problems: impl IntoIterator<Item = (Code, Subject)>) {
         let problem = |(code, subject)| Problem::new(code, subject, Timestamp::EPOCH, "cause", "Fix.");
-        *self.outside.problems.lock().unwrap() = problems.into_iter().map(problem).collect();
+        *self.outside.problems.lock() = problems.into_iter().map(problem).collect();
     }
 
     fn set_dead(&self, names: &[&'static str]) {
-        *self.outside.dead.lock().unwrap() = names.to_vec();
+        *self.outside.dead.lock() = names.to_vec();
     }
 
     fn write(&self, folder: &str, numbers: std::ops::Range<u128>) {

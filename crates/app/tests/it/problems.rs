@@ -1,6 +1,6 @@
 //! Merging the findings of sources and peers into one list.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,6 +15,7 @@ use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_fixtures::clock::MockClock;
+use parking_lot::Mutex;
 
 use crate::fixtures::disk::Disk;
 
@@ -89,7 +90,7 @@ impl Source for Scripted {
     }
 
     async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
-        let result = self.0.lock().unwrap().clone();
+        let result = self.0.lock().clone();
         let Some(is_full) = result else { return std::future::pending().await };
         Ok(Vec::from_iter(is_full?.then(|| disk_full(1, now))))
     }
@@ -141,7 +142,7 @@ async fn problem_keeps_its_date_and_ends_only_with_a_successful_check() {
         (None, true, false),
         (Some(Ok(false)), false, true),
     ] {
-        *source.0.lock().unwrap() = result;
+        *source.0.lock() = result;
         let list = problems.refresh().await;
         assert_eq!(
             (list.problems.contains(&first), list.has_ended("not_checked:check:disk")),

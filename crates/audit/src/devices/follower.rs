@@ -4,19 +4,20 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::file;
 use super::tail::{Batch, Bookmark};
 use crate::AuditConfig;
 use crate::segment::with_suffix;
-use crate::shared::{Shared, lock};
+use crate::shared::Shared;
 use crate::stdout_copy::StdoutCopy;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -99,7 +100,7 @@ impl Follower {
     }
 
     fn position(&self) -> Position {
-        lock(&self.progress.status).position
+        self.progress.status.lock().position
     }
 
     fn catch_up(
@@ -123,7 +124,7 @@ impl Follower {
             if missed > 0 {
                 tracing::error!(device = %self.name, missed, before = seq, "an audit device has missed records");
             }
-            lock(&self.progress.status).position =
+            self.progress.status.lock().position =
                 Position { seq, missed: position.missed.saturating_add(missed) };
         }
         // An idle node also replaces a rotated file, and reports one that it cannot use.
@@ -158,7 +159,7 @@ impl Follower {
     }
 
     fn note(&self, copied: io::Result<()>, started_at: Timestamp) {
-        let mut status = lock(&self.progress.status);
+        let mut status = self.progress.status.lock();
         match &copied {
             Ok(()) => status.current_at = started_at,
             Err(error) if status.error.is_none() => {
@@ -181,7 +182,7 @@ impl Follower {
                 Position::default()
             }
         };
-        lock(&self.progress.status).position = position;
+        self.progress.status.lock().position = position;
     }
 
     fn save(&self, position: Position) -> io::Result<()> {

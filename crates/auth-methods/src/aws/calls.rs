@@ -1,7 +1,7 @@
 //! The server's calls to STS and IAM.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_auth::{AuthError, Host};
@@ -9,6 +9,7 @@ use hyperion_vault_aws::{
     AwsApi, CallError, CredentialError, Credentials, IAM_VERSION, Region, Reply, Request, STS_VERSION,
     Service, authority,
 };
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -116,13 +117,13 @@ impl Calls {
         let config = ClientConfig::load(host)?;
         let key =
             [config.iam_endpoint().unwrap_or_default().to_owned(), role.canonical(), unique_id.to_owned()];
-        let cached = self.full_arns.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned();
+        let cached = self.full_arns.lock().get(&key).cloned();
         if let Some(arn) = cached {
             return Ok(arn);
         }
         let cause = match self.look_up(host, &config, role).await {
             Ok([arn, id]) if id == unique_id => {
-                let mut cache = self.full_arns.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut cache = self.full_arns.lock();
                 if cache.len() >= CACHED_ARNS_MAX {
                     cache.clear();
                 }
@@ -259,7 +260,7 @@ impl Calls {
     }
 
     fn slots_of(&self, endpoint: &str) -> Arc<Semaphore> {
-        let mut all = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.slots.lock();
         all.retain(|_, slots| Arc::strong_count(slots) > 1);
         Arc::clone(
             all.entry(endpoint.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX))),

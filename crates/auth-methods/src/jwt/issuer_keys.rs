@@ -2,11 +2,12 @@
 //! token. The last good keys remain in use while an issuer is unavailable.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_calendar::Instant;
 use hyperion_vault_core::auth::{JwtConfig, JwtKeys};
+use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::timeout;
 
@@ -140,14 +141,14 @@ impl IssuerKeys {
     async fn refresh(&self, source: &Source, issuer: &Arc<Issuer>) -> Result<Arc<CachedKeys>, ProviderError> {
         self.start_refresh(source, issuer);
         drop(issuer.fetching.lock().await);
-        let failure = lock(&issuer.last_fetch).clone().and_then(|(_, failure)| failure);
+        let failure = issuer.last_fetch.lock().clone().and_then(|(_, failure)| failure);
         let interrupted = || ProviderError::Unavailable("fetching the keys was interrupted".to_owned());
         failure.map_or_else(|| issuer.published().ok_or_else(interrupted), Err)
     }
 
     fn start_refresh(&self, source: &Source, issuer: &Arc<Issuer>) {
         let Ok(fetching) = Arc::clone(&issuer.fetching).try_lock_owned() else { return };
-        if lock(&issuer.last_fetch).as_ref().is_some_and(|(at, _)| at.elapsed() < REFRESH_INTERVAL_MIN) {
+        if issuer.last_fetch.lock().as_ref().is_some_and(|(at, _)| at.elapsed() < REFRESH_INTERVAL_MIN) {
             return;
         }
         let provider = Arc::clone(&self.provider);
@@ -162,7 +163,7 @@ impl IssuerKeys {
     }
 
     fn issuer(&self, source: &Source) -> Arc<Issuer> {
-        let mut issuers = lock(&self.issuers);
+        let mut issuers = self.issuers.lock();
         if issuers.len() >= ISSUERS_MAX && !issuers.contains_key(source) {
             let read_at = |issuer: &Issuer| issuer.published().map(|published| published.at);
             let oldest =
@@ -175,16 +176,16 @@ impl IssuerKeys {
 
 impl Issuer {
     fn published(&self) -> Option<Arc<CachedKeys>> {
-        lock(&self.published).clone()
+        self.published.lock().clone()
     }
 
     fn is_in_outage(&self) -> bool {
-        matches!(&*lock(&self.last_fetch), Some((at, Some(_))) if at.elapsed() < OUTAGE_EVIDENCE_TTL)
+        matches!(&*self.last_fetch.lock(), Some((at, Some(_))) if at.elapsed() < OUTAGE_EVIDENCE_TTL)
     }
 
     fn record(&self, fetched: Result<CachedKeys, ProviderError>) -> Result<(), ProviderError> {
-        *lock(&self.last_fetch) = Some((Instant::now(), fetched.as_ref().err().cloned()));
-        *lock(&self.published) = Some(Arc::new(fetched?));
+        *self.last_fetch.lock() = Some((Instant::now(), fetched.as_ref().err().cloned()));
+        *self.published.lock() = Some(Arc::new(fetched?));
         Ok(())
     }
 }
@@ -210,10 +211,6 @@ async fn fetch(provider: &dyn IdentityProvider, source: &Source) -> Result<Cache
     let keys = KeySet::from_jwks(&document).filter(|keys| !keys.is_empty());
     let keys = keys.ok_or_else(|| unusable("the JWKS contains no supported signing key"))?;
     Ok(CachedKeys { keys, issuer, at: Instant::now() })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -244,7 +241,7 @@ mod tests {
         async fn document(&self, url: &str, _: Option<&str>) -> Result<Vec<u8>, ProviderError> {
             self.fetches.fetch_add(1, Ordering::Relaxed);
             sleep(self.latency).await;
-            let key_id = self.key_id.lock().unwrap().clone();
+            let key_id = self.key_id.lock().clone();
             let key_id = key_id.ok_or_else(|| ProviderError::Unavailable("away".to_owned()))?;
             if url.ends_with(DISCOVERY_PATH) {
                 let found = json!({"issuer": "https://a.example", "jwks_uri": "https://a.example/keys"});
@@ -272,7 +269,7 @@ mod tests {
 
     impl MockIssuer {
         fn publish(&self, key_id: Option<&str>) {
-            *self.key_id.lock().unwrap() = key_id.map(str::to_owned);
+            *self.key_id.lock() = key_id.map(str::to_owned);
         }
 
         fn fetches(&self) -> usize {

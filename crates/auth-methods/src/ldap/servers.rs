@@ -1,11 +1,12 @@
 //! Fails over between the servers of a mount, and limits how long and how many requests wait for them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_auth::AuthError;
 use hyperion_vault_core::auth::AuthName;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -64,7 +65,7 @@ impl Servers {
                     format!("{cause}; it may have used the password")
                 }
             };
-            if lock(&self.failed_at).insert((mount.clone(), url.to_owned()), Instant::now()).is_none() {
+            if self.failed_at.lock().insert((mount.clone(), url.to_owned()), Instant::now()).is_none() {
                 tracing::warn!(method = mount.as_str(), url, cause, "an LDAP server failed");
             }
             details.push(format!("{url}: {cause}"));
@@ -84,7 +85,7 @@ impl Servers {
     }
 
     fn slots(&self, mount: &AuthName) -> Arc<Semaphore> {
-        let mut slots = lock(&self.slots);
+        let mut slots = self.slots.lock();
         slots.retain(|_, slots| Arc::strong_count(slots) > 1);
         Arc::clone(
             slots.entry(mount.clone()).or_insert_with(|| Arc::new(Semaphore::new(CONNECTIONS_PER_MOUNT_MAX))),
@@ -92,7 +93,7 @@ impl Servers {
     }
 
     fn by_preference<'a>(&self, mount: &AuthName, mut urls: Vec<&'a str>) -> Vec<&'a str> {
-        let mut failed_at = lock(&self.failed_at);
+        let mut failed_at = self.failed_at.lock();
         failed_at.retain(|_, at| at.elapsed() < DEMOTION);
         urls.sort_by_key(|url| failed_at.get(&(mount.clone(), (*url).to_owned())).copied());
         urls
@@ -134,8 +135,4 @@ fn bounded(configured_secs: u64, most: Duration) -> Duration {
 
 fn outage_message(cause: &str) -> String {
     format!("the LDAP directory is unavailable: {cause}")
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

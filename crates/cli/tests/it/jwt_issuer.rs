@@ -2,10 +2,11 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::Mutex;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use serde_json::{Value, json};
 
@@ -48,7 +49,7 @@ impl JwtIssuer {
                 let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
                 let _ = reader.read_exact(&mut vec![0; length.unwrap_or(0)]);
                 let is_answer = head.first().is_some_and(|line| line.contains("/answer"));
-                let body = if is_answer { served.lock().unwrap().to_string() } else { document.to_string() };
+                let body = if is_answer { served.lock().to_string() } else { document.to_string() };
                 let response = format!(
                     "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
                     body.len()

@@ -1,7 +1,7 @@
 //! OpenTelemetry trace export.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::Span;
+use parking_lot::Mutex;
 use prost::Message;
 use reqwest::Method;
 use serde_json::json;
@@ -48,12 +49,12 @@ impl Collector {
     async fn take(self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
         assert_eq!(request.uri().path(), "/v1/traces");
         let body = request.into_body().collect().await.unwrap().to_bytes();
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(body);
+        self.0.lock().push(body);
         Ok(Response::new(Full::default()))
     }
 
     fn received(&self) -> Vec<Bytes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     fn spans(&self) -> Vec<Span> {

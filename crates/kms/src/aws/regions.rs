@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 use std::future::Future;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use aws_sdk_kms::config::Region;
 use aws_sdk_kms::{Client, Config};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::key_name::{are_replicas, arn_region, key_id_in_region};
@@ -88,7 +88,7 @@ impl Regions {
         Fut: Future<Output = Result<T, KmsError>>,
     {
         if let Some((detour, _)) =
-            lock(&self.detours).get(key_id).filter(|(_, until)| Instant::now() < *until)
+            self.detours.lock().get(key_id).filter(|(_, until)| Instant::now() < *until)
         {
             regions.sort_by_key(|region| region != detour);
         }
@@ -152,7 +152,7 @@ impl Regions {
         let is_refusal = matches!(cause, Some(KmsError::Misconfigured { .. }));
         let now = Instant::now();
         let until = now + if is_refusal { DETOUR_AFTER_REFUSAL } else { DETOUR_AFTER_OUTAGE };
-        let mut detours = lock(&self.detours);
+        let mut detours = self.detours.lock();
         detours.retain(|_, (_, until)| now < *until);
         if detours.len() < CACHE_ENTRIES_MAX || detours.contains_key(key_id) {
             detours.insert(key_id.to_owned(), (region.to_owned(), until));
@@ -160,7 +160,7 @@ impl Regions {
     }
 
     fn client(&self, region: &str) -> Client {
-        let mut clients = lock(&self.clients);
+        let mut clients = self.clients.lock();
         if let Some(client) = clients.get(region) {
             return client.clone();
         }
@@ -200,8 +200,4 @@ fn combine(error: KmsError, earlier: Option<KmsError>) -> KmsError {
 
 fn no_region(key_id: &str) -> KmsError {
     KmsError::Misconfigured { detail: format!("no region is available for {key_id}") }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Function, Pkcs11};
 use cryptoki::error::{Error, RvError};
@@ -10,6 +9,7 @@ use cryptoki::object::{Attribute, KeyType, ObjectClass, ObjectHandle};
 use cryptoki::session::{Session, SessionState, UserType};
 use cryptoki::slot::Slot;
 use cryptoki::types::AuthPin;
+use parking_lot::{Mutex, RwLock};
 
 use super::failure::{Failure, is_wrong_pin};
 
@@ -57,7 +57,7 @@ impl Token {
     ) -> Result<T, Failure> {
         let mut has_reconnected = false;
         loop {
-            let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+            let state = self.state.read();
             let result = state.connection.as_ref().map(|connection| connection.run(key_label, &operation));
             match result {
                 Some(Err(failure)) if failure.is_connection_lost() && !has_reconnected => {}
@@ -74,7 +74,7 @@ impl Token {
 
     /// Reinitializes the module, which makes it discover tokens again.
     fn reconnect(&self, failed_generation: u64) -> Result<(), Failure> {
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         if state.is_pin_rejected {
             return Err(Failure::Setup(WRONG_PIN.to_owned()));
         }
@@ -134,15 +134,15 @@ impl Connection {
         key_label: &str,
         operation: &impl Fn(&Session, ObjectHandle) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let idle = lock(&self.idle).pop();
+        let idle = self.idle.lock().pop();
         let session = idle.map_or_else(|| open_session(&self.module, self.slot), Ok)?;
         let result = operation(&session, self.key(&session, key_label)?)?;
-        lock(&self.idle).push(session);
+        self.idle.lock().push(session);
         Ok(result)
     }
 
     fn key(&self, session: &Session, label: &str) -> Result<ObjectHandle, Failure> {
-        if let Some(key) = lock(&self.keys).get(label) {
+        if let Some(key) = self.keys.lock().get(label) {
             return Ok(*key);
         }
         let template = [
@@ -151,7 +151,7 @@ impl Connection {
             Attribute::Label(label.as_bytes().to_vec()),
         ];
         match session.find_objects(&template)?.as_slice() {
-            [key] => Ok(*lock(&self.keys).entry(label.to_owned()).or_insert(*key)),
+            [key] => Ok(*self.keys.lock().entry(label.to_owned()).or_insert(*key)),
             [] => Err(missing_key(session)?),
             _ => Err(Failure::Setup("several AES keys on the token have this label".to_owned())),
         }
@@ -178,8 +178,4 @@ fn ignoring(harmless: RvError, result: Result<(), Error>) -> Result<(), Error> {
         Err(Error::Pkcs11(code, _)) if code == harmless => Ok(()),
         result => result,
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

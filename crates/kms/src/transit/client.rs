@@ -1,10 +1,10 @@
 //! HTTP requests to OpenBao or Vault, and the classification of their errors.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_outbound::{self as outbound, Settings, is_loopback};
+use parking_lot::Mutex;
 use reqwest::header::HeaderValue;
 use reqwest::{Method, Url};
 use serde::Deserialize;
@@ -147,7 +147,7 @@ impl Client {
     /// Starts using changed TLS files. Keeps the pool if they are invalid, as they are halfway through a renewal.
     pub(super) fn reload(&self) {
         let stamps = self.tls.stamps();
-        let mut current = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.pool.lock();
         let Some(pool) = current.as_mut().filter(|pool| pool.stamps != stamps) else { return };
         pool.stamps = stamps;
         match self.build() {
@@ -157,7 +157,7 @@ impl Client {
     }
 
     fn http(&self) -> Result<outbound::Client, KmsError> {
-        let mut current = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.pool.lock();
         let pool = match &mut *current {
             Some(pool) => pool,
             None => current.insert(Pool { stamps: self.tls.stamps(), http: self.build()? }),

@@ -1,9 +1,10 @@
 //! A node leaves a region whose KMS fails or hangs, and returns to its own.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_kms::{AwsProvider, KeyProvider, KmsError};
+use parking_lot::Mutex;
 use serde_json::json;
 
 use crate::aws_regions::provider_at;
@@ -36,10 +37,10 @@ impl Regions {
             let states = Arc::clone(&states);
             let called = Arc::clone(&called);
             move |head| {
-                let (home, far) = *states.lock().unwrap();
+                let (home, far) = *states.lock();
                 let (region, state) =
                     if head.contains(&format!("/{HOME}/kms/")) { (HOME, home) } else { (FAR, far) };
-                called.lock().unwrap().push(region);
+                called.lock().push(region);
                 response(state)
             }
         });
@@ -48,9 +49,9 @@ impl Regions {
 
     /// Makes one call, and returns its result and the regions that it reached.
     async fn call(&self, home: Region, far: Region) -> (Result<(), KmsError>, Vec<&'static str>) {
-        *self.states.lock().unwrap() = (home, far);
+        *self.states.lock() = (home, far);
         let result = tokio::time::timeout(Duration::from_secs(20), self.vault.health()).await.unwrap();
-        (result, std::mem::take(&mut self.called.lock().unwrap()))
+        (result, std::mem::take(&mut self.called.lock()))
     }
 }
 

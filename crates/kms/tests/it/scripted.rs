@@ -1,7 +1,6 @@
 //! A mock key provider with scripted results and call counters.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -11,6 +10,7 @@ use hyperion_vault_kms::{
     CallResult, CurrentKey, EncryptionContext, GeneratedDataKey, KeyProvider, KmsError, KmsObserver,
     LocalProvider, Operation, Outage, WrappedDataKey,
 };
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::fixture::local_provider;
@@ -80,17 +80,16 @@ impl MockProvider {
     }
 
     pub(crate) fn set_fallback(&self, behavior: Behavior) {
-        *self.fallback.lock().unwrap() = behavior;
+        *self.fallback.lock() = behavior;
     }
 
     pub(crate) fn set_latency(&self, latency: Duration) {
-        *self.latency.lock().unwrap() = latency;
+        *self.latency.lock() = latency;
     }
 
     pub(crate) fn set_quota(&self, calls_per_sec: u32) {
         let calls_per_sec = f64::from(calls_per_sec);
-        *self.quota.lock().unwrap() =
-            Some(Quota { calls_per_sec, tokens: calls_per_sec, filled_at: Instant::now() });
+        *self.quota.lock() = Some(Quota { calls_per_sec, tokens: calls_per_sec, filled_at: Instant::now() });
     }
 
     async fn simulate_call(&self) -> Result<(), KmsError> {
@@ -98,15 +97,12 @@ impl MockProvider {
         let in_flight = self.in_flight.fetch_add(1, Ordering::SeqCst) + 1;
         self.in_flight_max.fetch_max(in_flight, Ordering::SeqCst);
         let _guard = InFlightGuard(&self.in_flight);
-        let latency = *self.latency.lock().unwrap();
+        let latency = *self.latency.lock();
         tokio::time::sleep(latency).await;
-        let is_admitted = self.quota.lock().unwrap().as_mut().is_none_or(Quota::admits);
-        let scripted = if is_admitted {
-            self.script.lock().unwrap().pop_front()
-        } else {
-            Some(outage(Outage::Throttled))
-        };
-        match scripted.unwrap_or_else(|| self.fallback.lock().unwrap().clone()) {
+        let is_admitted = self.quota.lock().as_mut().is_none_or(Quota::admits);
+        let scripted =
+            if is_admitted { self.script.lock().pop_front() } else { Some(outage(Outage::Throttled)) };
+        match scripted.unwrap_or_else(|| self.fallback.lock().clone()) {
             Behavior::Succeed => Ok(()),
             Behavior::Fail(error) => Err(error),
             Behavior::Hang => std::future::pending().await,
@@ -188,12 +184,12 @@ pub(crate) struct RecordingObserver(Mutex<Vec<(Operation, CallResult)>>);
 
 impl KmsObserver for RecordingObserver {
     fn called(&self, operation: Operation, result: CallResult, _: Duration) {
-        self.0.lock().unwrap().push((operation, result));
+        self.0.lock().push((operation, result));
     }
 }
 
 impl RecordingObserver {
     pub(crate) fn all(&self) -> Vec<(Operation, CallResult)> {
-        self.0.lock().unwrap().clone()
+        self.0.lock().clone()
     }
 }

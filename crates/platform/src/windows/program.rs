@@ -2,8 +2,8 @@
 
 use std::io;
 use std::process::ExitStatus;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::process::{Child, Command};
 use win32job::{ExtendedLimitInfo, Job};
 
@@ -50,7 +50,7 @@ impl Program {
     /// The console delivers Ctrl-C itself. There is no way to ask a process to exit, so `TERM` acts as `KILL`.
     pub fn signal(&self, number: Signal) -> io::Result<()> {
         if number != Signal::INT {
-            self.job.lock().unwrap_or_else(PoisonError::into_inner).take();
+            self.job.lock().take();
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Evidence that this node keeps applying the leader's commits.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -48,42 +48,38 @@ impl Progress {
 
     /// Every change that was acknowledged before `at` is applied here.
     pub(crate) fn note_current(&self, at: Instant) {
-        let mut times = self.times();
+        let mut times = self.times.lock();
         times.current_at = times.current_at.max(Some(at));
     }
 
     /// This node accepted an append from the leader, or is the confirmed leader.
     pub(crate) fn note_replicated(&self) {
-        self.times().replicated_at = Some(Instant::now());
+        self.times.lock().replicated_at = Some(Instant::now());
     }
 
     /// `are_blocked`: whether this node leads, and has refused writes or left them uncommitted since the previous call.
     pub(crate) fn note_commits(&self, are_blocked: bool) {
-        let mut times = self.times();
+        let mut times = self.times.lock();
         times.commits_blocked_since =
             are_blocked.then(|| times.commits_blocked_since.unwrap_or_else(Instant::now));
     }
 
     pub(crate) fn has_stalled_commits(&self) -> bool {
-        self.times().commits_blocked_since.is_some_and(|since| since.elapsed() > STALL_MAX)
+        self.times.lock().commits_blocked_since.is_some_and(|since| since.elapsed() > STALL_MAX)
     }
 
     /// An upper bound on the age of the oldest change that this node has not applied.
     pub(crate) fn staleness(&self) -> Duration {
-        self.times().current_at.map_or(Duration::MAX, |at| at.elapsed())
+        self.times.lock().current_at.map_or(Duration::MAX, |at| at.elapsed())
     }
 
     pub(crate) fn check_replication(&self) -> Result<(), &'static str> {
-        if self.times().replicated_at.is_none_or(|at| at.elapsed() > STALL_MAX) {
+        if self.times.lock().replicated_at.is_none_or(|at| at.elapsed() > STALL_MAX) {
             return Err("no replication from a leader: check this node's membership, Raft port and disk");
         }
         if self.staleness() > STALL_MAX {
             return Err("this node is not applying the leader's commits");
         }
         Ok(())
-    }
-
-    fn times(&self) -> MutexGuard<'_, Times> {
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

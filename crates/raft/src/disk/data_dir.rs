@@ -16,7 +16,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use redb::backends::{FileBackend, InMemoryBackend};
 use redb::{Database, StorageBackend};
@@ -170,11 +170,11 @@ impl Disk for DataDir {
         let state = self.file(DatabaseFile::State);
         let opened_log = stat(&log)?;
         let expected_state = Arc::clone(&self.expected_state);
-        *expected_state.lock().unwrap_or_else(PoisonError::into_inner) = stat(&state)?;
+        *expected_state.lock() = stat(&state)?;
         Ok(Some(Box::new(move |log_bytes| {
             check_file(&log, opened_log, log_bytes)?;
             // A flush may resize the state file at any time. If it is truncated, the snapshot and the log rebuild it.
-            let expected = expected_state.lock().unwrap_or_else(PoisonError::into_inner);
+            let expected = expected_state.lock();
             check_file(&state, *expected, 0)
         })))
     }

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use redb::StorageBackend;
 
 const PAGE_BYTES: usize = 4_096;
@@ -32,19 +33,15 @@ impl OverlayBackend {
         let changes = Changes { length, base_length: length, pages: BTreeMap::new() };
         Ok(OverlayBackend { base, changes: Mutex::new(changes) })
     }
-
-    fn changes(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl StorageBackend for OverlayBackend {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.changes().length)
+        Ok(self.changes.lock().length)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let changes = self.changes();
+        let changes = self.changes.lock();
         let end = offset.saturating_add(out.len() as u64);
         if end > changes.length {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -57,7 +54,7 @@ impl StorageBackend for OverlayBackend {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         changes.length = length;
         changes.base_length = changes.base_length.min(length);
         changes.pages.split_off(&length);
@@ -72,7 +69,7 @@ impl StorageBackend for OverlayBackend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut changes = self.changes();
+        let mut changes = self.changes.lock();
         let end = offset.saturating_add(data.len() as u64);
         let base_length = changes.base_length;
         changes.length = changes.length.max(end);

@@ -1,9 +1,10 @@
 //! Replaces the state file of a running node.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use redb::StorageBackend;
 
 use super::data_dir::{
@@ -48,7 +49,7 @@ impl StateReplacement for NewStateFile {
 
     fn rename(&self) -> io::Result<()> {
         let status = stat(&self.path)?;
-        let mut expected = self.expected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut expected = self.expected.lock();
         fs::rename(&self.path, &self.target)?;
         *expected = status;
         Ok(())

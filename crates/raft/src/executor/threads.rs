@@ -1,9 +1,10 @@
 //! Dedicated threads, written as step functions so that an [`Executor`](super::Executor) can run them as tasks.
 
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::{io, thread};
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc::Receiver;
 
 use super::{blocking, current, spawn, spawn_blocking_on};
@@ -74,7 +75,7 @@ impl Job {
 
     /// Call this before blocking on the job's result: an executor may have no other thread to run it on.
     pub(crate) fn run_unless_started(&self) {
-        let work = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let work = self.0.lock().take();
         if let Some(work) = work {
             work();
         }

@@ -2,8 +2,9 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use redb::StorageBackend;
 
 #[cfg(test)]
@@ -35,33 +36,33 @@ pub(super) struct CrashingDisk(Arc<Mutex<Files>>);
 impl CrashingDisk {
     pub(super) fn with_log_1(log_1: Vec<u8>) -> CrashingDisk {
         let disk = CrashingDisk::default();
-        disk.0.lock().unwrap().log_1 = Some(log_1);
+        disk.0.lock().log_1 = Some(log_1);
         disk
     }
 
     pub(super) fn with_mark() -> CrashingDisk {
         let disk = CrashingDisk::default();
-        disk.0.lock().unwrap().mark = Some(CrashingDisk::default());
+        disk.0.lock().mark = Some(CrashingDisk::default());
         disk
     }
 
     pub(super) fn mark(&self) -> Option<CrashingDisk> {
-        self.0.lock().unwrap().mark.clone()
+        self.0.lock().mark.clone()
     }
 
     pub(super) fn fail_after(&self, changes: u64) {
-        self.0.lock().unwrap().changes_left = Some(changes);
+        self.0.lock().changes_left = Some(changes);
     }
 
     /// Returns the disk as a killed process would leave it.
     pub(super) fn after_kill(&self) -> CrashingDisk {
-        let files = self.0.lock().unwrap();
+        let files = self.0.lock();
         CrashingDisk::with_contents(files.log.clone(), &files)
     }
 
     /// Returns the disk after a power failure. `is_lost` is called for each unsynced sector.
     pub(super) fn after_power_cut(&self, mut is_lost: impl FnMut() -> bool) -> CrashingDisk {
-        let files = self.0.lock().unwrap();
+        let files = self.0.lock();
         let mut log = files.synced.clone();
         resize(&mut log, files.log.len().max(files.synced.len()));
         for (offset, data) in &files.unsynced {
@@ -80,19 +81,19 @@ impl CrashingDisk {
 
     /// Flips one bit of the log.
     pub(super) fn damage(&self, offset: usize) {
-        self.0.lock().unwrap().log[offset] ^= 1;
+        self.0.lock().log[offset] ^= 1;
     }
 
     /// Returns every offset at which `bytes` occurs in the log.
     pub(super) fn find(&self, bytes: &[u8]) -> Vec<usize> {
-        let files = self.0.lock().unwrap();
+        let files = self.0.lock();
         (0..files.log.len()).filter(|offset| files.log[*offset..].starts_with(bytes)).collect()
     }
 
     /// Returns a hex dump with 32 bytes per line, omitting all-zero lines.
     #[cfg(test)]
     pub(super) fn hex_without_zeros(&self) -> String {
-        let files = self.0.lock().unwrap();
+        let files = self.0.lock();
         let lines = files.log.chunks(LINE_BYTES).enumerate();
         let written = lines.filter(|(_, bytes)| bytes.iter().any(|byte| *byte != 0));
         written.map(|(line, bytes)| format!("{:06x} {}\n", line * LINE_BYTES, hex::encode(bytes))).collect()
@@ -111,7 +112,7 @@ impl CrashingDisk {
     }
 
     pub(super) fn has_log_1(&self) -> bool {
-        self.0.lock().unwrap().log_1.is_some()
+        self.0.lock().log_1.is_some()
     }
 
     fn with_contents(log: Vec<u8>, before: &Files) -> CrashingDisk {
@@ -143,7 +144,7 @@ impl Disk for CrashingDisk {
     }
 
     fn open_legacy_log(&self) -> io::Result<Option<Box<dyn StorageBackend>>> {
-        let Some(bytes) = self.0.lock().unwrap().log_1.clone() else { return Ok(None) };
+        let Some(bytes) = self.0.lock().log_1.clone() else { return Ok(None) };
         let storage = redb::backends::InMemoryBackend::new();
         storage.set_len(bytes.len() as u64)?;
         storage.write(0, &bytes)?;
@@ -155,7 +156,7 @@ impl Disk for CrashingDisk {
     }
 
     fn remove_legacy_log(&self) -> io::Result<()> {
-        let mut files = self.0.lock().unwrap();
+        let mut files = self.0.lock();
         files.change()?;
         files.log_1 = None;
         Ok(())
@@ -176,11 +177,11 @@ impl Disk for CrashingDisk {
 
 impl StorageBackend for CrashingDisk {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.lock().unwrap().log.len() as u64)
+        Ok(self.0.lock().log.len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let files = self.0.lock().unwrap();
+        let files = self.0.lock();
         let start = usize::try_from(offset).unwrap();
         let bytes = files.log.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
         out.copy_from_slice(bytes);
@@ -188,7 +189,7 @@ impl StorageBackend for CrashingDisk {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        let mut files = self.0.lock().unwrap();
+        let mut files = self.0.lock();
         files.change()?;
         let length = usize::try_from(length).unwrap();
         resize(&mut files.log, length);
@@ -201,7 +202,7 @@ impl StorageBackend for CrashingDisk {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut files = self.0.lock().unwrap();
+        let mut files = self.0.lock();
         files.change()?;
         let Files { synced, log, unsynced, .. } = &mut *files;
         synced.clone_from(log);
@@ -210,7 +211,7 @@ impl StorageBackend for CrashingDisk {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut files = self.0.lock().unwrap();
+        let mut files = self.0.lock();
         files.change()?;
         let offset = usize::try_from(offset).unwrap();
         if files.log.len() < offset + data.len() {

@@ -5,8 +5,9 @@
 mod erase;
 
 use std::ops::Range;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use redb::StorageBackend;
 
 use super::file_header;
@@ -300,11 +301,11 @@ impl LogFile {
 
 impl StoredEntries {
     fn layout(&self) -> RwLockReadGuard<'_, Layout> {
-        self.layout.read().unwrap_or_else(PoisonError::into_inner)
+        self.layout.read()
     }
 
     fn layout_mut(&self) -> RwLockWriteGuard<'_, Layout> {
-        self.layout.write().unwrap_or_else(PoisonError::into_inner)
+        self.layout.write()
     }
 
     /// See [`EntryIndex::bytes_between`].

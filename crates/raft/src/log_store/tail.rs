@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use openraft::storage::LogState;
+use parking_lot::Mutex;
 
 use super::file::RecoveredLog;
 use crate::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
@@ -39,33 +39,29 @@ impl LogMemory {
         }))
     }
 
-    fn metadata(&self) -> MutexGuard<'_, CachedLog> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn log_state(&self) -> LogState<TypeConfig> {
-        let metadata = self.metadata();
+        let metadata = self.0.lock();
         LogState { last_purged_log_id: metadata.purged, last_log_id: metadata.last.max(metadata.purged) }
     }
 
     pub(super) fn vote(&self) -> Option<Vote> {
-        self.metadata().vote
+        self.0.lock().vote
     }
 
     pub(super) fn set_vote(&self, vote: Vote) {
-        self.metadata().vote = Some(vote);
+        self.0.lock().vote = Some(vote);
     }
 
     pub(super) fn committed(&self) -> Option<LogId> {
-        self.metadata().committed
+        self.0.lock().committed
     }
 
     pub(super) fn set_committed(&self, committed: Option<LogId>) {
-        self.metadata().committed = committed;
+        self.0.lock().committed = committed;
     }
 
     pub(super) fn append(&self, entries: &[Entry]) -> io::Result<()> {
-        let mut metadata = self.metadata();
+        let mut metadata = self.0.lock();
         for entry in entries {
             if metadata.last == metadata.purged {
                 metadata.first = entry.log_id.index;
@@ -77,13 +73,13 @@ impl LogMemory {
     }
 
     pub(super) fn truncate(&self, last: Option<LogId>) {
-        let mut metadata = self.metadata();
+        let mut metadata = self.0.lock();
         metadata.tail.truncate_from(after(last));
         metadata.last = metadata.last.min(last).max(metadata.purged);
     }
 
     pub(super) fn purge(&self, up_to: LogId) {
-        let mut metadata = self.metadata();
+        let mut metadata = self.0.lock();
         metadata.tail.drop_through(up_to.index);
         metadata.purged = metadata.purged.max(Some(up_to));
         metadata.last = metadata.last.max(Some(up_to));
@@ -92,18 +88,18 @@ impl LogMemory {
 
     /// Allows the entries through `index` to be evicted.
     pub(super) fn mark_flushed(&self, index: u64) {
-        self.metadata().tail.mark_flushed(index);
+        self.0.lock().tail.mark_flushed(index);
     }
 
     /// Records that the file was truncated at `index`. Cached entries from there on are newer and not yet flushed.
     pub(super) fn mark_truncated(&self, index: u64) {
-        let mut metadata = self.metadata();
+        let mut metadata = self.0.lock();
         metadata.tail.unflushed_from = metadata.tail.unflushed_from.min(index);
     }
 
     /// Returns the part of `range` that must be read from the file, and the cached entries that follow it.
     pub(super) fn read(&self, range: Range<u64>) -> (Range<u64>, Vec<Entry>) {
-        let metadata = self.metadata();
+        let metadata = self.0.lock();
         let end = after(metadata.last);
         let range = range.start.max(metadata.first)..range.end.min(end);
         if range.is_empty() {

@@ -1,13 +1,14 @@
 //! Tests for group commit, caching, purging and fault handling.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
+use parking_lot::Mutex;
 use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
 use tokio::sync::oneshot;
@@ -142,7 +143,7 @@ fn indices(entries: &[Entry]) -> Vec<u64> {
 async fn entries_are_readable_before_sync() {
     let mut log = open(0);
     let syncing = Arc::clone(&log.disk.syncing);
-    let held = syncing.lock().unwrap();
+    let held = syncing.lock();
     let mut flushed = log.append((1..=3).map(|index| entry(index, 10))).await;
     assert_eq!(indices(&log.read(0..10).await), [1, 2, 3]);
     assert!(flushed.try_recv().is_err(), "acknowledged before the sync");
@@ -154,7 +155,7 @@ async fn entries_are_readable_before_sync() {
 async fn queued_appends_share_one_sync() {
     let mut log = open(0);
     let syncing = Arc::clone(&log.disk.syncing);
-    let held = syncing.lock().unwrap();
+    let held = syncing.lock();
     let mut waiting = Vec::new();
     for index in 1..=64 {
         waiting.push(log.append([entry(index, 10)]).await);
@@ -345,7 +346,7 @@ async fn replication_from_a_purged_index_gets_no_entries() {
 async fn entries_queued_around_an_installed_snapshot_keep_their_indexes() {
     let mut log = open(20);
     let syncing = Arc::clone(&log.disk.syncing);
-    let (held, syncs) = (syncing.lock().unwrap(), log.stats.log_syncs.get());
+    let (held, syncs) = (syncing.lock(), log.stats.log_syncs.get());
     let _first = log.append([entry(1, 10)]).await;
     while log.stats.log_syncs.get() == syncs {
         tokio::task::yield_now().await;

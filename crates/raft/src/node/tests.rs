@@ -88,7 +88,7 @@ async fn background_tasks_stop_before_raft() {
     let directory = tempfile::tempdir().unwrap();
     let (node, _faults) = start(&directory).await;
     let (raft, (sender, mut observed_stop)) = (node.consensus.raft.clone(), mpsc::unbounded_channel());
-    node.running.lock().unwrap().as_mut().unwrap().tasks.spawn(async move {
+    node.running.lock().as_mut().unwrap().tasks.spawn(async move {
         sender.send(wait_for_stop(&raft).await).unwrap();
     });
     node.shutdown().await.unwrap();

@@ -4,11 +4,12 @@
 //! local monotonic clock, so time advances between heartbeats and during outages.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -63,12 +64,12 @@ impl ClusterClock {
     pub(crate) fn add_sample(&self, peer: u64, reading: Timestamp, sent_at: Instant, received_at: Instant) {
         let midpoint = sent_at + received_at.saturating_duration_since(sent_at) / 2;
         let offset_ms = signed(reading.as_unix_ms()).saturating_sub(self.monotonic_ms(midpoint));
-        self.known().samples.insert(peer, Sample { offset_ms, sampled_at: received_at });
+        self.known.lock().samples.insert(peer, Sample { offset_ms, sampled_at: received_at });
         self.update_majority();
     }
 
     pub(crate) fn set_membership(&self, membership: &StoredMembership) {
-        self.known().membership = membership.membership().clone();
+        self.known.lock().membership = membership.membership().clone();
         self.update_majority();
     }
 
@@ -96,7 +97,7 @@ impl ClusterClock {
 
     /// Returns each sampled member's ID, and its offset from the local monotonic clock.
     fn offsets(&self, now: Instant) -> Vec<(u64, i64)> {
-        let known = self.known();
+        let known = self.known.lock();
         let is_peer = |id: &u64| *id != self.node_id && known.membership.get_node(id).is_some();
         let others = known.samples.iter().filter(|(id, sample)| is_peer(id) && sample.is_valid_at(now));
         let own = signed(self.wall.now().as_unix_ms()).saturating_sub(self.monotonic_ms(now));
@@ -105,17 +106,13 @@ impl ClusterClock {
 
     fn update_majority(&self) -> bool {
         let known: BTreeSet<u64> = self.offsets(Instant::now()).into_iter().map(|(id, _)| id).collect();
-        let majority = has_quorum(&self.known().membership, &known);
+        let majority = has_quorum(&self.known.lock().membership, &known);
         self.has_majority.send_if_modified(|known| std::mem::replace(known, majority) != majority);
         majority
     }
 
     fn monotonic_ms(&self, at: Instant) -> i64 {
         i64::try_from(at.saturating_duration_since(self.started).as_millis()).unwrap_or(i64::MAX)
-    }
-
-    fn known(&self) -> MutexGuard<'_, ClockSamples> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,10 +1,11 @@
 //! The rule for a sick node: it gives up leadership and its clients if another voter is better off (ADR 0061).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use hyperion_vault_cluster::{Impairment, Standing};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::peer::Observation;
@@ -144,7 +145,7 @@ impl Fitness {
             .verified_heartbeats()
             .filter_map(|heartbeat| heartbeat.fitness)
             .any(|report| report.leaving.contains(&self.peers.local.node_id));
-        let mut samples = self.samples();
+        let mut samples = self.samples.lock();
         samples.log.sample(stats.log_writes.pending());
         samples.state.sample(stats.state_writes.pending());
         samples.audit_log.sample(audit_write);
@@ -157,7 +158,7 @@ impl Fitness {
     pub(crate) fn report(&self) -> FitnessReport {
         let impairment = self.impairment();
         let drain_ms = self.host().map_or(0, |host| millis(host.drain_time()));
-        let samples = self.samples();
+        let samples = self.samples.lock();
         let leaving = samples.removals.keys().copied().collect();
         let stall_ms = millis(samples.stall(Stalls::longest));
         let outage_age_ms = samples.outage.map(|outage| millis(outage.reported_at.elapsed()));
@@ -171,7 +172,7 @@ impl Fitness {
         if let Some((_, impairment)) = self.better_voter(|_| true) {
             return Standing::Worse(impairment);
         }
-        if self.samples().behind_for < BEHIND_MIN || !self.peers.knows_members() {
+        if self.samples.lock().behind_for < BEHIND_MIN || !self.peers.knows_members() {
             return Standing::Equal;
         }
         let membership = self.peers.membership();
@@ -199,44 +200,44 @@ impl Fitness {
     }
 
     pub(crate) fn record_outage(&self, lasted: Duration) {
-        self.samples().outage = Some(Outage { reported_at: Instant::now(), lasted });
+        self.samples.lock().outage = Some(Outage { reported_at: Instant::now(), lasted });
     }
 
     /// During an outage, returns the best voter that satisfies `predicate` and is not known to share it.
     pub(crate) fn untried_voter(&self, predicate: impl Fn(&Observation) -> bool) -> Option<u64> {
         let outage =
-            self.samples().outage.filter(|outage| outage.reported_at.elapsed() < OUTAGE_CURRENT_FOR)?;
+            self.samples.lock().outage.filter(|outage| outage.reported_at.elapsed() < OUTAGE_CURRENT_FOR)?;
         self.peers.best_successor(|peer| predicate(peer) && outage.may_spare(&peer.heartbeat))
     }
 
     /// Tells a member for `duration` that it is being removed.
     pub(crate) fn announce_removal(&self, node_id: u64, duration: Duration) {
-        self.samples().removals.insert(node_id, Instant::now() + duration);
+        self.samples.lock().removals.insert(node_id, Instant::now() + duration);
     }
 
     /// Whether the Raft log hangs at this moment, whatever the state of other nodes.
     pub(crate) fn is_log_hanging(&self) -> bool {
-        self.samples().log.hangs_now()
+        self.samples.lock().log.hangs_now()
     }
 
     pub(crate) fn is_any_write_hanging(&self) -> bool {
-        let samples = self.samples();
+        let samples = self.samples.lock();
         samples.log.hangs_now() || samples.state.hangs_now() || samples.audit_log.hangs_now()
     }
 
     pub(crate) fn is_disk_hung(&self) -> bool {
-        let samples = self.samples();
+        let samples = self.samples.lock();
         samples.log.hung_recently() || samples.state.hung_recently()
     }
 
     /// See [`Node::write_stall`](crate::Node::write_stall).
     pub(crate) fn write_stall(&self) -> Duration {
-        self.samples().stall(Stalls::current)
+        self.samples.lock().stall(Stalls::current)
     }
 
     fn condition(&self) -> Option<Condition> {
         let impairment = self.impairment()?;
-        let samples = self.samples();
+        let samples = self.samples.lock();
         Some(Condition {
             impairment,
             stall_ms: millis(samples.stall(Stalls::longest)),
@@ -245,8 +246,8 @@ impl Fitness {
     }
 
     fn impairment(&self) -> Option<Impairment> {
-        let is_leaving = self.samples().is_leaving;
-        let is_audit_log_hung = self.samples().audit_log.hung_recently();
+        let is_leaving = self.samples.lock().is_leaving;
+        let is_audit_log_hung = self.samples.lock().audit_log.hung_recently();
         let findings = [
             (Impairment::Kms, self.peers.kms.is_failing()),
             (Impairment::DiskFull, self.free_space.is_full()),
@@ -279,10 +280,6 @@ impl Fitness {
 
     pub(crate) fn host(&self) -> Option<Arc<dyn Host>> {
         self.host.get()?.upgrade()
-    }
-
-    fn samples(&self) -> MutexGuard<'_, Samples> {
-        self.samples.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,10 +3,10 @@
 //! Nodes notice the start and the end of an outage at different moments, so their current states prove nothing. A node
 //! is worse off than a peer only if there was a period in which its own tests failed and the peer's tests passed.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_cluster::KmsFinding;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::message::{KmsReport, PassedTests};
@@ -60,7 +60,7 @@ impl Record {
 
 impl KmsAccess {
     pub(crate) fn record(&self, finding: KmsFinding) {
-        let mut record = self.lock();
+        let mut record = self.0.lock();
         record.is_probed = true;
         record.is_keyless = finding == KmsFinding::Keyless;
         let failed = record.failed.take();
@@ -75,16 +75,16 @@ impl KmsAccess {
 
     /// Stops peers from relying on this node, because it is about to shut down.
     pub(crate) fn withdraw(&self) {
-        self.lock().is_leaving = true;
+        self.0.lock().is_leaving = true;
     }
 
     pub(crate) fn is_failing(&self) -> bool {
-        self.lock().failed.is_some()
+        self.0.lock().failed.is_some()
     }
 
     /// Returns `None` before the first probe.
     pub(crate) fn report(&self) -> Option<KmsReport> {
-        let record = self.lock();
+        let record = self.0.lock();
         let is_settled = record.last_failure_at.is_none_or(|at| at.elapsed() >= SETTLE_TIME);
         let ms_ago = |at: Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
         let passed = record.passed.filter(|_| is_settled && !record.is_leaving);
@@ -99,19 +99,15 @@ impl KmsAccess {
     /// Whether the peer that sent `report` passed its tests while this node, which still fails, did not, or has the
     /// integrity key while this node has not.
     pub(super) fn is_worse_than(&self, report: Option<KmsReport>, received_at: Instant) -> bool {
-        if self.lock().is_keyless {
+        if self.0.lock().is_keyless {
             return report.is_some_and(|report| !report.is_keyless);
         }
-        let Some((failed, passed)) = self.lock().failed.zip(report.and_then(|report| report.passed)) else {
+        let Some((failed, passed)) = self.0.lock().failed.zip(report.and_then(|report| report.passed)) else {
             return false;
         };
         // A peer's time can precede the start of this machine's clock.
         let at = |ms_ago| received_at.checked_sub(Duration::from_millis(ms_ago)).unwrap_or(failed.from);
         failed.overlap(Period { from: at(passed.from_ms_ago), to: at(passed.to_ms_ago) }) >= OVERLAP_MIN
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Record> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

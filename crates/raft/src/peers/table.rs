@@ -5,9 +5,10 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -98,17 +99,17 @@ impl PeerTable {
         self.clock.set_membership(&membership);
         self.update(|table| table.membership = membership);
         // Request new heartbeats, so that peers are verified against the new membership.
-        for peer in self.table().peers.values() {
+        for peer in self.table.lock().peers.values() {
             peer.link.wake.notify_one();
         }
     }
 
     pub(crate) fn set_last_log_id(&self, last_log_id: Option<LogId>) {
-        self.table().last_log_id = last_log_id;
+        self.table.lock().last_log_id = last_log_id;
     }
 
     pub(crate) fn membership(&self) -> Arc<StoredMembership> {
-        Arc::clone(&self.table().membership)
+        Arc::clone(&self.table.lock().membership)
     }
 
     pub(crate) fn is_voter(&self, id: u64) -> bool {
@@ -139,7 +140,7 @@ impl PeerTable {
         if call != Call::Heartbeat && self.is_replaced() {
             return Err(Rejection::OtherLineage);
         }
-        let table = self.table();
+        let table = self.table.lock();
         let callee = Callee {
             node_id: self.local.node_id,
             boot: self.local.boot,
@@ -157,7 +158,7 @@ impl PeerTable {
 
     /// Returns a route if the peer is verified and has responded recently.
     pub(crate) fn route(&self, id: u64) -> Result<Route, RouteError> {
-        let table = self.table();
+        let table = self.table.lock();
         let no_route = |reason: &str| RouteError(format!("node {id} {reason}"));
         if self.is_replaced() {
             return Err(no_route("is not called, because this node was replaced"));
@@ -174,7 +175,7 @@ impl PeerTable {
 
     /// The applied index from the peer's last heartbeat.
     pub(crate) fn applied_index(&self, id: u64) -> Option<u64> {
-        self.table().peers.get(&id)?.observation()?.heartbeat.applied_index
+        self.table.lock().peers.get(&id)?.observation()?.heartbeat.applied_index
     }
 
     /// Returns the observations of all reachable peers.
@@ -185,7 +186,7 @@ impl PeerTable {
     /// Returns the observations received within `limit`.
     pub(super) fn observed_within(&self, limit: Duration) -> BTreeMap<u64, Observation> {
         let now = Instant::now();
-        let table = self.table();
+        let table = self.table.lock();
         let recent =
             table.peers.iter().filter_map(|(id, peer)| Some((*id, peer.observed_within(limit, now)?)));
         recent.map(|(id, observation)| (id, observation.clone())).collect()
@@ -194,7 +195,7 @@ impl PeerTable {
     /// Returns this node and all verified peers that responded within `limit`.
     pub(crate) fn verified_within(&self, limit: Duration) -> BTreeSet<u64> {
         let now = Instant::now();
-        let table = self.table();
+        let table = self.table.lock();
         let is_verified = |peer: &Peer| {
             peer.observed_within(limit, now).is_some_and(|observation| observation.identity.is_verified())
         };
@@ -203,19 +204,19 @@ impl PeerTable {
     }
 
     pub(crate) fn note_heartbeat_request(&self, from: u64) {
-        if let Some(peer) = self.table().peers.get_mut(&from) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&from) {
             peer.one_way_since = None;
         }
     }
 
     pub(crate) fn note_append(&self, caller: &Caller) {
-        if let Some(peer) = self.table().peers.get_mut(&caller.from) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&caller.from) {
             peer.liveness.note_append(caller.boot, Instant::now());
         }
     }
 
     pub(super) fn note_poll(&self, id: u64, outcome: PollOutcome, sent_at: Instant) {
-        if let Some(peer) = self.table().peers.get_mut(&id) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&id) {
             peer.liveness.note_poll(outcome, sent_at);
         }
     }
@@ -225,26 +226,26 @@ impl PeerTable {
         if id == self.local.node_id {
             return Some(Duration::ZERO);
         }
-        self.table().peers.get(&id)?.liveness.round_trip()
+        self.table.lock().peers.get(&id)?.liveness.round_trip()
     }
 
     /// When the last append from `leader` arrived.
     pub(crate) fn last_append_at(&self, leader: u64) -> Option<Instant> {
-        self.table().peers.get(&leader)?.liveness.last_append_at()
+        self.table.lock().peers.get(&leader)?.liveness.last_append_at()
     }
 
     /// Whether this node has evidence that the process of `leader` has exited.
     pub(crate) fn has_exited(&self, leader: u64) -> bool {
-        self.table().peers.get(&leader).is_some_and(|peer| peer.liveness.has_exited(Instant::now()))
+        self.table.lock().peers.get(&leader).is_some_and(|peer| peer.liveness.has_exited(Instant::now()))
     }
 
     pub(super) fn refuses_connections(&self, id: u64) -> bool {
-        self.table().peers.get(&id).is_some_and(|peer| peer.liveness.refuses_connections())
+        self.table.lock().peers.get(&id).is_some_and(|peer| peer.liveness.refuses_connections())
     }
 
     /// Sends the next heartbeat request without waiting for the interval.
     pub(crate) fn poll_now(&self, id: u64) {
-        if let Some(peer) = self.table().peers.get(&id) {
+        if let Some(peer) = self.table.lock().peers.get(&id) {
             peer.link.wake.notify_one();
         }
     }
@@ -252,7 +253,7 @@ impl PeerTable {
     /// Whether the running peers that can't connect to this node form a quorum on their own.
     pub(crate) fn is_unreachable_by_quorum(&self) -> bool {
         let now = Instant::now();
-        let table = self.table();
+        let table = self.table.lock();
         let one_way = table.peers.iter().filter(|(_, peer)| peer.is_one_way(now)).map(|(id, _)| *id);
         has_quorum(table.membership.membership(), &one_way.collect())
     }
@@ -285,7 +286,7 @@ impl PeerTable {
     /// wipe.
     pub(crate) fn probe(self: &Arc<Self>, node_id: u64, address: String) -> Probe {
         self.update(|table| drop(table.probed.insert(node_id, address)));
-        if let Some(peer) = self.table().peers.get_mut(&node_id) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&node_id) {
             peer.reset_observation();
         }
         Probe { peers: Arc::clone(self), node_id }
@@ -293,7 +294,7 @@ impl PeerTable {
 
     /// Returns the links of all peers to poll.
     pub(super) fn links(&self) -> BTreeMap<u64, PeerLink> {
-        self.table().peers.iter().map(|(id, peer)| (*id, peer.link.clone())).collect()
+        self.table.lock().peers.iter().map(|(id, peer)| (*id, peer.link.clone())).collect()
     }
 
     pub(super) fn caller(&self, to: u64, to_boot: Option<Boot>) -> Caller {
@@ -305,7 +306,7 @@ impl PeerTable {
     pub(super) fn observe(&self, id: u64, heartbeat: HeartbeatResponse, sent_at: Instant) {
         let received_at = Instant::now();
         let clock = heartbeat.clock;
-        let mut table = self.table();
+        let mut table = self.table.lock();
         let Table { membership, peers, .. } = &mut *table;
         let Some(peer) = peers.get_mut(&id).filter(|_| heartbeat.node_id == id) else { return };
         peer.liveness.note_round_trip(received_at.saturating_duration_since(sent_at));
@@ -322,7 +323,7 @@ impl PeerTable {
 
     /// Applies `change`, then updates the connections and reclassifies all peers.
     fn update(&self, change: impl FnOnce(&mut Table)) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         change(&mut table);
         let addresses = self.addresses(&table);
         table.peers.retain(|id, peer| addresses.get(id) == Some(&peer.address));
@@ -350,10 +351,6 @@ impl PeerTable {
         addresses.remove(&self.local.node_id);
         addresses
     }
-
-    fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn record(membership: &StoredMembership, id: u64) -> Option<&MemberNode> {
@@ -366,19 +363,19 @@ impl PeerRoutes for PeerTable {
     }
 
     fn record_ack(&self, peer: u64, boot: &Boot, log_id: Option<LogId>) {
-        if let Some(peer) = self.table().peers.get_mut(&peer) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&peer) {
             peer.record_ack(boot, log_id);
         }
     }
 
     fn record_vote(&self, peer: u64, boot: &Boot, vote: Vote) {
-        if let Some(peer) = self.table().peers.get_mut(&peer) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&peer) {
             peer.record_vote(boot, vote);
         }
     }
 
     fn invalidate(&self, peer: u64, boot: &Boot) {
-        if let Some(peer) = self.table().peers.get_mut(&peer) {
+        if let Some(peer) = self.table.lock().peers.get_mut(&peer) {
             peer.invalidate(boot);
         }
     }

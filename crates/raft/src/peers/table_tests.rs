@@ -156,7 +156,7 @@ async fn address_change_resets_peer() {
     assert!(peers.route(2).is_err(), "no heartbeat from the new address yet");
     receive_heartbeat(&peers, heartbeat(2));
     assert!(peers.route(2).is_ok());
-    assert_eq!(peers.table().peers[&2].address, "elsewhere:7000");
+    assert_eq!(peers.table.lock().peers[&2].address, "elsewhere:7000");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,10 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::directory::SnapshotDir;
 use super::file::SnapshotFile;
@@ -90,7 +91,7 @@ impl PartialFile {
 
     /// Renames the file. Returns `false` if it was already renamed.
     pub(super) fn move_to(&self, path: &Path) -> io::Result<bool> {
-        let mut moved = self.moved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut moved = self.moved.lock();
         if !*moved {
             self.file_system.rename(&self.path, path)?;
             *moved = true;
@@ -102,7 +103,7 @@ impl PartialFile {
 
 impl Drop for PartialFile {
     fn drop(&mut self) {
-        if !*self.moved.get_mut().unwrap_or_else(PoisonError::into_inner)
+        if !*self.moved.get_mut()
             && let Err(error) = self.file_system.remove(&self.path)
         {
             // The next start removes it.

@@ -4,10 +4,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use hyperion_vault_core::state::{ChangedRow, SortKey};
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::fault::Fault;
 use crate::types::LogId;
@@ -45,12 +46,12 @@ const CHANGE_OVERHEAD_BYTES: usize = 128;
 
 impl Changes {
     fn rows(&self) -> RwLockReadGuard<'_, ChangedRows> {
-        self.rows.read().unwrap_or_else(PoisonError::into_inner)
+        self.rows.read()
     }
 
     /// Records a batch of changes and returns their estimated memory use.
     pub(super) fn add(&self, revision: Revision, changed: impl IntoIterator<Item = ChangedRow>) -> usize {
-        let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.rows.write();
         let mut bytes = 0_usize;
         for (key, value) in changed {
             let value_bytes = value.as_ref().map_or(0, Vec::len);

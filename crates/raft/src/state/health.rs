@@ -1,8 +1,9 @@
 //! Damage reports for the open state file, and exclusion between its writer and the scrubber.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
 use tokio::sync::Notify;
 
@@ -21,16 +22,16 @@ pub(crate) struct StateHealth {
 
 impl StateHealth {
     pub(super) fn lock_file(&self) -> MutexGuard<'_, bool> {
-        self.file.lock().unwrap_or_else(PoisonError::into_inner)
+        self.file.lock()
     }
 
     pub(super) fn reader(&self) -> std::io::Result<Arc<dyn StorageBackend>> {
-        let reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let reader = self.reader.lock().clone();
         reader.ok_or_else(|| std::io::ErrorKind::NotFound.into())
     }
 
     pub(super) fn set_reader(&self, reader: Box<dyn StorageBackend>) {
-        *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Some(reader.into());
+        *self.reader.lock() = Some(reader.into());
     }
 
     /// Reports a row that was read, if it is damaged. The reader gets its own error when it decodes the row.

@@ -4,10 +4,11 @@
 //! this node applies it, which guarantees read-your-writes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hyperion_vault_core::state::{Origin, Outcome};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 /// A command that was committed by a quorum and applied on this node.
@@ -66,7 +67,7 @@ impl PendingProposals {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiters> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

@@ -3,9 +3,9 @@
 //! Most requests read the same few rows for access control, and a write reads its own several times.
 
 use std::collections::HashMap;
-use std::sync::{PoisonError, RwLock};
 
 use foldhash::fast::RandomState;
+use parking_lot::RwLock;
 
 const STORED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Absent rows have their own capacity, because clients can request arbitrary keys.
@@ -34,7 +34,7 @@ struct Pool {
 impl RowCache {
     /// Returns `Some(None)` for a row that is known to be absent, such as a setting that has its default.
     pub(super) fn get(&self, key: &[u8]) -> Option<Option<Vec<u8>>> {
-        let pools = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let pools = self.0.read();
         pools.stored.rows.get(key).or_else(|| pools.absent.rows.get(key)).cloned()
     }
 
@@ -44,7 +44,7 @@ impl RowCache {
             return;
         }
         // Caching a row is not worth making other readers wait.
-        let Ok(mut pools) = self.0.try_write() else { return };
+        let Some(mut pools) = self.0.try_write() else { return };
         let (pool, bytes_max) = match value {
             Some(_) => (&mut pools.stored, STORED_BYTES_MAX),
             None => (&mut pools.absent, ABSENT_BYTES_MAX),

@@ -8,7 +8,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -57,7 +57,11 @@ pub(super) enum StateCommand {
 }
 
 /// `None` after shutdown or a fault.
-type SharedApplier = Arc<Mutex<Option<Applier>>>;
+#[expect(
+    clippy::disallowed_types,
+    reason = "poisoning keeps a half-applied entry from being used after a panic"
+)]
+type SharedApplier = Arc<std::sync::Mutex<Option<Applier>>>;
 
 /// A cloneable handle to the state. Reads never wait for the writer thread.
 #[derive(Clone)]
@@ -171,7 +175,8 @@ impl StateWriter {
         let health = file.health();
         let flushes = Flusher::new(file, commands.downgrade());
         let view = live.view();
-        let applier = Arc::new(Mutex::new(Some(Applier::new(live, flushes, (durable, applied), policy))));
+        let applier =
+            SharedApplier::new(Some(Applier::new(live, flushes, (durable, applied), policy)).into());
         let work = WriteLoop { applier: Arc::clone(&applier), latch: Arc::clone(&latch) };
         let handle = StateHandle {
             commands,

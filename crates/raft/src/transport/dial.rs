@@ -2,13 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, Shared};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -73,7 +74,7 @@ impl Dialler {
     /// Returns the open connection or creates one. Fails immediately after a recent failed attempt.
     pub(super) async fn link(&self, class: TrafficClass) -> Result<Link, DialError> {
         let attempt = {
-            let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut attempts = self.attempts.lock();
             let attempt = match class {
                 TrafficClass::Control => &mut attempts.control,
                 TrafficClass::Bulk => &mut attempts.bulk,

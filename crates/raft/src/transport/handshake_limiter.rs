@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::limits::HANDSHAKES_PER_ADDRESS_MAX;
 
@@ -19,7 +21,7 @@ pub(super) struct HandshakePermit {
 impl HandshakeLimiter {
     /// Returns `None` if the address has reached its limit.
     pub(super) fn begin(&self, address: IpAddr) -> Option<HandshakePermit> {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         let count = counts.entry(address).or_default();
         if *count >= HANDSHAKES_PER_ADDRESS_MAX {
             return None;
@@ -31,7 +33,7 @@ impl HandshakeLimiter {
 
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        let mut counts = self.limiter.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.limiter.0.lock();
         if let Some(count) = counts.get_mut(&self.address) {
             *count = count.saturating_sub(1);
             if *count == 0 {
@@ -58,6 +60,6 @@ mod tests {
         assert!(limiter.begin(member).is_some());
         drop(held);
         assert!(limiter.begin(untrusted).is_some());
-        assert!(limiter.0.lock().unwrap().is_empty());
+        assert!(limiter.0.lock().is_empty());
     }
 }

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyperion_vault_raft::{DatabaseFile, Disk, Node, NodeConfig};
+use parking_lot::Mutex;
 use redb::StorageBackend;
 
 /// Sector writes are atomic in a power failure.
@@ -92,11 +93,11 @@ impl RecordingDisk {
 
     /// Fails one read, after `successes` others.
     pub(crate) fn fail_read_after(&self, successes: u64) {
-        self.recording.lock().unwrap().reads_before_failure = Some(successes);
+        self.recording.lock().reads_before_failure = Some(successes);
     }
 
     pub(crate) fn is_read_failure_pending(&self) -> bool {
-        self.recording.lock().unwrap().reads_before_failure.is_some()
+        self.recording.lock().reads_before_failure.is_some()
     }
 
     pub(crate) fn file(&self, file: DatabaseFile) -> impl StorageBackend + use<> {
@@ -104,7 +105,7 @@ impl RecordingDisk {
     }
 
     pub(crate) fn contents(&self) -> Image {
-        self.recording.lock().unwrap().now.clone()
+        self.recording.lock().now.clone()
     }
 
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
@@ -113,18 +114,18 @@ impl RecordingDisk {
 
     /// Starts recording events.
     pub(crate) fn record(&self) {
-        let mut recording = self.recording.lock().unwrap();
+        let mut recording = self.recording.lock();
         recording.base = recording.now.clone();
         recording.events = Some(Vec::new());
     }
 
     pub(crate) fn acknowledge(&self, log_index: u64) {
-        self.recording.lock().unwrap().note(Event::Acknowledged { log_index });
+        self.recording.lock().note(Event::Acknowledged { log_index });
     }
 
     /// Stops recording, and returns the initial image and the events.
     pub(crate) fn recorded(&self) -> (Image, Vec<Event>) {
-        let mut recording = self.recording.lock().unwrap();
+        let mut recording = self.recording.lock();
         (recording.base.clone(), recording.events.take().unwrap())
     }
 }
@@ -163,7 +164,7 @@ struct RecordedFile {
 
 impl RecordedFile {
     fn perform(&self, event: Event) {
-        let mut recording = self.disk.recording.lock().unwrap();
+        let mut recording = self.disk.recording.lock();
         recording.now.perform(&event);
         recording.note(event);
     }
@@ -171,11 +172,11 @@ impl RecordedFile {
 
 impl StorageBackend for RecordedFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.disk.recording.lock().unwrap().now.file(self.file).len() as u64)
+        Ok(self.disk.recording.lock().now.file(self.file).len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let mut recording = self.disk.recording.lock().unwrap();
+        let mut recording = self.disk.recording.lock();
         if let Some(successes) = recording.reads_before_failure {
             recording.reads_before_failure = successes.checked_sub(1);
             if successes == 0 {

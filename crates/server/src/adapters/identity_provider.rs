@@ -1,7 +1,6 @@
 //! HTTPS client for token issuers and the Kubernetes API.
 
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,6 +8,7 @@ use hyperion_vault_auth::OAuthError;
 use hyperion_vault_auth_methods::{IdentityProvider, KubernetesApi, ProviderError, ProviderRequest};
 use hyperion_vault_outbound::{Client, Reply, Settings, Trusted};
 use hyperion_vault_trust::parse_certificates;
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use reqwest::Method;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
@@ -47,7 +47,7 @@ impl HttpsIdentityProvider {
     }
 
     fn client(&self, ca_pem: Option<&str>) -> Result<Client, ProviderError> {
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         let index = clients.iter().position(|(pem, _)| pem.as_deref() == ca_pem);
         let entry = match index {
             Some(index) => clients.remove(index),

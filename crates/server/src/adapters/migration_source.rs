@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,6 +17,7 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::secret_json;
 use hyperion_vault_outbound::{Client, Settings, Trusted};
 use hyperion_vault_trust::{Identity, parse_certificates};
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use reqwest::{Method, Url};
 use serde::Deserialize;
@@ -59,7 +59,7 @@ impl HttpsMigrationSource {
         let _slot = slot.ok_or_else(|| SourceError("is busy with other logins; try again".to_owned()))?;
         let ca = server.ca_pem.as_deref();
         let own = server.client_pem.as_ref().map(SecretText::expose);
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         if clients.len() >= CLIENTS_MAX {
             clients.clear();
         }

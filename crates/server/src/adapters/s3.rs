@@ -7,8 +7,8 @@ mod transfer;
 
 use std::collections::BTreeSet;
 use std::io::Read;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use hyperion_vault_telemetry::root_cause::root_cause;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
 use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, PutPayload, WriteMultipart};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::OnceCell;
 
 use self::bucket::{Bucket, Store};
@@ -103,7 +104,7 @@ impl S3Backups {
     }
 
     fn unverified(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.unverified.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unverified.lock()
     }
 }
 

@@ -1,13 +1,13 @@
 //! The schedule of renewals, with an issuer that can fail and give advice.
 
 use std::fs;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use hyperion_vault_app::problems::{Code, Source};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_fixtures::clock::{MockClock, START_MS};
 use hyperion_vault_http::tls::{ClientAuth, ReloadableTls, TlsFiles, TlsVersion};
+use parking_lot::{Mutex, MutexGuard};
 use rcgen::{CertificateParams, date_time_ymd};
 use tempfile::TempDir;
 
@@ -60,7 +60,7 @@ impl Site {
     }
 
     fn script(&self) -> MutexGuard<'_, Script> {
-        self.script.lock().unwrap()
+        self.script.lock()
     }
 
     fn store(&self) -> Store {

@@ -3,8 +3,8 @@
 //! A failed health check only diverts new connections. Open ones are closed in two steps: busy HTTP/1 clients are told
 //! in a response, which can't race with their next request, and the rest are closed later, as are watches.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_app::access::record::AccessRecord;
@@ -13,6 +13,7 @@ use hyperion_vault_app::secrets::watch::Watches;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_raft::{Host, Node, Standing};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -102,7 +103,11 @@ impl Drain {
 
     /// How long a load balancer needs to drop this node.
     fn delay(&self) -> Duration {
-        self.delay.unwrap_or(if is_recent(self.checks().passed_at) { DELAY_DEFAULT } else { Duration::ZERO })
+        self.delay.unwrap_or(if is_recent(self.checks.lock().passed_at) {
+            DELAY_DEFAULT
+        } else {
+            Duration::ZERO
+        })
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -112,11 +117,11 @@ impl Drain {
     /// Takes note of a load balancer's health check.
     pub(super) fn note_check(&self, is_for_local_reads: bool) {
         if is_for_local_reads {
-            self.checks().fallback_at = Some(Instant::now());
+            self.checks.lock().fallback_at = Some(Instant::now());
             return;
         }
         if self.readiness.check_serving().is_ok() {
-            self.checks().passed_at = Some(Instant::now());
+            self.checks.lock().passed_at = Some(Instant::now());
         }
         if self.update_fitness().is_some_and(|unfit_since| unfit_since.elapsed() >= SHED_AFTER) {
             self.shed.notify_waiters();
@@ -147,7 +152,7 @@ impl Drain {
         match self.node.standing() {
             Standing::Worse(_) => true,
             Standing::CutOff { peers_seem_stopped } => {
-                !peers_seem_stopped || is_recent(self.checks().fallback_at)
+                !peers_seem_stopped || is_recent(self.checks.lock().fallback_at)
             }
             Standing::Equal => self.replica.check_ready().is_ok(),
         }
@@ -156,14 +161,9 @@ impl Drain {
     /// Returns since when the node's clients should leave it.
     fn update_fitness(&self) -> Option<Instant> {
         let is_unfit = self.readiness.check_serving().is_err() && self.should_clients_leave();
-        let mut checks = self.checks();
+        let mut checks = self.checks.lock();
         checks.unfit_since = is_unfit.then(|| checks.unfit_since.unwrap_or_else(Instant::now));
         self.is_unfit.store(is_unfit, Ordering::Relaxed);
         checks.unfit_since
-    }
-
-    fn checks(&self) -> MutexGuard<'_, Checks> {
-        // Poisoning is harmless: the fields are independent.
-        self.checks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,10 +5,11 @@ use std::future::{self, Ready};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use hyperion_vault_core::target::{DatabaseHost, SslMode};
+use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -43,7 +44,7 @@ pub(super) struct LoginHandle(Arc<Mutex<LoginWatch>>);
 
 impl LoginHandle {
     pub(super) fn get(&self) -> LoginProgress {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).progress()
+        self.0.lock().progress()
     }
 }
 
@@ -130,7 +131,7 @@ impl AsyncRead for Channel {
             Stream::Tls(tls) => Pin::new(tls).poll_read(cx, buf),
         })?;
         let read = buf.filled().get(before..).unwrap_or_default();
-        Poll::Ready(watch.lock().unwrap_or_else(PoisonError::into_inner).read(read))
+        Poll::Ready(watch.lock().read(read))
     }
 }
 

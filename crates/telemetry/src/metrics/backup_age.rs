@@ -1,8 +1,8 @@
 //! The time of the newest scheduled backup.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
@@ -23,7 +23,7 @@ impl BackupAge {
 
     /// Notes that `store` has a backup from the Unix time `at_secs`, unless a newer one is known.
     pub fn observe(&self, store: String, at_secs: u64, interval_secs: u64) {
-        let mut stores = self.newest_by_store.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stores = self.newest_by_store.lock();
         let newest = stores.entry(store).or_default();
         *newest = at_secs.max(*newest);
         let signed = |seconds: u64| i64::try_from(seconds).unwrap_or(i64::MAX);

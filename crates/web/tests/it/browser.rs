@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::path::Path;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -13,6 +13,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{Html, IntoResponse, Response};
 use hyperion_vault_fixtures::{prerequisite, signal, tools};
 use hyperion_vault_web::{HEADERS, asset};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
@@ -86,7 +87,7 @@ async fn all_pages_are_accessible() {
     }
     drop(browser);
     server.abort();
-    let problems = run.problems.lock().unwrap();
+    let problems = run.problems.lock();
     assert_eq!(problems.len(), 2 * run.pages.len());
     let problems: Vec<_> = problems
         .iter()
@@ -153,7 +154,7 @@ fn headers() -> HeaderMap {
 impl Run {
     /// Completes once no report has arrived for [`SILENCE_MAX`], with the number of reports.
     async fn stalled(&self) -> usize {
-        let reports = || self.problems.lock().unwrap().len();
+        let reports = || self.problems.lock().len();
         loop {
             let before = reports();
             tokio::time::sleep(SILENCE_MAX).await;
@@ -193,7 +194,7 @@ impl Run {
         if !markup.eq(elements.iter().map(String::as_str)) {
             problems.push(format!("parsed DOM differs from the markup: {elements:?}"));
         }
-        self.problems.lock().unwrap().insert(format!("{name}, {view}"), problems);
+        self.problems.lock().insert(format!("{name}, {view}"), problems);
         if number + 1 < self.pages.len() {
             return format!("/{view}/{}", number + 1);
         }

@@ -1,13 +1,14 @@
 //! This node's lockout table: the logic from `core`, with a clock and a mutex.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hyperion_vault_audit::{AuditContext, AuditError};
 use hyperion_vault_core::lockout::{Guess, LockedOut, Lockout, LockoutConfig, Lockouts};
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_telemetry::metrics::Metrics;
+use parking_lot::Mutex;
 
 use crate::error::AppError;
 
@@ -26,20 +27,20 @@ impl LockoutGuard {
 
     /// Fails with [`AppError::LockedOut`] if the client may not make this guess.
     pub fn check(&self, client: IpAddr, guess: &Guess) -> Result<(), AppError> {
-        self.lock().check_guess(client, guess, self.clock.now()).map_err(locked_out)
+        self.lockouts.lock().check_guess(client, guess, self.clock.now()).map_err(locked_out)
     }
 
     /// Returns whether the client may use the bootstrap token. If so, its address is not locked out either.
     #[must_use]
     pub fn allows_bootstrap_token(&self, client: IpAddr) -> bool {
-        self.lock().check_bootstrap_token(client, self.clock.now()).is_ok()
+        self.lockouts.lock().check_bootstrap_token(client, self.clock.now()).is_ok()
     }
 
     /// Atomically rechecks the lockout and records a guess before the response is sent, so that concurrent guesses
     /// cannot exceed the limit.
     pub fn record(&self, client: IpAddr, guess: &Guess, is_correct: bool) -> Result<(), AppError> {
         let now = self.clock.now();
-        let mut lockouts = self.lock();
+        let mut lockouts = self.lockouts.lock();
         lockouts.check_guess(client, guess, now).map_err(locked_out)?;
         if is_correct {
             lockouts.record_correct(client, guess);
@@ -61,7 +62,7 @@ impl LockoutGuard {
     /// Returns the active lockouts.
     #[must_use]
     pub fn list(&self, _: AdminPermit) -> Vec<Lockout> {
-        self.lock().list(self.clock.now())
+        self.lockouts.lock().list(self.clock.now())
     }
 
     /// Lifts the lockouts of an address and returns whether there was one. If auditing fails, the lockout remains.
@@ -71,15 +72,11 @@ impl LockoutGuard {
         client: IpAddr,
         audit: &mut AuditContext,
     ) -> Result<bool, AuditError> {
-        if !self.lock().has_lockout(client, self.clock.now()) {
+        if !self.lockouts.lock().has_lockout(client, self.clock.now()) {
             return Ok(false);
         }
         audit.record_before_change().await?;
-        Ok(self.lock().lift(client, self.clock.now()))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Lockouts> {
-        self.lockouts.lock().unwrap_or_else(PoisonError::into_inner)
+        Ok(self.lockouts.lock().lift(client, self.clock.now()))
     }
 }
 

@@ -3,14 +3,15 @@
 pub(super) mod variants;
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SettingKind};
 use hyperion_vault_core::identity::ResolvedEntity;
 use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::policy::{Acl, AclMounts, Placeholder, Policy, Role, TemplateValues};
 use hyperion_vault_core::state::table::cluster_settings;
+use parking_lot::RwLock;
 
 use crate::error::AppError;
 use crate::ports::View;
@@ -93,14 +94,14 @@ impl TemplatedAcls {
             templated.generation,
             templated.placeholders.iter().map(value).collect::<Result<_, AppError>>()?,
         );
-        if let Some(acl) = self.cache.read().unwrap_or_else(PoisonError::into_inner).acls.get(&key) {
+        if let Some(acl) = self.cache.read().acls.get(&key) {
             return Ok(Arc::clone(acl));
         }
         let values = templated.placeholders.iter().zip(&key.1);
         let acl = templated
             .rules
             .compile(&values.filter_map(|(each, value)| Some((each, value.as_deref()?))).collect());
-        let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.write();
         if cache.rules >= CACHED_RULES_MAX {
             *cache = Cache::default();
         }

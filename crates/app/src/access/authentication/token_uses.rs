@@ -2,13 +2,13 @@
 //! most once a minute.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::state::command::TokenUse;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::Token;
+use parking_lot::Mutex;
 
 /// Minimum age of `last_used_at` before it is updated.
 const REPLICATE_EVERY_MS: u64 = 60_000;
@@ -27,7 +27,7 @@ impl TokenUses {
         if token.last_used_at.is_some_and(|last| now.ms_since(last) < REPLICATE_EVERY_MS) {
             return;
         }
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         if pending.len() < PENDING_USES_MAX || pending.contains_key(&token.name) {
             let token_use = TokenUse { name: token.name.clone(), fingerprint: token.fingerprint, at: now };
             pending.insert(token.name.clone(), token_use);
@@ -36,7 +36,7 @@ impl TokenUses {
 
     /// Removes and returns as many uses as fit in one command.
     pub fn take(&self) -> Vec<TokenUse> {
-        let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.pending.lock();
         let mut taken = Vec::new();
         while taken.len() < COMMAND_ITEMS_MAX
             && let Some((_, token_use)) = pending.pop_first()

@@ -1,16 +1,17 @@
 //! Records which auth methods can't check credentials, for example because their provider is down or refuses the vault.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_auth::AuthError;
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 
 use super::{Logins, MountedAuthMethod};
 use crate::error::AppError;
-use crate::problems::{Code, Facts, Problem, Scope, Source, Subject, lock};
+use crate::problems::{Code, Facts, Problem, Scope, Source, Subject};
 
 /// The latest conclusive outcome at each mount on this node.
 pub(super) type Outcomes = Mutex<BTreeMap<AuthName, Outcome>>;
@@ -50,7 +51,7 @@ impl Logins {
 
     fn record_outcome(&self, mounted: &MountedAuthMethod, failure: Option<String>) {
         let outcome = Outcome { at: self.replica.present_time(), failure };
-        lock(&self.outcomes).insert(mounted.name().clone(), outcome);
+        self.outcomes.lock().insert(mounted.name().clone(), outcome);
     }
 }
 
@@ -68,11 +69,11 @@ impl Source for LoginProblems {
     }
 
     async fn check(&self, _: Timestamp) -> Result<Vec<Problem>, AppError> {
-        let outcomes = lock(&self.0.outcomes).clone();
+        let outcomes = self.0.outcomes.lock().clone();
         let mut found = Vec::new();
         for (mount, Outcome { at, failure }) in outcomes {
             if self.0.settings.mount(&mount)?.is_none() {
-                lock(&self.0.outcomes).remove(&mount);
+                self.0.outcomes.lock().remove(&mount);
             } else if let Some(cause) = failure {
                 let fix = "Repair the provider, or the method's address and credential for it. Then log in once to confirm.";
                 let problem =
@@ -85,13 +86,13 @@ impl Source for LoginProblems {
 
     /// The Unix time in milliseconds of the last success, by mount.
     fn facts(&self) -> Facts {
-        let outcomes = lock(&self.0.outcomes);
+        let outcomes = self.0.outcomes.lock();
         let successes = outcomes.iter().filter(|(_, outcome)| outcome.failure.is_none());
         successes.map(|(mount, outcome)| (mount.to_string(), outcome.at.as_unix_ms().to_string())).collect()
     }
 
     fn compare(&self, peers: &BTreeMap<u64, Facts>, now: Timestamp) -> Vec<Problem> {
-        lock(&self.0.outcomes).retain(|mount, outcome| {
+        self.0.outcomes.lock().retain(|mount, outcome| {
             let successes = peers.values().filter_map(|facts| facts.get(mount.as_str())?.parse().ok());
             !successes.map(Timestamp::from_unix_ms).any(|at| outcome.at < at && at <= now)
         });

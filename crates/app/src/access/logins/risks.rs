@@ -1,17 +1,18 @@
 //! Lists the login roles that may admit more clients than their authors meant.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_core::auth::ClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Timestamp;
+use parking_lot::Mutex;
 
 use super::Logins;
 use super::host::MountHost;
 use crate::error::AppError;
-use crate::problems::{Code, Problem, Scope, Source, Subject, lock};
+use crate::problems::{Code, Problem, Scope, Source, Subject};
 
 pub struct RiskyLoginRoles {
     logins: Arc<Logins>,
@@ -58,12 +59,12 @@ impl Source for RiskyLoginRoles {
 
     async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
         let revision = meta::settings_revision(&*self.logins.replica.view())?;
-        let known = lock(&self.scanned).clone().filter(|(scanned, _)| *scanned == revision);
+        let known = self.scanned.lock().clone().filter(|(scanned, _)| *scanned == revision);
         if let Some((_, found)) = known {
             return Ok(found);
         }
         let found = self.scan(now)?;
-        *lock(&self.scanned) = Some((revision, found.clone()));
+        *self.scanned.lock() = Some((revision, found.clone()));
         Ok(found)
     }
 }

@@ -1,12 +1,12 @@
 //! Checks the account behind a web UI session while it is used, because a session is never renewed.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hyperion_vault_auth::{Occasion, UNREADABLE_ACCOUNT};
 use hyperion_vault_core::service_token::{Accessor, TokenGrant};
 use hyperion_vault_core::state::login_mount;
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{LOGIN_TTL_DEFAULT, LoginError, Logins};
 use crate::error::AppError;
@@ -41,7 +41,7 @@ pub(super) struct Verdicts(Mutex<BTreeMap<Accessor, Verdict>>);
 
 impl Verdicts {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Accessor, Verdict>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn insert(&self, login: Accessor, verdict: Verdict, now: Timestamp) {

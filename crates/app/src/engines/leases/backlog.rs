@@ -5,12 +5,13 @@
 //! already marked, and therefore delays nobody.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_core::state::table::engine_due::{self, DueRow};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::Host;
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::record::StoredLease;
@@ -40,7 +41,7 @@ pub(in crate::engines) struct Backlogs(Mutex<BTreeMap<Resource, Position>>);
 
 impl Backlogs {
     fn position(&self, resource: Resource) -> Position {
-        let mut positions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut positions = self.0.lock();
         if positions.len() >= RESOURCES_MAX {
             positions.retain(|_, position| Arc::strong_count(position) > 1);
         }

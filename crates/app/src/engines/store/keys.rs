@@ -1,9 +1,10 @@
 //! Caches the keys of engine mounts.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use tokio::time::Instant;
 
 use super::recent_reads::RecentReads;
@@ -31,18 +32,18 @@ struct RecentKey {
 
 impl RecentKeys {
     fn get(&self, mount: &[u8; 16]) -> Option<Arc<OpenedKey>> {
-        let keys = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.0.read();
         keys.get(mount).filter(|recent| Instant::now() < recent.until).map(|recent| Arc::clone(&recent.key))
     }
 
     fn insert(&self, mount: [u8; 16], key: Arc<OpenedKey>) {
         let recent = RecentKey { key, until: Instant::now() + KEY_REUSE };
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(mount, recent);
+        self.0.write().insert(mount, recent);
     }
 
     fn evict_expired(&self) {
         let now = Instant::now();
-        self.0.write().unwrap_or_else(PoisonError::into_inner).retain(|_, recent| now < recent.until);
+        self.0.write().retain(|_, recent| now < recent.until);
     }
 }
 

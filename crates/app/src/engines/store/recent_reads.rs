@@ -4,9 +4,9 @@
 //! They are dropped with the mount's opened key, and therefore don't extend how long it works without the KMS.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{PoisonError, RwLock};
 
 use hyperion_vault_engine::{Row, Table};
+use parking_lot::RwLock;
 
 use crate::error::AppError;
 use crate::ports::View;
@@ -71,12 +71,12 @@ impl RecentReads {
     }
 
     fn find<T>(&self, view: &View, look_up: impl FnOnce(&Reads) -> Option<T>) -> Option<T> {
-        let reads = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let reads = self.0.read();
         if reads.are_from(view) { look_up(&reads) } else { None }
     }
 
     fn remember(&self, view: &View, bytes: usize, insert: impl FnOnce(&mut Reads)) {
-        let mut reads = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut reads = self.0.write();
         if !reads.are_from(view) {
             *reads = Reads { view: Some(WeakView::of(view)), ..Reads::default() };
         }
@@ -160,6 +160,6 @@ mod tests {
         for stored in 0..1_000 {
             assert_eq!(revision(&reads, &view, &TABLE, &stored.to_string(), stored), stored);
         }
-        assert!((1..=BYTES_MAX / 1_024).contains(&reads.0.read().unwrap().rows.len()));
+        assert!((1..=BYTES_MAX / 1_024).contains(&reads.0.read().rows.len()));
     }
 }

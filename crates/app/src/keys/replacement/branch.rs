@@ -4,7 +4,7 @@
 //! conversion. The members unwrap a new key before it is stored, so that none needs the KMS when it comes into use.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -17,6 +17,7 @@ use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::wrap::BranchKeyId;
 use hyperion_vault_kms::{EncryptionContext, KeyProvider, WrappedDataKey};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -187,7 +188,7 @@ impl KeyReplacement {
 
 impl BranchKeyTimers {
     fn try_read_settings(&self) -> bool {
-        let mut read_at = self.settings_read_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut read_at = self.settings_read_at.lock();
         let is_due = read_at.is_none_or(|at| at.elapsed() >= SETTINGS_INTERVAL);
         if is_due {
             *read_at = Some(Instant::now());
@@ -196,7 +197,7 @@ impl BranchKeyTimers {
     }
 
     fn due_for_removal(&self, unused: &[BranchKeyId]) -> Vec<BranchKeyId> {
-        let mut since = self.unused_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.unused_since.lock();
         since.retain(|id, _| unused.contains(id));
         let is_due =
             |id: &BranchKeyId| since.entry(*id).or_insert_with(Instant::now).elapsed() >= REMOVAL_DELAY;

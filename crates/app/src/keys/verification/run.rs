@@ -1,7 +1,7 @@
 //! One node's part of a verification.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -9,6 +9,7 @@ use hyperion_vault_core::state::table::branch_keys::{self, BranchKey};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::wrap::KeyVersion;
 use hyperion_vault_kms::{EncryptionContext, KeyProvider, KmsError, ProviderKind};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -105,24 +106,24 @@ impl Run {
             is_restoring: self.dependencies.backups.is_restoring(),
             compacted: compaction.completed,
             compaction_obstacle: compaction.obstacle,
-            ..self.lock().clone()
+            ..self.findings.lock().clone()
         }
     }
 
     async fn examine(&self, index: u64) {
         if let Err(error) = self.unwrap_all(index).await {
             let cause = error.cause();
-            self.lock().problems.push(format!("the verification stopped: {cause}"));
+            self.findings.lock().problems.push(format!("the verification stopped: {cause}"));
         }
         self.read_backups().await;
-        self.lock().is_done = true;
+        self.findings.lock().is_done = true;
     }
 
     async fn unwrap_all(&self, index: u64) -> Result<(), AppError> {
         let VerifierDependencies { replica, keys, .. } = &*self.dependencies;
         replica.wait_applied(index, CATCH_UP_WAIT_MAX).await?;
         if let Err(error) = self.note_current_key(&**keys).await {
-            self.lock().problems.push(error.to_string());
+            self.findings.lock().problems.push(error.to_string());
         }
         // With one view, no rewrap or deletion can move a key past the scan.
         let view = replica.view();
@@ -131,7 +132,7 @@ impl Run {
         let branch_keys = branch_keys::all(&*view)?;
         let keys = keys.as_ref().clone().with_pinned(branch_keys.clone());
         let total = meta::counts(&*view)?.versions.saturating_add(1 + branch_keys.len() as u64);
-        self.lock().total = total;
+        self.findings.lock().total = total;
         while let Some(page) = pages.next(&*view)? {
             let mut results = stream::iter(page)
                 .map(|key| self.test(key, &keys, &branch_keys))
@@ -152,10 +153,10 @@ impl Run {
     async fn note_current_key(&self, keys: &dyn KeyProvider) -> Result<(), KmsError> {
         let context = EncryptionContext::for_probe();
         let probe = keys.generate_data_key(&context).await?.wrapped;
-        self.lock().update(key_version(&probe), |used| used.is_current = true);
+        self.findings.lock().update(key_version(&probe), |used| used.is_current = true);
         if ProviderKind::of(&probe.key_id).hides_versions() {
             let material = keys.key_material(&probe, &context).await?;
-            self.lock().update(key_version(&probe), |used| used.current_material = material);
+            self.findings.lock().update(key_version(&probe), |used| used.current_material = material);
         }
         Ok(())
     }
@@ -171,7 +172,7 @@ impl Run {
         let material = unwrapped.clone().unwrap_or_default();
         let result = unwrapped.map(drop);
         self.dependencies.sample.record(&key.owner, &result);
-        let mut findings = self.lock();
+        let mut findings = self.findings.lock();
         match &result {
             Err(KmsError::Unavailable { .. }) => return result,
             Err(error) if findings.problems.len() < EXAMPLES_MAX => {
@@ -191,7 +192,7 @@ impl Run {
 
     async fn read_backups(&self) {
         let note = |backup: &str, key| {
-            self.lock().update(key, |used| {
+            self.findings.lock().update(key, |used| {
                 used.backups.insert(backup.to_owned());
                 if used.backups.len() > BACKUPS_MAX {
                     used.backups.pop_first();
@@ -200,12 +201,8 @@ impl Run {
         };
         for store in &self.dependencies.stores {
             if let Err(error) = self.dependencies.backups.visit_needed_keys(&**store, &note).await {
-                self.lock().backup_problems.push(format!("{}: {error}", store.location()));
+                self.findings.lock().backup_problems.push(format!("{}: {error}", store.location()));
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Findings> {
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

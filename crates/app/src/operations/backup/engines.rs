@@ -65,7 +65,7 @@ pub(super) fn live_audit_devices(
 /// and the others were removed.
 pub(super) fn is_destination(record: &ContentRecord) -> bool {
     let ContentRecord::Access(access) = record else { return false };
-    matches!(&**access, AccessRecord::ClusterSetting(stored) 
+    matches!(&**access, AccessRecord::ClusterSetting(stored)
         if matches!(stored.setting.kind(), SettingKind::Destination | SettingKind::AuditDevice))
 }
 

@@ -8,11 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hyperion_vault_core::auth::{AuthName, RateLimit};
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::name::SecretName;
+use parking_lot::Mutex;
 
 use super::table::Table;
 use super::windows::{Usage, Windows};
@@ -67,7 +68,7 @@ impl Meter {
     /// # Errors
     /// [`AppError::RateLimited`].
     pub fn begin(&self, target: Target) -> Result<(), AppError> {
-        let charges = &mut *self.charges();
+        let charges = &mut *self.charges.lock();
         match &target {
             Target::Login(path) if self.table.depends_on_role(path) => {}
             Target::Exact(path) | Target::Login(path) => return self.admit_path(charges, path),
@@ -82,7 +83,7 @@ impl Meter {
     /// # Errors
     /// [`AppError::RateLimited`].
     pub fn finish(&self) -> Result<(), AppError> {
-        let charges = &mut *self.charges();
+        let charges = &mut *self.charges.lock();
         match charges.open.take() {
             Some(Target::Login(path)) if charges.usage.is_none() => self.admit_path(charges, &path),
             _ => Ok(()),
@@ -92,16 +93,12 @@ impl Meter {
     /// The count of the quota that was charged last.
     #[must_use]
     pub fn usage(&self) -> Option<Usage> {
-        self.charges().usage
+        self.charges.lock().usage
     }
 
     #[must_use]
     pub fn sends_headers(&self) -> bool {
         self.table.config.sends_headers
-    }
-
-    fn charges(&self) -> MutexGuard<'_, Charges> {
-        self.charges.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn admit_path(&self, charges: &mut Charges, path: &str) -> Result<(), AppError> {
@@ -121,7 +118,7 @@ impl Meter {
     }
 
     fn charge(&self, role: &str, path: impl FnOnce(&Target) -> Option<String>) -> Result<(), AppError> {
-        let charges = &mut *self.charges();
+        let charges = &mut *self.charges.lock();
         let Some(path) = charges.open.as_ref().and_then(path) else { return Ok(()) };
         if let Some(refused) = charges.usage.filter(|usage| usage.is_refused) {
             return Err(AppError::RateLimited { retry_after: refused.reset });

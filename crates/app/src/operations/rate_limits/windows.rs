@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_core::auth::Allowance;
 use hyperion_vault_core::time::Seconds;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A count is forgotten once at least this many others were used after it. Refusing new clients instead would let the
@@ -77,7 +77,7 @@ impl Windows {
         count: impl FnOnce(&mut Window, Instant) -> bool,
     ) -> Usage {
         let key = (id, (!allowance.is_shared).then(|| network(client)));
-        let Generations { current, previous } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Generations { current, previous } = &mut *self.0.lock();
         if current.len() >= GENERATION_WINDOWS_MAX {
             std::mem::swap(current, previous);
             current.clear();
@@ -166,7 +166,7 @@ mod tests {
                 assert_eq!(windows.admit(1, &allowance, CLIENT).is_refused, number > 0);
             }
         }
-        let held = windows.0.lock().unwrap();
+        let held = windows.0.lock();
         assert!(held.current.len() + held.previous.len() <= 2 * GENERATION_WINDOWS_MAX);
     }
 }

@@ -1,9 +1,10 @@
 //! Records the reads from a view, so that they can be repeated on another.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hyperion_vault_core::state::sealed::RowKeys;
 use hyperion_vault_core::state::{RawRow, Rows, StorageFault};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::ports::View;
 
@@ -67,7 +68,7 @@ impl Recording {
 
 impl Recorder {
     fn reads(&self) -> MutexGuard<'_, Option<Vec<Read>>> {
-        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reads.lock()
     }
 
     fn record<T: Clone>(&self, result: &Result<T, StorageFault>, read: impl FnOnce(T) -> Read) {

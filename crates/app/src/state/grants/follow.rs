@@ -1,6 +1,6 @@
 //! Keeps this node's keys in step with the replicated key ring.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::command::{ProtectedRecord, ProtectedRows};
@@ -90,7 +90,7 @@ impl GrantVerifier {
     /// Never goes back to an earlier ring.
     pub(super) fn install(&self, keys: Arc<KeySet>) {
         let progress = |keys: &KeySet| (keys.revision(), keys.next.is_some());
-        let mut installed = self.keys.write().unwrap_or_else(PoisonError::into_inner);
+        let mut installed = self.keys.write();
         if installed.as_deref().is_none_or(|installed| progress(installed) < progress(&keys)) {
             *installed = Some(keys);
         }

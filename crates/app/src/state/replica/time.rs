@@ -1,11 +1,10 @@
 //! The three times that use cases choose from. They differ only after the clocks have jumped.
 
-use std::sync::{Mutex, PoisonError};
-
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::timeline::{self, AHEAD_MS_MAX, STEP_MS_MAX, Settled};
 use hyperion_vault_core::state::{StateFault, TIMELINE_SINCE};
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Replica, request};
@@ -75,7 +74,7 @@ impl Replica {
     /// Also returns whether the stored row is outdated.
     fn settled_at(&self, present: Timestamp) -> Result<(Settled, bool), StateFault> {
         // The row is read under the lock, so that an older one never replaces a newer one.
-        let mut seen = self.settling.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.settling.seen.lock();
         let view = self.view();
         let Some(stored) = timeline::settled(&*view)? else {
             return Ok((Settled::starting_at(present), meta::feature_level(&*view)? >= TIMELINE_SINCE));

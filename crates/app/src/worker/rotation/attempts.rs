@@ -1,7 +1,7 @@
 //! Runs rotations with database targets in the background, and records rotation failures.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::{Action, AuditContext, Completion};
@@ -14,6 +14,7 @@ use hyperion_vault_core::state::table::{meta, secrets};
 use hyperion_vault_core::state::{Command, Outcome, Refusal};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_telemetry::metrics::Metrics;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -192,7 +193,7 @@ impl RotationAttempts {
     }
 
     fn running(&self) -> MutexGuard<'_, BTreeSet<SecretName>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 }
 

@@ -2,12 +2,12 @@
 //! quorum, and for those that would not happen on a node that can use the KMS.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::time::{Seconds, Timestamp};
+use parking_lot::Mutex;
 
 /// Maximum secrets tracked. Any others are retried in every round.
 const FAILING_MAX: usize = 65_536;
@@ -30,14 +30,14 @@ pub(super) struct FailingSecrets {
 
 impl FailingSecrets {
     pub(super) fn not_before(&self, name: &SecretName, can_use_kms: bool) -> Timestamp {
-        let retry = self.lock().get(name).copied();
+        let retry = self.failing.lock().get(name).copied();
         retry
             .filter(|retry| !(retry.awaits_kms && can_use_kms))
             .map_or(Timestamp::EPOCH, |retry| retry.not_before)
     }
 
     pub(super) fn failed(&self, name: &SecretName, now: Timestamp) {
-        let failures = self.lock().get(name).map_or(1, |retry| retry.failures.saturating_add(1));
+        let failures = self.failing.lock().get(name).map_or(1, |retry| retry.failures.saturating_add(1));
         let not_before = now.plus(Seconds::new(BACKOFF.pause(failures).as_secs()));
         self.insert(name, Retry { failures, not_before, awaits_kms: false }, now);
     }
@@ -48,7 +48,7 @@ impl FailingSecrets {
     }
 
     fn insert(&self, name: &SecretName, retry: Retry, now: Timestamp) {
-        let mut failing = self.lock();
+        let mut failing = self.failing.lock();
         if failing.len() >= FAILING_MAX {
             // Evict elapsed entries. They are added back if they fail again.
             failing.retain(|_, retry| retry.not_before > now);
@@ -59,11 +59,7 @@ impl FailingSecrets {
     }
 
     pub(super) fn succeeded(&self, name: &SecretName) {
-        self.lock().remove(name);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<SecretName, Retry>> {
-        self.failing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failing.lock().remove(name);
     }
 }
 

@@ -5,7 +5,7 @@ mod repeated_use;
 mod role_names;
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
@@ -40,6 +40,7 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::fields::Fields;
 use hyperion_vault_fixtures::entropy::TestEntropy;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -74,8 +75,8 @@ impl IdentityProvider for FakeKubernetes {
     ) -> Result<Vec<u8>, ProviderError> {
         let requests =
             json!({"asked": serde_json::from_slice::<Value>(&review).unwrap(), "by": api.reviewer});
-        self.requests.lock().unwrap().push(requests);
-        Ok(serde_json::to_vec(&*self.response.lock().unwrap()).unwrap())
+        self.requests.lock().push(requests);
+        Ok(serde_json::to_vec(&*self.response.lock()).unwrap())
     }
 }
 
@@ -346,16 +347,16 @@ async fn reviews_bound_accounts_with_reviewer_token() {
         (json!({"authenticated": true, "user": user}), false),
         (json!({"authenticated": false, "error": "expired"}), false),
     ] {
-        *fixture.kubernetes.response.lock().unwrap() = json!({"status": status});
+        *fixture.kubernetes.response.lock() = json!({"status": status});
         assert_eq!(login(account_token("app")).await.is_ok(), succeeds, "{status}");
     }
-    let requests = std::mem::take(&mut *fixture.kubernetes.requests.lock().unwrap());
+    let requests = std::mem::take(&mut *fixture.kubernetes.requests.lock());
     assert_eq!(requests.len(), 4);
     assert_eq!(requests[0]["by"], "eyJ-of-the-reviewer");
     assert_eq!(requests[0]["asked"]["spec"], json!({"token": account_token("app"), "audiences": ["vault"]}));
     // Unbound accounts and malformed tokens are rejected without a review.
     assert!(login(account_token("other")).await.is_err() && login("no token".to_owned()).await.is_err());
-    assert!(fixture.kubernetes.requests.lock().unwrap().is_empty());
+    assert!(fixture.kubernetes.requests.lock().is_empty());
 }
 
 /// An attacker with disk access copies their own password hash to another user.

@@ -2,8 +2,8 @@
 //! and the next attempt makes it current.
 
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
@@ -22,6 +22,7 @@ use hyperion_vault_kms::KmsError;
 use hyperion_vault_sql::accounts::{Connection, Inspection, Passwords, Statements};
 use hyperion_vault_sql::{DatabaseError, Verification};
 use hyperion_vault_telemetry::request_id::RequestIds;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 
@@ -42,22 +43,22 @@ struct Database {
 
 impl Database {
     fn password(&self, role: &str) -> Option<String> {
-        let passwords = self.passwords.lock().unwrap();
+        let passwords = self.passwords.lock();
         passwords.iter().find(|(known, _)| known == role).map(|(_, password)| password.clone())
     }
 
     fn set(&self, role: &str, password: &str) {
-        let mut passwords = self.passwords.lock().unwrap();
+        let mut passwords = self.passwords.lock();
         passwords.retain(|(known, _)| known != role);
         passwords.push((role.to_owned(), password.to_owned()));
     }
 
     fn fail_with(&self, fault: Option<RotationFault>) {
-        *self.fail_with.lock().unwrap() = fault;
+        *self.fail_with.lock() = fault;
     }
 
     fn check_fault(&self) -> Result<(), DatabaseError> {
-        match *self.fail_with.lock().unwrap() {
+        match *self.fail_with.lock() {
             Some(fault) => Err(DatabaseError { fault, detail: "injected fault".to_owned() }),
             None => Ok(()),
         }
@@ -87,7 +88,7 @@ impl Passwords for Database {
         self.applied.fetch_add(1, Ordering::Relaxed);
         self.set(role.as_str(), &text(new_password));
         yield_now().await;
-        match *self.drops_responses.lock().unwrap() {
+        match *self.drops_responses.lock() {
             true => {
                 Err(DatabaseError { fault: RotationFault::Unreachable, detail: "disconnected".to_owned() })
             }
@@ -102,7 +103,7 @@ impl Passwords for Database {
         password: &Plaintext,
     ) -> Result<Verification, DatabaseError> {
         yield_now().await;
-        let held = self.gate.lock().unwrap().take();
+        let held = self.gate.lock().take();
         if let Some(release) = held {
             release.notified().await;
         }
@@ -271,10 +272,10 @@ async fn resumes_after_cancellation_at_any_point() {
 #[tokio::test]
 async fn does_not_reapply_after_lost_response() {
     let env = TestEnv::new().await;
-    *env.database.drops_responses.lock().unwrap() = true;
+    *env.database.drops_responses.lock() = true;
     assert_eq!(env.fault().await, RotationFault::Unreachable);
     assert_eq!(env.current().await.1, "first");
-    *env.database.drops_responses.lock().unwrap() = false;
+    *env.database.drops_responses.lock() = false;
     env.attempt().await.unwrap();
     env.assert_in_sync().await;
     assert_eq!(env.database.applied.load(Ordering::Relaxed), 1);
@@ -368,7 +369,7 @@ async fn kms_failure_leaves_database_untouched() {
 async fn superseded_attempt_does_not_promote() {
     let env = TestEnv::new().await;
     let release = Arc::new(Notify::new());
-    *env.database.gate.lock().unwrap() = Some(Arc::clone(&release));
+    *env.database.gate.lock() = Some(Arc::clone(&release));
     let (first, ()) = tokio::join!(env.attempt(), async {
         while env.database.applied.load(Ordering::Relaxed) == 0 {
             yield_now().await;

@@ -177,7 +177,7 @@ async fn runs_at_configured_rate() {
     let (cluster, node) = rotated_cluster(99, rate_limited).await;
     cluster.kms.set_latency(Duration::from_millis(300));
     node.work().await;
-    let calls = cluster.kms.calls.lock().unwrap().clone();
+    let calls = cluster.kms.calls.lock().clone();
     let elapsed = *calls.last().unwrap() - calls[0];
     // There are 99 versions plus the integrity key. Each page completes before the next starts.
     assert!((9_900..10_400).contains(&elapsed.as_millis()), "{elapsed:?}");

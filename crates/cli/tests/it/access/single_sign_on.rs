@@ -1,8 +1,9 @@
 //! People who use single sign-on are known by issuer and subject.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 
@@ -68,7 +69,7 @@ impl<'a> Provider<'a> {
             "iss": self.url, "aud": asked["client_id"], "nonce": asked["nonce"], "sub": subject, "email": email,
             "hd": "example.org",
         });
-        *self.answer.lock().unwrap() = json!({
+        *self.answer.lock() = json!({
             "id_token": self.issuer.sign(claims), "access_token": "access", "sub": subject, "email_verified": verified,
         });
         let callback = format!("/v1/auth/{path}/oidc/callback?code=code&state={}", asked["state"]);

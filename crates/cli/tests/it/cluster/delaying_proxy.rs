@@ -1,9 +1,10 @@
 //! TCP proxies that add latency to the links between nodes and limit their bandwidth.
 
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -118,7 +119,7 @@ impl Direction {
 
     /// Returns when a chunk leaves and when it arrives.
     fn schedule(&self, bytes: usize) -> (Instant, Instant) {
-        let (speed, mut idle_at) = (*self.speed.borrow(), self.idle_at.lock().unwrap());
+        let (speed, mut idle_at) = (*self.speed.borrow(), self.idle_at.lock());
         *idle_at = Instant::now().max(*idle_at)
             + Duration::from_micros(bytes as u64 * 8 / speed.megabits_per_second);
         (*idle_at, *idle_at + speed.round_trip / 2)

@@ -1,8 +1,9 @@
 //! Commands behind a reverse proxy.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy, copy_bidirectional, sink};
 use tokio::net::{TcpListener, TcpStream};
@@ -37,7 +38,7 @@ impl Gateway {
                 tokio::spawn(async move {
                     let (mut client, mut line) = (BufReader::new(client), String::new());
                     client.read_line(&mut line).await?;
-                    let failure = failures.lock().unwrap().pop_if(|(text, _)| line.contains(*text));
+                    let failure = failures.lock().pop_if(|(text, _)| line.contains(*text));
                     if let Some((_, status)) = failure {
                         let reply = format!(
                             "HTTP/1.1 {status} Failed\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
@@ -59,11 +60,11 @@ impl Gateway {
     }
 
     fn fail_twice(&self, text: &'static str) {
-        *self.failures.lock().unwrap() = vec![(text, 504), (text, 502)];
+        *self.failures.lock() = vec![(text, 504), (text, 502)];
     }
 
     fn remaining(&self) -> usize {
-        self.failures.lock().unwrap().len()
+        self.failures.lock().len()
     }
 }
 
@@ -110,7 +111,7 @@ async fn cache_covers_failures_that_the_vault_did_not_decide() {
         format!("--address {} run --all app --cache 1h --cache-dir cache -- printenv KEY", gateway.address);
     assert_eq!(stdout(cli_as(&vault, &token, &line)), "one\n");
     for failure in [("app/key", 500), ("GET", 404), ("GET", 302)] {
-        *gateway.failures.lock().unwrap() = vec![failure; 1_000];
+        *gateway.failures.lock() = vec![failure; 1_000];
         expect_code(&cli_as(&vault, &token, &line), 0, "values that were cached");
     }
 }
@@ -125,10 +126,10 @@ async fn audit_tail_outlasts_an_outage() {
     let mut tail = command(&vault, &["audit", "tail", "-f", "--address", &gateway.address]);
     let mut tail = tail.stderr(out.try_clone().unwrap()).stdout(out).spawn().unwrap();
     wait_for_text(&path, "app/early").await;
-    *gateway.failures.lock().unwrap() = vec![("audit", 500); 1_000];
+    *gateway.failures.lock() = vec![("audit", 500); 1_000];
     wait_for_text(&path, "reconnecting").await;
     create(&vault, "app/late", json!("one")).await;
-    gateway.failures.lock().unwrap().clear();
+    gateway.failures.lock().clear();
     wait_for_text(&path, "app/late").await;
     tail.kill().unwrap();
     tail.wait().unwrap();

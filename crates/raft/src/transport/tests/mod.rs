@@ -6,7 +6,7 @@ mod snapshots;
 mod untrusted_peers;
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,6 +19,7 @@ use openraft::raft::{
     AppendEntriesRequest, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -118,7 +119,7 @@ impl FakeNode {
     }
 
     fn reject(&self, rejection: Rejection) {
-        *self.rejects.lock().unwrap() = Some(rejection);
+        *self.rejects.lock() = Some(rejection);
     }
 
     async fn wait_until_resumed(&self) {
@@ -129,12 +130,12 @@ impl FakeNode {
     async fn admit(&self, from: &Caller) -> Result<(), Rejection> {
         assert_eq!(from, &caller());
         self.wait_until_resumed().await;
-        self.rejects.lock().unwrap().clone().map_or(Ok(()), Err)
+        self.rejects.lock().clone().map_or(Ok(()), Err)
     }
 
     fn take(&self, append: AppendEntriesRequest<TypeConfig>) -> Result<Option<LogId>, Rejection> {
-        let mut appended = self.appended.lock().unwrap();
-        if let Some((after, rejection)) = &*self.reject_after.lock().unwrap()
+        let mut appended = self.appended.lock();
+        if let Some((after, rejection)) = &*self.reject_after.lock()
             && appended.len() >= *after
         {
             return Err(rejection.clone());
@@ -196,7 +197,7 @@ impl PeerService for FakeNode {
         self.admit(&caller).await?;
         let file = received.finish().unwrap();
         let bytes = file.read_at(0, usize::try_from(file.bytes().unwrap()).unwrap()).unwrap();
-        self.installed.lock().unwrap().push(bytes);
+        self.installed.lock().push(bytes);
         Ok(SnapshotResponse::new(vote))
     }
 
@@ -314,15 +315,15 @@ impl PeerRoutes for RecordingRoutes {
 
     fn record_ack(&self, peer: u64, start: &Boot, log_id: Option<LogId>) {
         assert_eq!((peer, start), (CALLEE_ID, &boot(CALLEE_ID)));
-        *self.acknowledged.lock().unwrap() = log_id;
+        *self.acknowledged.lock() = log_id;
     }
 
     fn record_vote(&self, _peer: u64, _start: &Boot, vote: Vote) {
-        *self.voted.lock().unwrap() = Some(vote);
+        *self.voted.lock() = Some(vote);
     }
 
     fn invalidate(&self, _peer: u64, _start: &Boot) {
-        *self.invalidated.lock().unwrap() = true;
+        *self.invalidated.lock() = true;
     }
 }
 

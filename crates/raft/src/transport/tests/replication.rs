@@ -31,8 +31,8 @@ async fn preserves_append_order() {
     let expected: Vec<Response> = (0..COUNT).map(|index| Ok(Ok(Some(log_id(index))))).collect();
     assert_eq!(responses, expected);
     let sent: Vec<Entry> = (0..COUNT).map(|index| entry(index, 10_000)).collect();
-    assert_eq!(*callee.node.appended.lock().unwrap(), sent);
-    assert_eq!(*sender.routes.acknowledged.lock().unwrap(), Some(log_id(COUNT - 1)));
+    assert_eq!(*callee.node.appended.lock(), sent);
+    assert_eq!(*sender.routes.acknowledged.lock(), Some(log_id(COUNT - 1)));
 }
 
 /// An append without entries after `prev`.
@@ -92,7 +92,7 @@ async fn pipelines_appends_up_to_limit() {
     // Stop responding once the stream is open.
     let mut responses = sender.network.stream_append(appends, rpc_option(CALL_TIMEOUT)).await.unwrap();
     callee.node.paused.send_replace(true);
-    let in_flight = || sent.load(Ordering::SeqCst) - callee.node.appended.lock().unwrap().len();
+    let in_flight = || sent.load(Ordering::SeqCst) - callee.node.appended.lock().len();
     let all_sent = async {
         while in_flight() < APPENDS_IN_FLIGHT_MAX {
             let _ = timeout(Duration::from_millis(5), responses.next()).await;
@@ -189,20 +189,20 @@ async fn boot_mismatch_invalidates_route() {
     callee.node.reject(Rejection::OtherBoot);
     let responses = replicate(&mut sender, stream::iter([append(0, 10)])).await.unwrap();
     assert!(matches!(&responses[..], [Err(RPCError::Unreachable(_))]), "{responses:?}");
-    assert!(*sender.routes.invalidated.lock().unwrap());
-    assert_eq!(*sender.routes.acknowledged.lock().unwrap(), None);
+    assert!(*sender.routes.invalidated.lock());
+    assert_eq!(*sender.routes.acknowledged.lock(), None);
 }
 
 #[tokio::test]
 async fn stream_ends_at_first_rejection() {
     let callee = Callee::start(TransportSecurity::Plain).await;
     let mut sender = Sender::to(&callee).await;
-    *callee.node.reject_after.lock().unwrap() = Some((2, Rejection::Halted));
+    *callee.node.reject_after.lock() = Some((2, Rejection::Halted));
     let appends = Box::pin(stream::iter(0..10).map(|index| append(index, 10)));
     let responses = replicate(&mut sender, appends).await.unwrap();
     assert_eq!(responses[..2], [Ok(Ok(Some(log_id(0)))), Ok(Ok(Some(log_id(1))))]);
     assert!(matches!(&responses[2..], [Err(RPCError::Unreachable(_))]), "{responses:?}");
-    assert!(!*sender.routes.invalidated.lock().unwrap());
+    assert!(!*sender.routes.invalidated.lock());
 }
 
 #[tokio::test]
@@ -211,7 +211,7 @@ async fn records_vote_but_not_pre_vote() {
     let mut sender = Sender::to(&callee).await;
     let request = VoteRequest::new(Vote::new(4, CALLER_ID), None);
     sender.network.pre_vote(request.clone(), rpc_option(CALL_TIMEOUT)).await.unwrap();
-    assert_eq!(*sender.routes.voted.lock().unwrap(), None);
+    assert_eq!(*sender.routes.voted.lock(), None);
     sender.network.vote(request.clone(), rpc_option(CALL_TIMEOUT)).await.unwrap();
-    assert_eq!(*sender.routes.voted.lock().unwrap(), Some(request.vote));
+    assert_eq!(*sender.routes.voted.lock(), Some(request.vote));
 }

@@ -46,9 +46,9 @@ async fn transfers_snapshot_and_removes_temp_file() {
     for length in [0, 1, 256 * 1024, 5 * 1024 * 1024 + 3] {
         let sent = test_data(length);
         send(&mut sender, &sent).await.unwrap();
-        let installed = callee.node.installed.lock().unwrap().pop().unwrap();
+        let installed = callee.node.installed.lock().pop().unwrap();
         assert!(installed == sent, "{length} bytes");
-        assert_eq!(*sender.routes.acknowledged.lock().unwrap(), Some(log_id(9)));
+        assert_eq!(*sender.routes.acknowledged.lock(), Some(log_id(9)));
     }
     assert_eq!(files_left(&callee), 0);
 }
@@ -60,7 +60,7 @@ async fn rejection_aborts_transfer() {
     callee.node.reject(Rejection::OtherBoot);
     let refused = send(&mut sender, &test_data(20 * 1024 * 1024)).await;
     assert!(matches!(refused, Err(StreamingError::Unreachable(_))), "{refused:?}");
-    assert!(*sender.routes.invalidated.lock().unwrap());
+    assert!(*sender.routes.invalidated.lock());
     assert_eq!(files_left(&callee), 0);
 }
 

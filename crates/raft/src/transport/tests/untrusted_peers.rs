@@ -105,7 +105,7 @@ async fn rejects_malformed_frame() {
     assert_eq!(responses.len(), 2, "{responses:?}");
     let rejected = frame::read_response::<()>(responses[1].as_ref().unwrap());
     assert!(matches!(rejected, Err(ResponseError::Rejected(Rejection::Malformed(_)))), "{rejected:?}");
-    assert_eq!(*callee.node.appended.lock().unwrap(), [entry(0, 10)]);
+    assert_eq!(*callee.node.appended.lock(), [entry(0, 10)]);
 }
 
 #[tokio::test]

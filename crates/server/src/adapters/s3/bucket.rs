@@ -1,7 +1,7 @@
 //! Addresses a bucket in its own region, which need not be the node's.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use hyperion_vault_app::operations::backup::StoreError;
@@ -9,6 +9,7 @@ use hyperion_vault_aws::{Ambient, Environment, FETCH_MAX, REGION_DEFAULT, Servic
 use hyperion_vault_outbound::Client;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 use object_store::{ClientConfigKey, CredentialProvider};
+use parking_lot::Mutex;
 
 use super::connector::{self, Connector, is_enabled};
 use super::unusable;
@@ -55,7 +56,7 @@ impl Bucket {
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let store = Arc::clone(&self.store.lock().unwrap_or_else(PoisonError::into_inner));
+        let store = Arc::clone(&self.store.lock());
         let error = match operation(Arc::clone(&store)).await {
             Ok(value) => return Ok(value),
             Err(error) => error,
@@ -63,7 +64,7 @@ impl Bucket {
         let Some(region) = store.connector.other_region() else { return Err(error) };
         tracing::info!(bucket = self.access.name, region, "addressing the backup bucket in its own region");
         let moved = self.access.store_in(region)?;
-        *self.store.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&moved);
+        *self.store.lock() = Arc::clone(&moved);
         operation(moved).await.map_err(|error| {
             StoreError(format!(
                 "{error} (the bucket is in {region}, which a configured S3 endpoint must serve)"

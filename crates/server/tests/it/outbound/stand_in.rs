@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::PrivateKeyDer;
@@ -80,7 +81,7 @@ impl StandIn {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
+        self.state.lock()
     }
 
     /// Returns the number of requests so far.
@@ -101,12 +102,12 @@ impl StandIn {
 
 async fn serve(stream: TcpStream, tls: Option<TlsAcceptor>, state: Arc<Mutex<State>>) -> io::Result<()> {
     let number = {
-        let mut state = state.lock().unwrap();
+        let mut state = state.lock();
         state.connections += 1;
         state.connections
     };
     let Some(tls) = tls else { return converse(stream, number, &state).await };
-    let stream = tls.accept(stream).await.inspect_err(|_| state.lock().unwrap().failed_handshakes += 1)?;
+    let stream = tls.accept(stream).await.inspect_err(|_| state.lock().failed_handshakes += 1)?;
     converse(stream, number, &state).await
 }
 
@@ -118,7 +119,7 @@ async fn converse(
     let mut stream = BufReader::new(stream);
     loop {
         let head = read_request(&mut stream).await?;
-        let behaviour = state.lock().unwrap().next(head, number);
+        let behaviour = state.lock().next(head, number);
         match behaviour {
             Behaviour::Respond(text) => stream.write_all(text.as_bytes()).await?,
             Behaviour::Close => return Ok(()),
@@ -128,7 +129,7 @@ async fn converse(
                 let chunk = vec![b' '; 1 << 16];
                 for _ in 0..ENDLESS_BYTES_MAX / chunk.len() {
                     stream.write_all(&chunk).await?;
-                    state.lock().unwrap().endless_bytes += chunk.len();
+                    state.lock().endless_bytes += chunk.len();
                 }
                 return Ok(());
             }

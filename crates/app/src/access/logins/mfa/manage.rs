@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-use std::sync::{Mutex, PoisonError};
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::{AuthError, unknown_fields};
@@ -15,6 +14,7 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
+use parking_lot::Mutex;
 
 use super::{Config, Enforcement, MethodId, TotpMethod, invalid};
 use crate::access::cluster_settings::auth_name;
@@ -74,14 +74,14 @@ impl Logins {
                     new.name.clone_from(&old.name);
                 }
             }
-            *written.lock().unwrap_or_else(PoisonError::into_inner) = new.id;
+            *written.lock() = new.id;
             config.methods.retain(|old| old.id != new.id);
             config.methods.push(new);
             config.methods.sort_by_key(|method| method.id);
             Ok(())
         };
         self.change_mfa_config(permit.caller(), audit, change).await?;
-        Ok((written.into_inner().unwrap_or_else(PoisonError::into_inner), warnings))
+        Ok((written.into_inner(), warnings))
     }
 
     /// Its factors stop working. Deleting a method that doesn't exist succeeds.

@@ -1,9 +1,10 @@
 //! Observes in PostgreSQL itself how long each leased account exists.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
@@ -40,7 +41,7 @@ impl Accounts {
                 let started = Instant::now();
                 let postgres = Arc::clone(&postgres);
                 let names = spawn_blocking(move || postgres.sql(QUERY)).await.unwrap();
-                shared.lock().unwrap().record(&names, started);
+                shared.lock().record(&names, started);
                 sleep(POLL_INTERVAL).await;
             }
         });
@@ -57,7 +58,7 @@ impl Accounts {
         while self.awaits_a_revocation() {
             sleep(POLL_INTERVAL / 5).await;
         }
-        let lifetimes = &self.observed.lock().unwrap().lifetimes;
+        let lifetimes = &self.observed.lock().lifetimes;
         let longest = lifetimes.values().map(|lifetime| self.overdue(lifetime)).max();
         let longest = longest.expect("no account was ever seen");
         println!("{} accounts were dropped at most {longest:.1?} late", lifetimes.len());
@@ -66,7 +67,7 @@ impl Accounts {
     }
 
     fn awaits_a_revocation(&self) -> bool {
-        let observed = self.observed.lock().unwrap();
+        let observed = self.observed.lock();
         assert!(observed.polled.elapsed() < OVERDUE_MAX, "PostgreSQL no longer lists its accounts");
         let mut existing = observed.lifetimes.values().filter(|lifetime| lifetime.end == observed.polled);
         existing.any(|lifetime| self.overdue(lifetime) <= OVERDUE_MAX)

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::cluster::until;
@@ -106,31 +106,36 @@ impl History {
     }
 
     pub(super) fn acknowledged(&self) -> Vec<Versions> {
-        self.state().acknowledged.clone()
+        self.state.lock().acknowledged.clone()
     }
 
     pub(super) fn succeed(&self, operation: Operation) {
-        *self.state().successes.entry(operation).or_default() += 1;
+        *self.state.lock().successes.entry(operation).or_default() += 1;
     }
 
     pub(super) fn fail(&self, operation: Operation, cause: Cause, started: Instant, detail: String) {
-        self.state().failures.push(Failure { operation, cause, period: started..Instant::now(), detail });
+        self.state.lock().failures.push(Failure {
+            operation,
+            cause,
+            period: started..Instant::now(),
+            detail,
+        });
     }
 
     pub(super) fn acknowledge(&self, secret: usize, version: u64, value: String) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.acknowledged[secret].insert(version, value).is_some() {
             state.contradictions.push(format!("two writes got version {version} of secret {secret}"));
         }
     }
 
     pub(super) fn begin_read(&self, secret: usize) -> Expectation {
-        let version = self.state().acknowledged[secret].keys().last().copied().unwrap_or_default();
+        let version = self.state.lock().acknowledged[secret].keys().last().copied().unwrap_or_default();
         Expectation { secret, version, started: Instant::now() }
     }
 
     pub(super) fn end_read(&self, expected: &Expectation, version: u64, value: &str) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let read = format!("read version {version} of secret {}", expected.secret);
         if state.acknowledged[expected.secret].get(&version).is_some_and(|written| written != value) {
             state.contradictions.push(format!("{read} with another value than was written"));
@@ -144,13 +149,13 @@ impl History {
 
     /// Waits until every operation has succeeded since the last verdict, which would otherwise prove little.
     pub(super) async fn wait_for_every_operation(&self) {
-        let has_all = || self.state().successes.len() == Operation::ALL.len();
+        let has_all = || self.state.lock().successes.len() == Operation::ALL.len();
         until("every operation has succeeded", async || has_all().then_some(())).await;
     }
 
     /// Judges and forgets the requests that have ended. `had_leader` says whether a period had one leader throughout.
     pub(super) fn judge(&self, allowances: &[Allowance], had_leader: impl Fn(&Period) -> bool) -> Verdict {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let mut verdict = Verdict {
             successes: std::mem::take(&mut state.successes).values().sum(),
             violations: std::mem::take(&mut state.contradictions),
@@ -172,10 +177,6 @@ impl History {
 
     fn describe(&self, period: &Period, detail: &str) -> String {
         format!("{:.2?} to {:.2?}: {detail}", self.age(period.start), self.age(period.end))
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap()
     }
 }
 

@@ -1,9 +1,10 @@
 //! Observes the terms of the nodes, to tell afterwards whether the cluster had a leader during a request.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use parking_lot::Mutex;
 use reqwest::{Method, RequestBuilder};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -38,7 +39,7 @@ impl Leadership {
         polling.spawn(async move {
             loop {
                 let sample = Sample::take(&requests).await;
-                taken.lock().unwrap().push(sample);
+                taken.lock().push(sample);
                 sleep(POLL_INTERVAL).await;
             }
         });
@@ -46,12 +47,12 @@ impl Leadership {
     }
 
     pub(super) fn term(&self) -> u64 {
-        self.samples.lock().unwrap().iter().map(|sample| sample.term).max().unwrap_or_default()
+        self.samples.lock().iter().map(|sample| sample.term).max().unwrap_or_default()
     }
 
     /// Whether all samples from the last before `period` to the first after it saw a leader in the same term.
     pub(super) fn was_stable(&self, period: &Period) -> bool {
-        let samples = self.samples.lock().unwrap();
+        let samples = self.samples.lock();
         let first = samples.partition_point(|sample| sample.period.end < period.start).saturating_sub(1);
         let last = samples.partition_point(|sample| sample.period.start < period.end);
         let mut around = samples.iter().take(last + 1).skip(first);

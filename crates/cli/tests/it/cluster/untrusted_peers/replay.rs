@@ -1,8 +1,9 @@
 //! Replayed RPCs and connections.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use hyperion_vault_raft::MemberChange;
+use parking_lot::Mutex;
 use reqwest::Method;
 use tokio_util::io::InspectWriter;
 
@@ -40,11 +41,11 @@ async fn record_call(fixture: &LoadedCluster, member: &Dialler, to: u64, call: &
     let sent = Arc::new(Mutex::new(Vec::new()));
     let record = Arc::clone(&sent);
     let stream = InspectWriter::new(connect_tcp(fixture.port(to)).await.unwrap(), move |bytes: &[u8]| {
-        record.lock().unwrap().extend_from_slice(bytes);
+        record.lock().extend_from_slice(bytes);
     });
     let response = call_over(member.connect_over(stream).await.unwrap(), call).await.unwrap();
     assert!(matches!(frames::read::<Anything>(&response), RpcResult::Completed(_)), "{response:02x?}");
-    let sent = sent.lock().unwrap();
+    let sent = sent.lock();
     sent.clone()
 }
 
