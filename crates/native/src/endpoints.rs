@@ -1,9 +1,55 @@
 //! The endpoint table, which drives routing, auditing, metrics, the OpenAPI document and the tests.
 
 use futures::future::BoxFuture;
+use hyperion_vault_api::access::{
+    AccessAnswer, ChangePasswordRequest, PersonRequest, SetupReport, SetupRequest, ShareInfo, SubjectList,
+};
+use hyperion_vault_api::audit::{AuditHeads, AuditMatches, AuditPage, AuditStatus};
+use hyperion_vault_api::backup::{
+    BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview, ScheduledBackups,
+};
+use hyperion_vault_api::browser_login::{RedeemLoginRequest, RedeemedLogin};
+use hyperion_vault_api::cluster::{AddNodeRequest, ClusterHealth, MemberAnswer, StepDownAnswer, TimeRewind};
+use hyperion_vault_api::history::{
+    DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackBody, ShareAnswer, ShareRequest,
+    UndeleteRequest, VersionEntry,
+};
+use hyperion_vault_api::import::ImportRequest;
+use hyperion_vault_api::invitations::{InvitationRequest, IssuedInvitation};
+use hyperion_vault_api::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapStatus};
+use hyperion_vault_api::lockouts::LockoutDetails;
+use hyperion_vault_api::material::{
+    ChangeSecretBody, CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, MetadataAnswer,
+};
+use hyperion_vault_api::notifications::{
+    AddedDestination, DestinationInfo, DestinationRequest, DestinationTest,
+};
+use hyperion_vault_api::offboarding::{CleanUpReport, CleanUpRequest, Offboarding};
+use hyperion_vault_api::owners::{
+    ProjectAccess, ProjectInvitationRequest, ProjectLoginRequest, ProjectTokenRequest,
+    RevokeCredentialRequest, SetAccessRequest,
+};
+use hyperion_vault_api::people::LinkRequest;
+use hyperion_vault_api::problems::{
+    ProblemInfo, ProblemsInfo, SilenceInfo, SilenceRequest, UnsilenceRequest,
+};
+use hyperion_vault_api::projects::{
+    DeleteProjectRequest, ProjectChange, ProjectInfo, ProjectOwnersRequest, PutProjectRequest,
+    RenameProjectRequest,
+};
+use hyperion_vault_api::roles::{CreateRoleBody, RoleDetails, SetPermissionsBody};
+use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
+use hyperion_vault_api::secrets::{BatchReadRequest, SecretValue, VerifyAnswer, VerifyRequest, VersionInfo};
+use hyperion_vault_api::tokens::{GivenTokenInfo, IssueTokenBody, IssuedToken, TokenDetails, TokenInfo};
+use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
+use hyperion_vault_api::uses::UseReport;
+use hyperion_vault_api::watch::{JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
 use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
+use crate::spec::Access::{Public, Readers, Token};
+use crate::spec::Shape::{Flag, Number, Object, Text, TextList};
+use crate::spec::{JSON, Query, Shape, Spec, TEXT};
 use crate::{
     HandlerResult, NativeApi, access, audit, backup, browser_login, cluster, deletion, description, import,
     invitations, kms, lockouts, move_copy, notifications, owners, people, people_links, probes, problems,
@@ -15,12 +61,23 @@ pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
 macro_rules! endpoints {
     ($(
         $name:ident $method:ident $path:literal $success:literal $freshness:ident $admission:ident $action:ident
-        $module:ident::$function:ident($($use_case:ident),*),
+        $module:ident::$function:ident($($use_case:ident),*): $spec:expr;
     )+) => {
         /// Identifies a route of the native API.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum Endpoint {
             $($name,)+
+        }
+
+        impl Endpoint {
+            pub(crate) fn spec(self) -> &'static Spec {
+                match self {
+                    $(Endpoint::$name => {
+                        static SPEC: Spec = $spec;
+                        &SPEC
+                    })+
+                }
+            }
         }
 
         /// All routes.
@@ -48,106 +105,432 @@ macro_rules! endpoints {
     };
 }
 
-// `{name}` is a percent-encoded parameter; only secret names may contain `/`. Endpoint names are metric labels and must
-// not change. See `Freshness` and `Admission` for the values in those columns.
+const HTML: &str = "text/html";
+const METRICS: &str = "application/openmetrics-text";
+const AUDIT_FILTERS: &[Query] = &[
+    ("from", Text, "Start time, inclusive (RFC 3339)"),
+    ("to", Text, "End time, exclusive (RFC 3339)"),
+    ("actor", Text, "Filter by token name or system:<worker>"),
+    ("name", Text, "Filter by resource name"),
+    ("mount", Text, "Filter by the path of a KV mount"),
+    ("action", Text, "Filter by action"),
+    ("outcome", Text, "Filter by outcome"),
+    ("limit", Number(1, 1_000), "Maximum number of results"),
+];
+
+// Each entry has the endpoint's name, method, path, success status, `Freshness`, `Admission`, audit action and handler,
+// followed by its `Spec`. `{name}` is a percent-encoded parameter. Endpoint names are metric labels and must not change.
 endpoints! {
-    // endpoint       request                                         status state    admission audit action      handler
-    CreateSecret      POST   "/v1/secrets"                            201 Applied      Token   SecretCreate        secrets::create(secrets, secret_mounts),
-    ListSecrets       GET    "/v1/secrets"                            200 Configurable Token   SecretList          secrets::list(secrets, secret_mounts),
-    ReadSecret        GET    "/v1/secrets/{name}"                     200 Configurable Address SecretRead          secrets::read(secrets),
-    UpdateSecret      PUT    "/v1/secrets/{name}"                     200 Applied      Token   SecretUpdate        secrets::update(secrets, secret_mounts),
-    PatchSecret       PATCH  "/v1/secrets/{name}"                     200 Applied      Token   SecretPatch         secrets::patch(secrets, secret_mounts),
-    DeleteSecret      DELETE "/v1/secrets/{name}"                     204 Applied      Token   SecretDelete        deletion::delete(secrets),
-    RotateSecret      POST   "/v1/secrets/{name}/rotate"              200 Applied      Token   SecretRotate        secrets::rotate(secrets),
-    RollBackSecret    POST   "/v1/secrets/{name}/rollback"            200 Applied      Token   SecretRollBack      secrets::roll_back(secrets),
-    VerifySecret      POST   "/v1/secrets/{name}/verify"              200 Configurable Guess   SecretVerify        secrets::verify(secrets),
-    BatchReadSecrets  POST   "/v1/batch/secrets"                      200 Configurable Address SecretBatchRead     secrets::batch_read(secrets),
-    ListVersions      GET    "/v1/versions/{name}"                    200 Configurable Token   SecretVersions      secrets::versions(secrets),
-    UndeleteSecret    POST   "/v1/secrets/{name}/undelete"            200 Applied      Token   SecretUndelete      deletion::undelete(secrets),
-    ListDeleted       GET    "/v1/deleted"                            200 Configurable Token   SecretListDeleted   deletion::list(secrets, secret_mounts),
-    MoveSecret        POST   "/v1/secrets/{name}/move"                200 Applied      Token   SecretMove          move_copy::relocate(secrets, secret_mounts),
-    CopySecret        POST   "/v1/secrets/{name}/copy"                200 Applied      Token   SecretCopy          move_copy::copy(secrets, secret_mounts),
-    ImportSecret      POST   "/v1/secrets/{name}/import"              200 Applied      Token   SecretImport        import::import(secrets),
-    Watch             GET    "/v1/watch"                              200 Configurable Address SecretWatch         watch::watch(watches, secret_mounts),
-    CreateShare       POST   "/v1/shares"                             201 Applied      Token   ShareCreate         shares::create(shares),
-    OpenShare         POST   "/v1/shares/open"                        200 Applied      Guess   ShareOpen           shares::open(shares),
-    RedeemLogin       POST   "/v1/account/login"                      200 Applied      Credentials SessionRedeem   browser_login::redeem(logins),
-    ListShares        GET    "/v1/shares"                             200 Configurable Token   ShareList           shares::list(shares),
-    RevokeShare       DELETE "/v1/shares/{name}"                      204 Applied      Token   ShareRevoke         shares::revoke(shares),
-    ChangePassword    POST   "/v1/account/password"                   204 Applied      Guess   PasswordChange      people::change_password(logins),
-    CreateRole        POST   "/v1/roles"                              201 Applied      Token   RoleCreate          roles::create(roles),
-    ListRoles         GET    "/v1/roles"                              200 Configurable Token   RoleList            roles::list(roles),
-    ReadRole          GET    "/v1/roles/{name}"                       200 Configurable Token   RoleRead            roles::read(roles),
-    DeleteRole        DELETE "/v1/roles/{name}"                       204 Applied      Token   RoleDelete          roles::delete(roles),
-    SetPermissions    PUT    "/v1/roles/{name}/permissions"           200 Applied      Token   RoleSetPermissions  roles::set_permissions(roles),
-    IssueToken        POST   "/v1/tokens"                             201 Applied      Token   TokenIssue          tokens::issue(tokens),
-    ListTokens        GET    "/v1/tokens"                             200 Configurable Token   TokenList           tokens::list(tokens),
-    ReadToken         GET    "/v1/tokens/{name}"                      200 Configurable Token   TokenRead           tokens::read(tokens),
-    RevokeToken       DELETE "/v1/tokens/{name}"                      204 Applied      Token   TokenRevoke         tokens::revoke(tokens),
-    TakeBackup        GET    "/v1/backup"                             200 Latest       Token   BackupTake          backup::take(backups),
-    ListBackups       GET    "/v1/backup/scheduled"                   200 Applied      Token   BackupList          backup::list(backups),
-    Restore           POST   "/v1/restore"                            204 Applied      Token   BackupRestore       backup::restore(backups),
-    ReadAudit         GET    "/v1/admin/audit"                        200 Applied      Token   AuditRead           audit::read(audit_log),
-    SearchAudit       GET    "/v1/admin/audit/search"                 200 Applied      Token   AuditRead           audit::search(audit_trails, people),
-    ReadAuditStatus   GET    "/v1/admin/audit/status"                 200 Applied      Token   AuditHeads          audit::status(audit_trails, audit_heads, people),
-    ReadAuditHeads    GET    "/v1/admin/audit/heads"                  200 Applied      Token   AuditHeads          audit::read_heads(audit_heads),
-    ReviewAccess      GET    "/v1/admin/access"                       200 Latest       Token   AccessReview        access::review(access_review),
-    ListHolders       GET    "/v1/admin/access/holders"               200 Latest       Token   AccessReview        access::holders(access_review),
-    ListUses          GET    "/v1/admin/access/uses"                  200 Latest       Token   AccessReview        uses::list(people),
-    ListGroups        GET    "/v1/admin/groups"                       200 Configurable Token   IdentityList        access::groups(access_review),
-    ListPeople        GET    "/v1/admin/people"                       200 Configurable Token   PersonList          people::list(access_review),
-    DisablePerson     POST   "/v1/admin/people/disable"               204 Applied      Token   PersonDisable       people::disable(people),
-    EnablePerson      POST   "/v1/admin/people/enable"                204 Applied      Token   PersonEnable        people::enable(people),
-    LinkPeople        POST   "/v1/admin/people/link"                  204 Applied      Token   IdentityMerge       people_links::link(people),
-    OffboardPerson    POST   "/v1/admin/people/offboard"              200 Applied      Token   PersonOffboard      people::offboard(people),
-    CleanUpAfter      POST   "/v1/admin/people/clean-up"              200 Applied      Token   PersonCleanUp       people::clean_up(people),
-    InvitePerson      POST   "/v1/admin/people/invite"                201 Applied      Token   LoginSettingWrite   invitations::invite(logins),
-    InviteToProject   POST   "/v1/admin/projects/{name}/invitations"  201 Applied      Token   LoginSettingWrite   invitations::to_project(owners),
-    ReadProjectAccess GET    "/v1/admin/projects/{name}/access"       200 Latest       Token   AccessReview        owners::access(owners),
-    SetProjectAccess  POST   "/v1/admin/projects/{name}/access"       204 Applied      Token   IdentityWrite       owners::set_access(owners),
-    AddProjectLogin   POST   "/v1/admin/projects/{name}/logins"       201 Applied      Token   LoginSetUp          owners::add_login(owners),
-    IssueProjectToken POST   "/v1/admin/projects/{name}/tokens"       201 Applied      Token   TokenIssue          owners::issue_token(owners),
-    RevokeInProject   POST   "/v1/admin/projects/{name}/revoke"       204 Applied      Token   TokenRevoke         owners::revoke(owners),
-    ProjectReaders    GET    "/v1/admin/projects/{name}/readers"      200 Latest       Token   AccessReview        owners::readers(owners, people),
-    ProjectAudit      GET    "/v1/admin/projects/{name}/audit"        200 Latest       Token   AuditRead           owners::audit(owners, audit_trails),
-    ProjectProblems   GET    "/v1/admin/projects/{name}/problems"     200 Latest       Token   ProblemList         owners::problems(owners, problems),
-    ListProblems      GET    "/v1/admin/problems"                     200 Applied      Token   ProblemList         problems::list(problems),
-    SilenceProblem    POST   "/v1/admin/problems/silence"             200 Applied      Token   ProblemSilence      problems::silence(problems),
-    UnsilenceProblem  POST   "/v1/admin/problems/unsilence"           204 Applied      Token   ProblemUnsilence    problems::unsilence(problems),
-    ReadUsage         GET    "/v1/admin/usage"                        200 Applied      Token   UsageRead           usage::read(usage),
-    FreeUsage         POST   "/v1/admin/usage/free"                   200 Applied      Token   UsageFree           usage::free(usage),
-    SetUpLogin        POST   "/v1/admin/setup/{name}"                 200 Applied      Token   LoginSetUp          setup::run(setup),
-    ListDestinations  GET    "/v1/admin/notifications"                200 Configurable Token   DestinationList     notifications::list(notifications, problems),
-    AddDestination    PUT    "/v1/admin/notifications/{name}"         200 Applied      Token   DestinationAdd      notifications::add(notifications),
-    TestDestination   POST   "/v1/admin/notifications/{name}/test"    200 Applied      Token   DestinationTest     notifications::test(notifications),
-    RemoveDestination DELETE "/v1/admin/notifications/{name}"         204 Applied      Token   DestinationRemove   notifications::remove(notifications),
-    ListProjects      GET    "/v1/admin/projects"                     200 Configurable Token   ProjectList         projects::list(projects),
-    ReadProject       GET    "/v1/admin/projects/{name}"              200 Configurable Token   ProjectRead         projects::read(projects),
-    PutProject        PUT    "/v1/admin/projects/{name}"              200 Applied      Token   ProjectWrite        projects::put(projects),
-    SetProjectOwners  PATCH  "/v1/admin/projects/{name}"              200 Applied      Token   ProjectOwners       projects::set_owners(projects),
-    RenameProject     POST   "/v1/admin/projects/{name}/rename"       200 Applied      Token   ProjectRename       projects::rename(projects),
-    DeleteProject     POST   "/v1/admin/projects/{name}/delete"       200 Applied      Token   ProjectDelete       projects::delete(projects),
-    ListLockouts      GET    "/v1/admin/lockouts"                     200 Applied      Token   LockoutList         lockouts::list(lockouts),
-    LiftLockout       DELETE "/v1/admin/lockouts/{name}"              204 Applied      Token   LockoutLift         lockouts::lift(lockouts),
-    ReadCluster       GET    "/v1/admin/cluster"                      200 Applied      Token   ClusterRead         cluster::read(cluster, engines),
-    AddNode           POST   "/v1/admin/cluster/nodes"                201 Applied      Token   ClusterAddNode      cluster::add_node(cluster),
-    PromoteNode       POST   "/v1/admin/cluster/nodes/{name}/promote" 200 Applied      Token   ClusterPromoteNode  cluster::promote_node(cluster),
-    RemoveNode        DELETE "/v1/admin/cluster/nodes/{name}"         204 Applied      Token   ClusterRemoveNode   cluster::remove_node(cluster),
-    StepDown          POST   "/v1/admin/cluster/step-down"            200 Applied      Token   ClusterStepDown     cluster::step_down(cluster),
-    ReadTime          GET    "/v1/admin/cluster/time"                 200 Latest       Token   ClusterReadTime     cluster::read_time(cluster_time),
-    RewindTime        POST   "/v1/admin/cluster/time/rewind"          200 Applied      Token   ClusterRewindTime   cluster::rewind_time(cluster_time),
-    Rewrap            POST   "/v1/admin/kms/rewrap"                   200 Applied      Token   KmsRewrap           kms::rewrap(rewrap_passes),
-    ReadRewrapStatus  GET    "/v1/admin/kms/rewrap/status"            200 Applied      Token   KmsRewrapStatus     kms::rewrap_status(rewrap_passes),
-    ReadRowKeys       GET    "/v1/admin/kms/keys"                     200 Applied      Token   KmsKeys             row_keys::read(key_replacement),
-    ReplaceRowKey     POST   "/v1/admin/kms/keys/replace"             202 Applied      Token   KmsReplaceKey       row_keys::replace(key_replacement),
-    ReadKmsStatus     GET    "/v1/admin/kms/status"                   200 Applied      Token   KmsStatus           kms::key_status(key_status),
-    VerifyKeys        POST   "/v1/admin/kms/verify"                   200 Applied      Token   KmsVerify           kms::verify(key_status),
-    ReadVerification  GET    "/v1/admin/kms/verify"                   200 Latest       Token   KmsVerifyStatus     kms::verification(key_status),
-    Describe          GET    "/v1/openapi.json"                       200 Applied      Token   ApiRead             description::describe(),
-    View              GET    "/docs"                                  200 Applied      Token   ApiView             description::view(),
-    ViewFile          GET    "/docs/{name}"                           200 Applied      Token   ApiFile             description::view_file(),
-    Metrics           GET    "/metrics"                               200 Unneeded     Token   MetricsRead         probes::metrics(metrics),
-    Health            GET    "/healthz"                               200 Unneeded     Probe   Unknown             probes::health(),
-    Ready             GET    "/readyz"                                200 Unneeded     Probe   Unknown             probes::ready(readiness),
-    Serving           GET    "/servingz"                              200 Unneeded     Probe   Unknown             probes::serving(readiness),
+    CreateSecret POST "/v1/secrets" 201 Applied Token SecretCreate secrets::create(secrets, secret_mounts):
+        Spec::new("Create a secret", Token)
+            .in_mount().idempotency_key().request::<CreateSecretBody>().response::<SecretValue>()
+            .query(&[
+                ("source", Text, "The secret that the value was copied from, for the audit log. Requires read on it"),
+            ]);
+
+    ListSecrets GET "/v1/secrets" 200 Configurable Token SecretList secrets::list(secrets, secret_mounts):
+        Spec::new("List secrets without their values", Token).in_mount().list_response::<MetadataAnswer>()
+            .query(&[
+                ("prefix", Text, "Filter by name prefix"),
+                ("contains", Text, "Filter by a case-insensitive substring of the name"),
+                ("after", Text, "Return names that sort after this one"),
+                ("limit", Number(1, 10_000), "Maximum number of results. X-Next-After contains the cursor for the next page"),
+            ]);
+
+    ReadSecret GET "/v1/secrets/{name}" 200 Configurable Address SecretRead secrets::read(secrets):
+        Spec::new("Read a secret", Readers).secret_name().in_mount().response::<SecretValue>()
+            .query(&[
+                ("version", Number(1, i64::MAX), "Version to read. Past versions require a token with read access"),
+                ("field", Text, "Return only the value of this map key"),
+            ]);
+
+    UpdateSecret PUT "/v1/secrets/{name}" 200 Applied Token SecretUpdate secrets::update(secrets, secret_mounts):
+        Spec::new("Update a secret", Token)
+            .secret_name().in_mount().if_match().idempotency_key().request::<ChangeSecretBody>()
+            .response::<MetadataAnswer>()
+            .query(&[("apply", Flag, "Set to false if the rotation target already has the password")]);
+
+    PatchSecret PATCH "/v1/secrets/{name}" 200 Applied Token SecretPatch secrets::patch(secrets, secret_mounts):
+        Spec::new("Update keys of a map with a JSON merge patch (RFC 7396)", Token)
+            .secret_name().in_mount().if_match().idempotency_key().request_as(MERGE_PATCH_MEDIA_TYPE, Object)
+            .response::<MetadataAnswer>();
+
+    DeleteSecret DELETE "/v1/secrets/{name}" 204 Applied Token SecretDelete deletion::delete(secrets):
+        Spec::new("Delete a secret or one of its versions", Token)
+            .secret_name().in_mount().if_match().idempotency_key()
+            .query(&[
+                ("recoverable", Flag, "Soft-delete, so that the deletion can be undone"),
+                ("version", Number(1, i64::MAX), "Delete only this version"),
+            ]);
+
+    RotateSecret POST "/v1/secrets/{name}/rotate" 200 Applied Token SecretRotate secrets::rotate(secrets):
+        Spec::new("Rotate an automatic secret now", Token)
+            .secret_name().in_mount().if_match().idempotency_key().response::<SecretValue>();
+
+    RollBackSecret POST "/v1/secrets/{name}/rollback" 200 Applied Token SecretRollBack secrets::roll_back(secrets):
+        Spec::new("Roll back by copying an earlier value to a new version", Token)
+            .secret_name().in_mount().if_match().idempotency_key().request::<RollbackBody>()
+            .response::<MetadataAnswer>();
+
+    VerifySecret POST "/v1/secrets/{name}/verify" 200 Configurable Guess SecretVerify secrets::verify(secrets):
+        Spec::new("Verify a value against a secret", Readers)
+            .secret_name().in_mount().request::<VerifyRequest>().response::<VerifyAnswer>().read_only();
+
+    BatchReadSecrets POST "/v1/batch/secrets" 200 Configurable Address SecretBatchRead secrets::batch_read(secrets):
+        Spec::new("Read several secrets", Readers)
+            .in_mount().request::<BatchReadRequest>().list_response::<SecretValue>().read_only();
+
+    ListVersions GET "/v1/versions/{name}" 200 Configurable Token SecretVersions secrets::versions(secrets):
+        Spec::new("List the versions of a secret", Token)
+            .secret_name().in_mount().list_response::<VersionInfo>().mentions(&[Shape::of::<VersionEntry>()])
+            .query(&[
+                ("past", Flag, "Include past versions and the fields of VersionEntry"),
+                ("keys", Flag, "With past, name the changed keys of a map that the token may read"),
+            ]);
+
+    UndeleteSecret POST "/v1/secrets/{name}/undelete" 200 Applied Token SecretUndelete deletion::undelete(secrets):
+        Spec::new("Undelete a secret or one of its versions", Token)
+            .secret_name().in_mount().idempotency_key().request::<UndeleteRequest>().response::<MetadataAnswer>()
+            .query(&[("version", Number(1, i64::MAX), "Undelete only this version")]);
+
+    ListDeleted GET "/v1/deleted" 200 Configurable Token SecretListDeleted deletion::list(secrets, secret_mounts):
+        Spec::new("List recoverable deleted secrets", Token).in_mount().list_response::<DeletedSecret>()
+            .query(&[
+                ("prefix", Text, "Filter by name prefix"),
+                ("limit", Number(1, 10_000), "Maximum number of results"),
+                ("after", Text, "Cursor from X-Next-After"),
+            ]);
+
+    MoveSecret POST "/v1/secrets/{name}/move" 200 Applied Token SecretMove move_copy::relocate(secrets, secret_mounts):
+        Spec::new("Move a secret with its history", Token)
+            .secret_name().in_mount().if_match().idempotency_key().request::<RelocateRequest>()
+            .response::<MetadataAnswer>();
+
+    CopySecret POST "/v1/secrets/{name}/copy" 200 Applied Token SecretCopy move_copy::copy(secrets, secret_mounts):
+        Spec::new("Copy a secret with its history", Token)
+            .secret_name().in_mount().if_match().idempotency_key().request::<RelocateRequest>()
+            .response::<MetadataAnswer>();
+
+    ImportSecret POST "/v1/secrets/{name}/import" 200 Applied Token SecretImport import::import(secrets):
+        Spec::new("Create or replace a secret with a history from another system", Token)
+            .secret_name().in_mount().request::<ImportRequest>().response::<MetadataAnswer>();
+
+    Watch GET "/v1/watch" 200 Configurable Address SecretWatch watch::watch(watches, secret_mounts):
+        Spec::new("Stream changes to secrets. Each line is a WatchEvent or a WatchProgress", Readers)
+            .in_mount().response_as(JSON_LINES_MEDIA_TYPE, Text).or_event_stream()
+            .mentions(&[Shape::of::<WatchEvent>(), Shape::of::<WatchProgress>()]).errors(&[409, 410])
+            .query(&[
+                ("prefix", TextList, "Report only names that begin with one of these prefixes"),
+                ("after", Text, "Cursor from an earlier line. Defaults to the present"),
+            ]);
+
+    CreateShare POST "/v1/shares" 201 Applied Token ShareCreate shares::create(shares):
+        Spec::new("Create a one-time share", Token).request::<ShareRequest>().response::<ShareAnswer>();
+
+    OpenShare POST "/v1/shares/open" 200 Applied Guess ShareOpen shares::open(shares):
+        Spec::new("Read and delete a one-time share", Public)
+            .request::<OpenShareRequest>().response::<OpenedShare>().errors(&[404]);
+
+    RedeemLogin POST "/v1/account/login" 200 Applied Credentials SessionRedeem browser_login::redeem(logins):
+        Spec::new("Exchange a login that was approved in the web UI for a token", Public)
+            .request::<RedeemLoginRequest>().response::<RedeemedLogin>().errors(&[404]);
+
+    ListShares GET "/v1/shares" 200 Configurable Token ShareList shares::list(shares):
+        Spec::new("List the caller's unopened shares, or all for an admin", Token).list_response::<ShareInfo>();
+
+    RevokeShare DELETE "/v1/shares/{name}" 204 Applied Token ShareRevoke shares::revoke(shares):
+        Spec::new("Delete an unopened share", Token).parameter("id", Text);
+
+    ChangePassword POST "/v1/account/password" 204 Applied Guess PasswordChange people::change_password(logins):
+        Spec::new("Change the caller's own password", Token).request::<ChangePasswordRequest>();
+
+    CreateRole POST "/v1/roles" 201 Applied Token RoleCreate roles::create(roles):
+        Spec::new("Create a role", Token).request::<CreateRoleBody>().response::<RoleDetails>();
+
+    ListRoles GET "/v1/roles" 200 Configurable Token RoleList roles::list(roles):
+        Spec::new("List roles", Token).list_response::<RoleDetails>();
+
+    ReadRole GET "/v1/roles/{name}" 200 Configurable Token RoleRead roles::read(roles):
+        Spec::new("Read a role", Token).response::<RoleDetails>();
+
+    DeleteRole DELETE "/v1/roles/{name}" 204 Applied Token RoleDelete roles::delete(roles):
+        Spec::new("Delete a role", Token);
+
+    SetPermissions PUT "/v1/roles/{name}/permissions" 200 Applied Token RoleSetPermissions roles::set_permissions(roles):
+        Spec::new("Replace a role's permissions", Token).request::<SetPermissionsBody>().response::<RoleDetails>();
+
+    IssueToken POST "/v1/tokens" 201 Applied Token TokenIssue tokens::issue(tokens):
+        Spec::new("Issue a token", Token).request::<IssueTokenBody>().response::<IssuedToken>();
+
+    ListTokens GET "/v1/tokens" 200 Configurable Token TokenList tokens::list(tokens):
+        Spec::new("List tokens", Token).list_response::<TokenInfo>().mentions(&[Shape::of::<GivenTokenInfo>()])
+            .query(&[
+                ("kind", Text, "List all, named or service tokens, as TokenDetails"),
+                ("given", Flag, "List tokens created by logins or other tokens, as GivenTokenInfo"),
+                ("limit", Number(1, 1_000), "Maximum number of results. Requires kind or given=true"),
+                ("after", Text, "Cursor from X-Next-After. Requires kind or given=true"),
+            ]);
+
+    ReadToken GET "/v1/tokens/{name}" 200 Configurable Token TokenRead tokens::read(tokens):
+        Spec::new("Look up a token by its name or accessor", Token).response::<TokenDetails>();
+
+    RevokeToken DELETE "/v1/tokens/{name}" 204 Applied Token TokenRevoke tokens::revoke(tokens):
+        Spec::new("Revoke a token", Token);
+
+    TakeBackup GET "/v1/backup" 200 Latest Token BackupTake backup::take(backups):
+        Spec::new("Stream a backup", Token).response_as(BACKUP_MEDIA_TYPE, Text);
+
+    ListBackups GET "/v1/backup/scheduled" 200 Applied Token BackupList backup::list(backups):
+        Spec::new("List the backups in this node's destinations", Token).response::<ScheduledBackups>();
+
+    Restore POST "/v1/restore" 204 Applied Token BackupRestore backup::restore(backups):
+        Spec::new("Restore a backup, or preview the changes with dry_run=true", Token)
+            .about_mount().request_as(BACKUP_MEDIA_TYPE, Text).optional_request().dry_run_response::<RestoreEffects>()
+            .mentions(&[Shape::of::<RestorePlan>(), Shape::of::<RestorePreview>()])
+            .query(&[
+                ("dry_run", Flag, "Return RestoreEffects without making changes"),
+                ("scheduled", Text, "Restore this backup from the node's destinations, without a request body"),
+                ("prefix", Text, "Restore only secrets with this name prefix"),
+                ("revive_tokens", Flag, "Reinstate tokens that were revoked after the backup"),
+                ("unreadable", Flag, "Restore even if the KMS cannot decrypt some values"),
+                ("other_cluster", Flag, "Allow a backup from another cluster to replace existing secrets"),
+            ]);
+
+    ReadAudit GET "/v1/admin/audit" 200 Applied Token AuditRead audit::read(audit_log):
+        Spec::new("Query this node's audit log", Token).response::<AuditPage>().shared_query(AUDIT_FILTERS)
+            .query(&[
+                ("before", Number(0, i64::MAX), "Return records with a lower sequence number"),
+                ("after", Number(0, i64::MAX), "Return records with a higher sequence number"),
+            ]);
+
+    SearchAudit GET "/v1/admin/audit/search" 200 Applied Token AuditRead audit::search(audit_trails, people):
+        Spec::new("Search the audit logs of all nodes", Token).response::<AuditMatches>().shared_query(AUDIT_FILTERS)
+            .query(&[
+                ("person", Text, "Filter by user name, login, or an entity's name or ID"),
+                ("cursor", Text, "The previous page's `next`"),
+            ]);
+
+    ReadAuditStatus GET "/v1/admin/audit/status" 200 Applied Token AuditHeads audit::status(audit_trails, audit_heads, people):
+        Spec::new("Show how far back each node's audit log reaches", Token).response::<AuditStatus>();
+
+    ReadAuditHeads GET "/v1/admin/audit/heads" 200 Applied Token AuditHeads audit::read_heads(audit_heads):
+        Spec::new("List the anchored audit log heads of all nodes", Token).response::<AuditHeads>();
+
+    ReviewAccess GET "/v1/admin/access" 200 Latest Token AccessReview access::review(access_review):
+        Spec::new("Explain a subject's access to a path, or list everyone with access", Token)
+            .about_mount().response::<AccessAnswer>()
+            .query(&[
+                ("name", Text, "A secret's name, or a full path"),
+                ("action", Text, "The operation, such as update. Defaults to read"),
+                ("who", Text, "The subject. Without it, all allowed subjects are listed"),
+            ]);
+
+    ListHolders GET "/v1/admin/access/holders" 200 Latest Token AccessReview access::holders(access_review):
+        Spec::new("List the holders of a role or policy", Token).response::<SubjectList>().errors(&[404])
+            .query(&[
+                ("role", Text, "The role's name"),
+                ("policy", Text, "The policy's name, in place of a role"),
+            ]);
+
+    ListUses GET "/v1/admin/access/uses" 200 Latest Token AccessReview uses::list(people):
+        Spec::new("List a secret's readers, what nobody uses, or who lacks a current version", Token)
+            .about_mount().response::<UseReport>()
+            .query(&[
+                ("name", Text, "The secret whose readers to list, or its full path"),
+                ("unused_secs", Number(0, u32::MAX as i64), "List what has no use for this long"),
+                ("outdated", Flag, "List the readers who lack a current version"),
+            ]);
+
+    ListGroups GET "/v1/admin/groups" 200 Configurable Token IdentityList access::groups(access_review):
+        Spec::new("List identity groups and the group mappings of auth methods", Token).response::<SubjectList>();
+
+    ListPeople GET "/v1/admin/people" 200 Configurable Token PersonList people::list(access_review):
+        Spec::new("List users and people who have used single sign-on", Token).response::<SubjectList>();
+
+    DisablePerson POST "/v1/admin/people/disable" 204 Applied Token PersonDisable people::disable(people):
+        Spec::new("Refuse a person's logins and tokens", Token).request::<PersonRequest>().errors(&[404]);
+
+    EnablePerson POST "/v1/admin/people/enable" 204 Applied Token PersonEnable people::enable(people):
+        Spec::new("Accept a person's logins and tokens again", Token).request::<PersonRequest>().errors(&[404]);
+
+    LinkPeople POST "/v1/admin/people/link" 204 Applied Token IdentityMerge people_links::link(people):
+        Spec::new("Link two logins of one person, or record that they are different people", Token)
+            .request::<LinkRequest>().errors(&[404]);
+
+    OffboardPerson POST "/v1/admin/people/offboard" 200 Applied Token PersonOffboard people::offboard(people):
+        Spec::new("Disable a person, revoke their tokens and list the secrets that they know", Token)
+            .request::<PersonRequest>().response::<Offboarding>().errors(&[404]);
+
+    CleanUpAfter POST "/v1/admin/people/clean-up" 200 Applied Token PersonCleanUp people::clean_up(people):
+        Spec::new("Preview or revoke the credentials that a person created, and rotate what they know", Token)
+            .request::<CleanUpRequest>().response::<CleanUpReport>().errors(&[404]);
+
+    InvitePerson POST "/v1/admin/people/invite" 201 Applied Token LoginSettingWrite invitations::invite(logins):
+        Spec::new("Invite a new user with a one-time link", Token)
+            .request::<InvitationRequest>().response::<IssuedInvitation>();
+
+    InviteToProject POST "/v1/admin/projects/{name}/invitations" 201 Applied Token LoginSettingWrite invitations::to_project(owners):
+        Spec::new("Invite a new person to a project", Token)
+            .request::<ProjectInvitationRequest>().response::<IssuedInvitation>();
+
+    ReadProjectAccess GET "/v1/admin/projects/{name}/access" 200 Latest Token AccessReview owners::access(owners):
+        Spec::new("List a project's people, groups, CI logins and tokens", Token).response::<ProjectAccess>();
+
+    SetProjectAccess POST "/v1/admin/projects/{name}/access" 204 Applied Token IdentityWrite owners::set_access(owners):
+        Spec::new("Give or take access to environments", Token).request::<SetAccessRequest>();
+
+    AddProjectLogin POST "/v1/admin/projects/{name}/logins" 201 Applied Token LoginSetUp owners::add_login(owners):
+        Spec::new("Add a CI login for an environment", Token)
+            .request::<ProjectLoginRequest>().response::<SetupReport>();
+
+    IssueProjectToken POST "/v1/admin/projects/{name}/tokens" 201 Applied Token TokenIssue owners::issue_token(owners):
+        Spec::new("Issue a token for an environment", Token).request::<ProjectTokenRequest>().response::<IssuedToken>();
+
+    RevokeInProject POST "/v1/admin/projects/{name}/revoke" 204 Applied Token TokenRevoke owners::revoke(owners):
+        Spec::new("Revoke a project's CI login or token", Token).request::<RevokeCredentialRequest>();
+
+    ProjectReaders GET "/v1/admin/projects/{name}/readers" 200 Latest Token AccessReview owners::readers(owners, people):
+        Spec::new("List the readers of a project's secrets", Token).response::<UseReport>();
+
+    ProjectAudit GET "/v1/admin/projects/{name}/audit" 200 Latest Token AuditRead owners::audit(owners, audit_trails):
+        Spec::new("List a project's audit records", Token).response::<AuditMatches>()
+            .query(&[
+                ("limit", Number(1, 1_000), "The most records in a page"),
+                ("cursor", Text, "The previous page's `next`"),
+            ]);
+
+    ProjectProblems GET "/v1/admin/projects/{name}/problems" 200 Latest Token ProblemList owners::problems(owners, problems):
+        Spec::new("List a project's problems", Token).list_response::<ProblemInfo>();
+
+    ListProblems GET "/v1/admin/problems" 200 Applied Token ProblemList problems::list(problems):
+        Spec::new("List the problems of the whole cluster", Token).response::<ProblemsInfo>();
+
+    SilenceProblem POST "/v1/admin/problems/silence" 200 Applied Token ProblemSilence problems::silence(problems):
+        Spec::new("Accept a risk, or silence a problem for a time", Token)
+            .request::<SilenceRequest>().response::<SilenceInfo>();
+
+    UnsilenceProblem POST "/v1/admin/problems/unsilence" 204 Applied Token ProblemUnsilence problems::unsilence(problems):
+        Spec::new("List an accepted or silenced problem again", Token).request::<UnsilenceRequest>().errors(&[404]);
+
+    ReadUsage GET "/v1/admin/usage" 200 Applied Token UsageRead usage::read(usage):
+        Spec::new("List who holds the most of each shared resource", Token).list_response::<UsageInfo>().errors(&[409]);
+
+    FreeUsage POST "/v1/admin/usage/free" 200 Applied Token UsageFree usage::free(usage):
+        Spec::new("Revoke or delete all that an owner holds of a resource", Token)
+            .request::<FreeUsageRequest>().response::<FreedUsage>();
+
+    SetUpLogin POST "/v1/admin/setup/{name}" 200 Applied Token LoginSetUp setup::run(setup):
+        Spec::new("Set up a login for github, gitlab, kubernetes, ldap or sso", Token)
+            .parameter("provider", Text).request::<SetupRequest>().response::<SetupReport>();
+
+    ListDestinations GET "/v1/admin/notifications" 200 Configurable Token DestinationList notifications::list(notifications, problems):
+        Spec::new("List the destinations of notifications", Token).list_response::<DestinationInfo>();
+
+    AddDestination PUT "/v1/admin/notifications/{name}" 200 Applied Token DestinationAdd notifications::add(notifications):
+        Spec::new("Add or replace a destination of notifications", Token)
+            .request::<DestinationRequest>().response::<AddedDestination>();
+
+    TestDestination POST "/v1/admin/notifications/{name}/test" 200 Applied Token DestinationTest notifications::test(notifications):
+        Spec::new("Send a test, which also acknowledges a gap", Token).response::<DestinationTest>();
+
+    RemoveDestination DELETE "/v1/admin/notifications/{name}" 204 Applied Token DestinationRemove notifications::remove(notifications):
+        Spec::new("Remove a destination of notifications", Token);
+
+    ListProjects GET "/v1/admin/projects" 200 Configurable Token ProjectList projects::list(projects):
+        Spec::new("List the projects that the token can see", Token).list_response::<ProjectInfo>();
+
+    ReadProject GET "/v1/admin/projects/{name}" 200 Configurable Token ProjectRead projects::read(projects):
+        Spec::new("Read a project, and what the token may do in it", Token).response::<ProjectInfo>();
+
+    PutProject PUT "/v1/admin/projects/{name}" 200 Applied Token ProjectWrite projects::put(projects):
+        Spec::new("Create, copy or adopt a project or its environments", Token)
+            .request::<PutProjectRequest>().response::<ProjectChange>();
+
+    SetProjectOwners PATCH "/v1/admin/projects/{name}" 200 Applied Token ProjectOwners projects::set_owners(projects):
+        Spec::new("Change the owners of a project", Token)
+            .request::<ProjectOwnersRequest>().response::<ProjectChange>();
+
+    RenameProject POST "/v1/admin/projects/{name}/rename" 200 Applied Token ProjectRename projects::rename(projects):
+        Spec::new("Rename a project or an environment", Token)
+            .request::<RenameProjectRequest>().response::<ProjectChange>();
+
+    DeleteProject POST "/v1/admin/projects/{name}/delete" 200 Applied Token ProjectDelete projects::delete(projects):
+        Spec::new("Delete a project or an environment", Token)
+            .request::<DeleteProjectRequest>().response::<ProjectChange>();
+
+    ListLockouts GET "/v1/admin/lockouts" 200 Applied Token LockoutList lockouts::list(lockouts):
+        Spec::new("List the addresses locked out on this node", Token).list_response::<LockoutDetails>();
+
+    LiftLockout DELETE "/v1/admin/lockouts/{name}" 204 Applied Token LockoutLift lockouts::lift(lockouts):
+        Spec::new("Remove the lockout of an address", Token).parameter("address", Text);
+
+    ReadCluster GET "/v1/admin/cluster" 200 Applied Token ClusterRead cluster::read(cluster, engines):
+        Spec::new("Get the cluster's members and leader", Token).response::<ClusterHealth>();
+
+    AddNode POST "/v1/admin/cluster/nodes" 201 Applied Token ClusterAddNode cluster::add_node(cluster):
+        Spec::new("Add a node as a non-voting learner", Token).request::<AddNodeRequest>().response::<MemberAnswer>()
+            .query(&[
+                ("expected", Flag, "The node need not be running yet, and becomes a voter once it has caught up"),
+            ]);
+
+    PromoteNode POST "/v1/admin/cluster/nodes/{name}/promote" 200 Applied Token ClusterPromoteNode cluster::promote_node(cluster):
+        Spec::new("Promote a learner to voter", Token).parameter("id", Number(1, i64::MAX)).response::<MemberAnswer>();
+
+    RemoveNode DELETE "/v1/admin/cluster/nodes/{name}" 204 Applied Token ClusterRemoveNode cluster::remove_node(cluster):
+        Spec::new("Remove a node", Token).parameter("id", Number(1, i64::MAX))
+            .query(&[("force", Flag, "Remove the node even if the remaining nodes lack a quorum")]);
+
+    StepDown POST "/v1/admin/cluster/step-down" 200 Applied Token ClusterStepDown cluster::step_down(cluster):
+        Spec::new("Transfer leadership to another node", Token).response::<StepDownAnswer>();
+
+    ReadTime GET "/v1/admin/cluster/time" 200 Latest Token ClusterReadTime cluster::read_time(cluster_time):
+        Spec::new("Get cluster time, and what a rewind would revoke", Token).response::<TimeRewind>();
+
+    RewindTime POST "/v1/admin/cluster/time/rewind" 200 Applied Token ClusterRewindTime cluster::rewind_time(cluster_time):
+        Spec::new("Bring cluster time back to the members' clocks", Token).response::<TimeRewind>();
+
+    Rewrap POST "/v1/admin/kms/rewrap" 200 Applied Token KmsRewrap kms::rewrap(rewrap_passes):
+        Spec::new("Rewrap all data keys and wait for completion", Token).response::<RewrapAnswer>();
+
+    ReadRewrapStatus GET "/v1/admin/kms/rewrap/status" 200 Applied Token KmsRewrapStatus kms::rewrap_status(rewrap_passes):
+        Spec::new("Get rewrap progress", Token).response::<RewrapStatus>();
+
+    ReadRowKeys GET "/v1/admin/kms/keys" 200 Applied Token KmsKeys row_keys::read(key_replacement):
+        Spec::new("Get the state of the integrity key and mount keys", Token).response::<RowKeys>();
+
+    ReplaceRowKey POST "/v1/admin/kms/keys/replace" 202 Applied Token KmsReplaceKey row_keys::replace(key_replacement):
+        Spec::new("Start replacing the integrity key or a mount key", Token)
+            .request::<ReplaceKeyRequest>().response::<RowKeys>().errors(&[404]);
+
+    ReadKmsStatus GET "/v1/admin/kms/status" 200 Applied Token KmsStatus kms::key_status(key_status):
+        Spec::new("Get master key usage and recovery coverage", Token).response::<KmsStatus>();
+
+    VerifyKeys POST "/v1/admin/kms/verify" 200 Applied Token KmsVerify kms::verify(key_status):
+        Spec::new("Start unwrapping all stored keys on every node", Token).response::<KeyVerification>()
+            .query(&[("compact", Flag, "Always compact every node's files")]);
+
+    ReadVerification GET "/v1/admin/kms/verify" 200 Latest Token KmsVerifyStatus kms::verification(key_status):
+        Spec::new("Get the verification's progress, and what is safe to retire", Token).response::<KeyVerification>();
+
+    Describe GET "/v1/openapi.json" 200 Applied Token ApiRead description::describe():
+        Spec::new("Get the OpenAPI document", Public).response_as(JSON, Object);
+
+    View GET "/docs" 200 Applied Token ApiView description::view():
+        Spec::new("Browse the API in Swagger UI", Public).response_as(HTML, Text);
+
+    ViewFile GET "/docs/{name}" 200 Applied Token ApiFile description::view_file():
+        Spec::new("Get a Swagger UI asset", Public).response_as("*/*", Text);
+
+    Metrics GET "/metrics" 200 Unneeded Token MetricsRead probes::metrics(metrics):
+        Spec::new("Get metrics in OpenMetrics format", Readers).response_as(METRICS, Text);
+
+    Health GET "/healthz" 200 Unneeded Probe Unknown probes::health():
+        Spec::new("Check liveness", Public).response_as(TEXT, Text);
+
+    Ready GET "/readyz" 200 Unneeded Probe Unknown probes::ready(readiness):
+        Spec::new("Check readiness", Public).response_as(TEXT, Text).errors(&[503]);
+
+    Serving GET "/servingz" 200 Unneeded Probe Unknown probes::serving(readiness):
+        Spec::new("Check readiness, except for the KMS; with `?consistency=local`, only for local reads", Public)
+            .response_as(TEXT, Text).errors(&[503]);
 }

@@ -12,19 +12,6 @@ use crate::endpoints::{self, Endpoint};
 use crate::secrets::{request, response};
 use crate::{HandlerResult, NativeApi};
 
-/// The endpoints that honour the header.
-pub(crate) const ENDPOINTS: [Endpoint; 9] = [
-    Endpoint::CreateSecret,
-    Endpoint::UpdateSecret,
-    Endpoint::PatchSecret,
-    Endpoint::DeleteSecret,
-    Endpoint::RotateSecret,
-    Endpoint::RollBackSecret,
-    Endpoint::UndeleteSecret,
-    Endpoint::MoveSecret,
-    Endpoint::CopySecret,
-];
-
 pub(crate) async fn write_once(native: &NativeApi, endpoint: Endpoint, call: &mut Call) -> HandlerResult {
     let Some(key) = call.idempotency_key().await? else {
         return endpoints::dispatch(native, endpoint, call).await;

@@ -1,6 +1,6 @@
 //! The native HTTP API.
 //!
-//! Each endpoint has a row in `endpoints.rs` and a handler that parses the request, calls one use case and builds the
+//! Each endpoint has an entry in `endpoints.rs` and a handler that parses the request, calls one use case and builds the
 //! response. Processing shared by all requests is in `hyperion-vault-pipeline`.
 
 mod access;
@@ -36,6 +36,7 @@ mod row_keys;
 mod secrets;
 mod setup;
 mod shares;
+mod spec;
 mod tokens;
 mod usage;
 mod uses;
@@ -130,7 +131,7 @@ impl Frontend for NativeApi {
         if let Err(error) = mount::select(&self.secret_mounts, endpoint, call) {
             return Box::pin(async { Err(error) });
         }
-        if idempotency::ENDPOINTS.contains(&endpoint) && call.has_idempotency_key() {
+        if endpoint.spec().takes_idempotency_key && call.has_idempotency_key() {
             return Box::pin(idempotency::write_once(self, endpoint, call));
         }
         endpoints::dispatch(self, endpoint, call)

@@ -6,33 +6,10 @@ use hyperion_vault_core::mount::Mount;
 use hyperion_vault_pipeline::{Call, RequestError};
 
 use crate::endpoints::Endpoint;
-
-/// The endpoints that take the parameter. The others reject it as unknown.
-pub(crate) const ENDPOINTS: &[Endpoint] = &[
-    Endpoint::CreateSecret,
-    Endpoint::ListSecrets,
-    Endpoint::ReadSecret,
-    Endpoint::UpdateSecret,
-    Endpoint::PatchSecret,
-    Endpoint::DeleteSecret,
-    Endpoint::RotateSecret,
-    Endpoint::RollBackSecret,
-    Endpoint::VerifySecret,
-    Endpoint::BatchReadSecrets,
-    Endpoint::ListVersions,
-    Endpoint::UndeleteSecret,
-    Endpoint::ListDeleted,
-    Endpoint::MoveSecret,
-    Endpoint::CopySecret,
-    Endpoint::ImportSecret,
-    Endpoint::Watch,
-    Endpoint::Restore,
-    Endpoint::ReviewAccess,
-    Endpoint::ListUses,
-];
+use crate::spec::MountUse;
 
 pub(crate) fn select(mounts: &SecretMounts, endpoint: Endpoint, call: &mut Call) -> Result<(), RequestError> {
-    let path = if ENDPOINTS.contains(&endpoint) { call.take_mount_parameter()? } else { None };
+    let path = if endpoint.spec().mount.is_some() { call.take_mount_parameter()? } else { None };
     path.map_or(Ok(()), |path| call.select_mount(mounts, &path))
 }
 
@@ -42,9 +19,7 @@ pub(crate) fn named(
     endpoint: Endpoint,
     call: &mut Call,
 ) -> Result<Option<Mount>, AppError> {
-    if !ENDPOINTS.contains(&endpoint)
-        || matches!(endpoint, Endpoint::Restore | Endpoint::ReviewAccess | Endpoint::ListUses)
-    {
+    if endpoint.spec().mount != Some(MountUse::Secrets) {
         return Ok(None);
     }
     match call.take_mount_parameter() {

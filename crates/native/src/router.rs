@@ -10,25 +10,7 @@ use crate::endpoints::{Endpoint, ROUTES};
 /// # Errors
 /// See [`router::resolve`].
 pub(crate) fn resolve(method: &str, path: &str) -> Result<MatchedRoute<Endpoint>, RequestError> {
-    router::resolve(&ROUTES, method, path, takes_slash)
-}
-
-fn takes_slash(endpoint: Endpoint) -> bool {
-    matches!(
-        endpoint,
-        Endpoint::ReadSecret
-            | Endpoint::UpdateSecret
-            | Endpoint::PatchSecret
-            | Endpoint::DeleteSecret
-            | Endpoint::RotateSecret
-            | Endpoint::RollBackSecret
-            | Endpoint::VerifySecret
-            | Endpoint::ListVersions
-            | Endpoint::UndeleteSecret
-            | Endpoint::MoveSecret
-            | Endpoint::CopySecret
-            | Endpoint::ImportSecret
-    )
+    router::resolve(&ROUTES, method, path, |endpoint: Endpoint| endpoint.spec().takes_slash)
 }
 
 #[cfg(test)]

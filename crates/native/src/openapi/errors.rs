@@ -1,6 +1,7 @@
 //! The error responses in the OpenAPI document, shared between endpoints.
 
 use hyperion_vault_api::error::{ErrorBody, ErrorCode};
+use hyperion_vault_pipeline::Admission;
 use utoipa::ToSchema;
 use utoipa::openapi::content::ContentBuilder;
 use utoipa::openapi::header::Header;
@@ -8,8 +9,9 @@ use utoipa::openapi::response::{Response, ResponseBuilder};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{ComponentsBuilder, Ref, ResponsesBuilder};
 
-use super::{Access, JSON, TEXT, text_schema};
-use crate::endpoints::{Endpoint, Route};
+use super::text_schema;
+use crate::endpoints::Route;
+use crate::spec::{Access, JSON, TEXT};
 
 const CODE_SCHEMA: &str = "ErrorCode";
 
@@ -62,51 +64,27 @@ fn code_schema() -> ObjectBuilder {
 }
 
 /// Adds the error responses that `route` can return.
-pub(super) fn add(
-    responses: ResponsesBuilder,
-    route: &Route,
-    access: Access,
-    takes_body: bool,
-) -> ResponsesBuilder {
-    match route.endpoint {
-        Endpoint::Health => responses,
-        Endpoint::Ready | Endpoint::Serving => responses.response("503", not_ready()),
-        _ => ERROR_RESPONSES.iter().filter(|error| can_return(error.status, route, access, takes_body)).fold(
-            responses,
-            |responses, error| {
-                responses.response(error.status.to_string(), Ref::from_response_name(error.name))
-            },
-        ),
+pub(super) fn add(responses: ResponsesBuilder, route: &Route) -> ResponsesBuilder {
+    let declared = route.endpoint.spec().errors;
+    if matches!(route.admission, Admission::Probe) {
+        return if declared.contains(&503) { responses.response("503", not_ready()) } else { responses };
     }
+    ERROR_RESPONSES
+        .iter()
+        .filter(|error| declared.contains(&error.status) || is_implied(error.status, route))
+        .fold(responses, |responses, error| {
+            responses.response(error.status.to_string(), Ref::from_response_name(error.name))
+        })
 }
 
-fn can_return(status: u16, route: &Route, access: Access, takes_body: bool) -> bool {
-    let is_read_only = matches!(route.endpoint, Endpoint::VerifySecret | Endpoint::BatchReadSecrets);
+fn is_implied(status: u16, route: &Route) -> bool {
+    let spec = route.endpoint.spec();
     match status {
-        401 => access != Access::Public,
-        404 => {
-            route.path.contains("{name}")
-                || crate::mount::ENDPOINTS.contains(&route.endpoint)
-                || matches!(
-                    route.endpoint,
-                    Endpoint::OpenShare
-                        | Endpoint::RedeemLogin
-                        | Endpoint::ListHolders
-                        | Endpoint::ReplaceRowKey
-                        | Endpoint::UnsilenceProblem
-                        | Endpoint::DisablePerson
-                        | Endpoint::EnablePerson
-                        | Endpoint::LinkPeople
-                        | Endpoint::OffboardPerson
-                        | Endpoint::CleanUpAfter
-                )
-        }
-        408 | 413 | 415 => takes_body,
-        409 => {
-            (route.method != "GET" && !is_read_only)
-                || matches!(route.endpoint, Endpoint::Watch | Endpoint::ReadUsage)
-        }
-        410 => route.endpoint == Endpoint::Watch,
+        401 => spec.access != Access::Public,
+        404 => route.path.contains("{name}") || spec.mount.is_some(),
+        408 | 413 | 415 => spec.request.is_some(),
+        409 => route.method != "GET" && !spec.is_read_only,
+        410 => false,
         _ => true,
     }
 }
