@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use hyperion_vault_core::time::Timestamp;
 
-use crate::{Action, AuditLog, Event, Head, Outcome, Record};
+use crate::{AccessClass, AuditLog, Event, Head, Outcome, Record};
 
 /// A digest of this weight takes no more records, which must then be read from the files.
 const WEIGHT_MAX: usize = 48_000;
@@ -72,13 +72,13 @@ enum Interest {
 
 fn interest(record: &Record) -> Interest {
     let has_token = || record.token().is_some();
-    let is_replacement =
-        matches!(record.action, Action::TokenIssue | Action::LoginSettingWrite | Action::LoginSetUp);
+    let class = record.action.access_class();
+    let is_replacement = matches!(class, AccessClass::TokenIssue | AccessClass::SettingWrite);
     let interest = match record.outcome {
         _ if record.client.is_none() || record.count.is_some() => Interest::None,
-        Outcome::Ok if matches!(record.action, Action::Engine(_)) && !has_token() => Interest::None,
+        Outcome::Ok if matches!(class, AccessClass::Engine(_)) && !has_token() => Interest::None,
         Outcome::Ok if record.certificate.is_some() || record.effect.is_some() => Interest::Each,
-        Outcome::Ok => interest_in_success(record.action),
+        Outcome::Ok => interest_in_success(class),
         // It may correct the record of a change.
         Outcome::Unavailable | Outcome::Error | Outcome::Conflict if is_replacement => Interest::Each,
         _ => Interest::Actor,
@@ -86,16 +86,25 @@ fn interest(record: &Record) -> Interest {
     if matches!(interest, Interest::Actor) && !has_token() { Interest::None } else { interest }
 }
 
-#[rustfmt::skip]
-fn interest_in_success(action: Action) -> Interest {
-    use Action as A;
-    match action {
-        A::SecretRead | A::SecretBatchRead | A::SecretVerify | A::LoginSettingRead | A::Engine(_) => Interest::Span,
-        A::SecretCreate | A::SecretUpdate | A::SecretPatch | A::SecretRotate | A::SecretImport | A::SecretMove
-        | A::SecretCopy | A::SecretRollBack | A::MountMove | A::TokenIssue | A::SecretIdWrite | A::LogIn
-        | A::SessionBegin | A::LoginSettingWrite | A::LoginSetUp | A::PasswordChange | A::ResponseUnwrap
-        | A::ShareOpen | A::BackupTake | A::BackupRestore => Interest::Each,
-        _ => Interest::Actor,
+fn interest_in_success(class: AccessClass) -> Interest {
+    use AccessClass as C;
+    match class {
+        C::Read | C::Verification | C::SettingRead | C::Engine(_) => Interest::Span,
+        C::Write
+        | C::Rollback
+        | C::Move
+        | C::Copy
+        | C::MountMove
+        | C::Login
+        | C::Session
+        | C::TokenIssue
+        | C::SecretIdIssue
+        | C::SettingWrite
+        | C::PasswordChange
+        | C::Unwrap
+        | C::Backup
+        | C::Restore => Interest::Each,
+        C::Untracked => Interest::Actor,
     }
 }
 
@@ -103,7 +112,7 @@ fn interest_in_success(action: Action) -> Interest {
 pub(super) fn is_tracked(event: &Event) -> bool {
     event.client.is_some()
         && event.outcome == Outcome::Ok
-        && !matches!(interest_in_success(event.action), Interest::Actor)
+        && event.action.access_class() != AccessClass::Untracked
 }
 
 fn weight(record: &Record) -> usize {

@@ -19,7 +19,7 @@
 //! | `segment.rs`, `lines.rs` | file naming and line readers |
 //! | `query.rs`, `prefilter.rs`, `seek.rs` | paginated queries |
 //! | `reach.rs`, `archive.rs` | how far back the log reaches, and the format of archived segments |
-//! | `digest.rs`, `replay.rs` | the input of the access record |
+//! | `access_class.rs`, `digest.rs`, `replay.rs` | the input of the access record |
 //! | `verify.rs` | tamper detection |
 //! | `anchored_head.rs` | checks against an anchored head |
 //! | `stdout_copy.rs` | forwarding to stdout |
@@ -28,6 +28,7 @@
 //! The active file is at `VAULT_AUDIT_PATH`. Rotated segments are named `<path>.<first seq, 20 digits>`, and
 //! `<path>.lock` prevents a second process from writing.
 
+mod access_class;
 mod action;
 mod anchored_head;
 mod archive;
@@ -64,6 +65,7 @@ mod writer;
 #[cfg(test)]
 mod fault_tests;
 
+pub use access_class::AccessClass;
 pub use action::{Action, EngineAction, Outcome, UnknownName};
 pub use anchored_head::contains_head;
 pub use archive::{ArchiveName, ClosedSegment};

@@ -1,7 +1,7 @@
 //! Notes in the audit log which requests supplied a password or another credential to an auth method, and reads that back
 //! for the access record. A route declares which of its fields are credentials.
 
-use hyperion_vault_audit::{Action, AuditContext, Record};
+use hyperion_vault_audit::{AccessClass, Action, AuditContext, Record};
 use hyperion_vault_auth::{Purpose, Route, Verb};
 use hyperion_vault_core::auth::{AppRole, SettingKind};
 use hyperion_vault_engine::fields::Fields;
@@ -111,8 +111,7 @@ impl Logins {
 
     /// Returns the credentials that the request of an audit record supplied, or the role ID that it read.
     pub(crate) fn credentials_in(&self, record: &Record) -> Result<Vec<Handled>, AppError> {
-        if !matches!(record.action, Action::LoginSettingWrite | Action::LoginSettingRead | Action::LoginSetUp)
-        {
+        if !matches!(record.action.access_class(), AccessClass::SettingRead | AccessClass::SettingWrite) {
             return Ok(Vec::new());
         }
         if let Some(setting) = record.secrets.first() {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use hyperion_vault_audit::{AccessEffect, Action, DigestEntry, EngineAction, Outcome, Record, SourceRecord};
+use hyperion_vault_audit::{
+    AccessClass, AccessEffect, Action, DigestEntry, EngineAction, Outcome, Record, SourceRecord,
+};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT};
@@ -107,52 +109,52 @@ impl Fold<'_> {
     }
 
     fn success(&mut self) -> Result<(), AppError> {
-        use Action as A;
+        use AccessClass as C;
         let record = self.record;
         let accessor = record.secrets.first().map(|credential| credential.name.clone());
         // A sign-in with a token has its holder as the name, and a login has the new token.
         let is_login = record.actor.contains('/') && Accessor::parse(self.name).is_some();
-        match (record.action, accessor) {
-            (A::SecretRead | A::SecretBatchRead, _) => self.secrets(true),
-            (A::SecretCreate | A::SecretUpdate | A::SecretPatch | A::SecretRotate | A::SecretImport, _) => {
-                self.secrets(false);
-            }
-            (A::SecretVerify, _) if record.version.is_some() => {
+        match (record.action.access_class(), accessor) {
+            (C::Read, _) => self.secrets(true),
+            (C::Write, _) => self.secrets(false),
+            (C::Verification, _) if record.version.is_some() => {
                 self.rows.push(Row::Reads(self.full_path(self.name), self.span, Vec::new()))
             }
-            (A::SecretRollBack, _) => {
+            (C::Rollback, _) => {
                 let path = self.full_path(self.name);
                 let kind = TransferKind::Rollback(record.version.unwrap_or(0));
                 self.rows.push(Row::Transfers(path.clone(), path, vec![(self.span.last, kind)]));
             }
-            (A::SecretMove, _) => self.transfer(TransferKind::Move),
-            (A::SecretCopy, _) => self.transfer(TransferKind::Copy(record.version.unwrap_or(0))),
-            (A::MountMove, _) if record.mount.is_some() => {
+            (C::Move, _) => self.transfer(TransferKind::Move),
+            (C::Copy, _) => self.transfer(TransferKind::Copy(record.version.unwrap_or(0))),
+            (C::MountMove, _) if record.mount.is_some() => {
                 let moves = vec![(self.span.last, TransferKind::MountMove)];
                 self.rows.push(Row::Transfers(self.full_path(""), format!("/{}/", self.name), moves));
             }
-            (A::Engine(action), _) => self.engine_request(action),
-            (A::LogIn | A::SessionBegin, secret_id) if is_login => self.login(secret_id)?,
+            (C::Engine(action), _) => self.engine_request(action),
+            (C::Login | C::Session, secret_id) if is_login => self.login(secret_id)?,
             // In an earlier release, a session's requests to the APIs named only its accessor.
-            (A::SessionBegin, Some(session)) if record.entity.is_none() => {
+            (C::Session, Some(session)) if record.entity.is_none() => {
                 self.create(Credential::Token(session), None)
             }
-            (A::TokenIssue, _) if record.name.is_some() => {
+            (C::TokenIssue, _) if record.name.is_some() => {
                 self.create(Credential::Token(self.name.to_owned()), None)
             }
-            (A::SecretIdWrite, Some(accessor)) => self.create(Credential::SecretId(accessor), None),
-            (A::SecretIdWrite, None) => self.acquire(legacy::unnamed_secret_id(self.name), false, None),
-            (A::LoginSettingWrite | A::LoginSettingRead | A::LoginSetUp, _) => self.settings()?,
-            (A::PasswordChange, _) => {
+            (C::SecretIdIssue, Some(accessor)) => self.create(Credential::SecretId(accessor), None),
+            (C::SecretIdIssue, None) => self.acquire(legacy::unnamed_secret_id(self.name), false, None),
+            (C::SettingRead | C::SettingWrite, _) => self.settings()?,
+            (C::PasswordChange, _) => {
                 let history =
                     CredentialHistory { changed_by_user: Some(self.span.last), ..Default::default() };
                 self.rows.push(Row::history(Credential::Login(self.name.to_owned()), history));
             }
-            (A::BackupTake, _) => self.see(Disclosed::Backup, Seen::Unspecified),
-            (A::BackupRestore, _) => {
+            (C::Backup, _) => self.see(Disclosed::Backup, Seen::Unspecified),
+            (C::Restore, _) => {
                 self.rows.push(Row::Ledger(Ledger { restores: vec![self.span.last], ..Ledger::default() }));
             }
-            _ => {}
+            // These records lack what the guards above require.
+            (C::Verification | C::MountMove | C::Login | C::Session | C::TokenIssue, _) => {}
+            (C::Unwrap | C::Untracked, _) => {}
         }
         Ok(())
     }
@@ -162,7 +164,8 @@ impl Fold<'_> {
         if !matches!(self.record.outcome, Outcome::Unavailable | Outcome::Error | Outcome::Conflict) {
             return Ok(());
         }
-        let is_named = self.record.action == Action::TokenIssue && Accessor::parse(self.name).is_none();
+        let is_named = self.record.action.access_class() == AccessClass::TokenIssue
+            && Accessor::parse(self.name).is_none();
         let token = is_named.then(|| Credential::Token(self.name.to_owned()));
         let settings = self.handled()?.into_iter().map(|handled| Credential::Setting(handled.path));
         for credential in settings.chain(token) {
@@ -223,7 +226,7 @@ impl Fold<'_> {
 
     fn settings(&mut self) -> Result<(), AppError> {
         for Handled { path, fingerprint, is_certain } in self.handled()? {
-            if is_certain && self.record.action != Action::LoginSettingRead {
+            if is_certain && self.record.action.access_class() != AccessClass::SettingRead {
                 self.create(Credential::Setting(path), fingerprint);
             } else {
                 self.acquire(Credential::Setting(path), is_certain, fingerprint);
@@ -375,7 +378,7 @@ impl Fold<'_> {
     /// As in `see`, a secret ID shares what it acquires with its role. Logins and sessions end with the entity anyway.
     fn acquiring_role(&self) -> Option<Reader> {
         let is_shared = matches!(self.reader, Reader::SecretId(_))
-            && !matches!(self.record.action, Action::LogIn | Action::SessionBegin);
+            && !matches!(self.record.action.access_class(), AccessClass::Login | AccessClass::Session);
         self.record.entity.as_ref().filter(|_| is_shared).map(|entity| Reader::Role(entity.login.clone()))
     }
 
