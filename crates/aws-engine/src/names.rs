@@ -18,7 +18,7 @@ const NAME_BYTES_MAX: usize = 64;
 const FEDERATED_NAME_BYTES_MAX: usize = 32;
 /// The default template keeps this much of `.DisplayName`.
 const LABEL_BYTES_MAX: usize = 41;
-const HASH_BYTES: usize = 4;
+const HASH_DIGITS: usize = 8;
 
 /// Generates the names for one request.
 pub(crate) struct Names<'a> {
@@ -107,9 +107,8 @@ fn label(caller: &str, bytes_max: usize) -> String {
     let joined = caller.replace('-', "_").replacen('/', "-", 1);
     let mut label = sanitize(&joined);
     if label != joined || label.len() > bytes_max {
-        let hash = String::from_iter(
-            Sha256::digest(caller).iter().take(HASH_BYTES).map(|byte| hex::encode([*byte])),
-        );
+        let mut hash = hex::encode(Sha256::digest(caller));
+        hash.truncate(HASH_DIGITS);
         label.truncate(bytes_max - hash.len() - 1);
         label = format!("{label}={hash}");
     }

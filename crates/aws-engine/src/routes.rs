@@ -56,24 +56,23 @@ const CREDENTIALS: &[Field] = &[
     Field::new("arn", Text, "").labeled("ARN"),
 ];
 
-const GET_CREDENTIALS: Route = Route::new(Verb::Read, "creds/{}", "aws.creds", Change)
+const GET_CREDENTIALS: Route = credentials(Verb::Read, "creds/{}")
     .titled(
         "Get credentials",
         "Starts a session or creates an IAM user, with a lease. The keys are shown only once.",
     )
-    .on(&ROLE)
-    .with_fields(Options::FIELDS)
-    .with_outputs(CREDENTIALS)
-    .placed(Tab)
-    .leasing()
-    .with_expiry_advice(END_SESSIONS);
-const POST_CREDENTIALS: Route = Route::new(Verb::Write, "creds/{}", "aws.creds", Change)
-    .titled("Get credentials", "The same as reading this path.")
-    .on(&ROLE)
-    .with_fields(Options::FIELDS)
-    .with_outputs(CREDENTIALS)
-    .leasing()
-    .with_expiry_advice(END_SESSIONS);
+    .placed(Tab);
+const POST_CREDENTIALS: Route =
+    credentials(Verb::Write, "creds/{}").titled("Get credentials", "The same as reading this path.");
+
+const fn credentials(verb: Verb, pattern: &'static str) -> Route {
+    Route::new(verb, pattern, "aws.creds", Change)
+        .on(&ROLE)
+        .with_fields(Options::FIELDS)
+        .with_outputs(CREDENTIALS)
+        .leasing()
+        .with_expiry_advice(END_SESSIONS)
+}
 
 pub const ROUTES: &[Route] = &[
     Route::new(Verb::List, "roles", "aws.list_roles", Inspect)
