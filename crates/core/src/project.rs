@@ -117,7 +117,7 @@ impl Project {
     pub fn overlaps(&self, folder: &SecretName) -> bool {
         let own = self.folder.as_qualified().to_ascii_lowercase();
         let other = folder.as_qualified().to_ascii_lowercase();
-        own == other || is_below(&own, &other) || is_below(&other, &own)
+        own == other || are_nested(&own, &other)
     }
 
     pub fn roles(&self) -> impl Iterator<Item = &RoleName> {
@@ -147,6 +147,12 @@ impl Role {
     pub fn is_read_only(&self) -> bool {
         !self.is_admin && self.rules.iter().all(|rule| rule.action == Action::Read)
     }
+}
+
+/// Whether one of two folders is inside the other. Case matters, and a folder is not inside itself.
+#[must_use]
+pub fn are_nested(first: &str, second: &str) -> bool {
+    is_below(first, second) || is_below(second, first)
 }
 
 fn is_below(name: &str, folder: &str) -> bool {

@@ -4,6 +4,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::projects::{EnvironmentRequest, PutProjectRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::project::are_nested;
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 
 use super::change::{report_new_warnings, steps, warnings};
@@ -122,8 +123,7 @@ impl Registration {
 
 /// Returns a project that contains `folder` or lies inside it.
 async fn overlapping(client: &Client, folder: &str) -> anyhow::Result<Option<String>> {
-    let contains = |outer: &str, inner: &str| inner.starts_with(&format!("{outer}/"));
     let projects = client.list_projects().await.map_err(with_hint)?;
     let mut names = projects.into_iter().filter(|each| each.mount == client.mount()).map(|each| each.name);
-    Ok(names.find(|name| contains(name, folder) || contains(folder, name)))
+    Ok(names.find(|name| are_nested(name, folder)))
 }
