@@ -91,9 +91,9 @@ pub(crate) fn read(host: &dyn Host) -> Result<Response, EngineError> {
 
 pub(crate) async fn write(host: &dyn Host, fields: &Fields<'_>) -> Result<Response, EngineError> {
     Unsupported::refuse(fields)?;
-    let mut stored = find(host)?.unwrap_or_else(|| Stored::new(ROOT, Config::default()));
+    let found = Stored::<Config>::load_when(host, ROOT, Rotation::check_idle).await?;
+    let mut stored = found.unwrap_or_else(|| Stored::new(ROOT, Config::default()));
     let config = &mut stored.value;
-    Rotation::check_idle(config, host.now())?;
     let used_node_identity = config.settings.use_node_identity;
     config.settings = config.settings.clone().patched(fields)?;
     let mut warnings = config.settings.check(host)?;

@@ -85,13 +85,7 @@ impl Rotation {
 }
 
 pub(crate) async fn rotate(context: Context<'_>) -> Result<Response, EngineError> {
-    let host = context.host;
-    let mut stored = config::load(host)?;
-    Rotation::check_idle(&stored.value, host.now())?;
-    check_unshared(context, &key_of(&stored.value)?.id).await?;
-    let client = Client::new(context, &stored.value).await?;
-    host.audit_name(ROOT).await;
-    let mut progress = resume(&client, &mut stored).await?;
+    let (client, mut stored, mut progress) = finish_earlier(context).await?;
     if matches!(progress, Progress::Finished) {
         create(&client, &mut stored).await?;
         progress = resume(&client, &mut stored).await?;
@@ -102,6 +96,23 @@ pub(crate) async fn rotate(context: Context<'_>) -> Result<Response, EngineError
             "AWS does not accept the new key yet, so the old one still works; the vault finishes the rotation in the \
              background, and `hyperion-vault status` reports it if that fails",
         )),
+    }
+}
+
+/// Waits for a running rotation, or continues an interrupted one.
+async fn finish_earlier(context: Context<'_>) -> Result<(Client<'_>, Stored<Config>, Progress), EngineError> {
+    let host = context.host;
+    loop {
+        Stored::<Config>::load_when(host, ROOT, Rotation::check_idle).await?;
+        let mut stored = config::load(host)?;
+        check_unshared(context, &key_of(&stored.value)?.id).await?;
+        let client = Client::new(context, &stored.value).await?;
+        host.audit_name(ROOT).await;
+        let progress = resume(&client, &mut stored).await;
+        // The leader takes the same steps, and may commit one of them first.
+        if !matches!(progress, Err(EngineError::Conflict)) || !host.wait().await? {
+            return Ok((client, stored, progress?));
+        }
     }
 }
 

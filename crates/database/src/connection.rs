@@ -96,9 +96,11 @@ impl Config {
 }
 
 pub(crate) fn load(host: &dyn Host, name: &str) -> Result<Stored<Config>, EngineError> {
-    Stored::load(host, name)?.ok_or_else(|| {
-        EngineError::Invalid(format!("failed to find entry for connection with name: {name:?}"))
-    })
+    Stored::load(host, name)?.ok_or_else(|| unknown(name))
+}
+
+fn unknown(name: &str) -> EngineError {
+    EngineError::Invalid(format!("failed to find entry for connection with name: {name:?}"))
 }
 
 /// Loads a connection on behalf of a role, which its `allowed_roles` must match.

@@ -84,8 +84,17 @@ impl Credential {
     }
 
     /// Fails if an attempt may be running.
-    pub(crate) fn check_idle(&self, now: Timestamp) -> Result<(), EngineError> {
-        wait_until(self.busy_until, now, "a password rotation is in progress")
+    fn check_idle(&self, now: Timestamp) -> Result<(), EngineError> {
+        check_passed(self.busy_until, now, "a password rotation is in progress")
+    }
+
+    /// Fails unless an attempt may begin.
+    fn check_rotatable(&self, now: Timestamp) -> Result<(), EngineError> {
+        self.check_idle(now)?;
+        if self.pending.is_some() {
+            return Ok(());
+        }
+        check_passed(self.unsettled_until, now, "an earlier password change may still take effect")
     }
 
     /// Returns the earlier passwords that a delayed statement may have restored.
@@ -152,14 +161,13 @@ impl Credential {
     }
 
     fn begin(&mut self, host: &dyn Host, policy: &str, now: Timestamp) -> Result<Attempt, EngineError> {
-        self.check_idle(now)?;
+        self.check_rotatable(now)?;
         let attempt = match self.pending.as_mut().map(|pending| std::mem::take(&mut pending.is_unsent)) {
             None => Attempt::First,
             Some(false) => Attempt::Retry,
             Some(true) => Attempt::Replacement,
         };
         if attempt == Attempt::First {
-            wait_until(self.unsettled_until, now, "an earlier password change may still take effect")?;
             self.pending = Some(Pending {
                 password: generate_password(host, policy)?,
                 retry_at: now,
@@ -172,7 +180,7 @@ impl Credential {
     }
 }
 
-fn wait_until(until: Timestamp, now: Timestamp, reason: &str) -> Result<(), EngineError> {
+fn check_passed(until: Timestamp, now: Timestamp, reason: &str) -> Result<(), EngineError> {
     match until.since(now) {
         Seconds::ZERO => Ok(()),
         left => Err(EngineError::External(format!("{reason}; try again in at most {} s", left.get()))),
@@ -261,6 +269,22 @@ fn describe(error: &DatabaseError, credential: &Credential) -> EngineError {
         None => "the password is unchanged",
     };
     EngineError::External(format!("{}; {outcome}", failed("rotate the password", error)))
+}
+
+/// Loads a record that a request will change or delete, after waiting for a running attempt.
+pub(crate) async fn load_idle<T: Record>(
+    host: &dyn Host,
+    name: &str,
+) -> Result<Option<Stored<T>>, EngineError> {
+    Stored::<T>::load_when(host, name, |record, now| record.credential().check_idle(now)).await
+}
+
+/// Loads a record that a request will rotate, after waiting until an attempt may begin.
+pub(crate) async fn load_rotatable<T: Record>(
+    host: &dyn Host,
+    name: &str,
+) -> Result<Option<Stored<T>>, EngineError> {
+    Stored::<T>::load_when(host, name, |record, now| record.credential().check_rotatable(now)).await
 }
 
 /// Loads a record whose deadline has passed. Returns `None`, after correcting the deadline, if no rotation is due: a

@@ -26,7 +26,7 @@ pub struct MountInfo {
 
 /// The host of one mount, for one request or background task.
 ///
-/// Reads see a snapshot of the local state, which advances at each [`Host::commit`] and [`Host::catch_up`].
+/// Reads see a snapshot of the local state, which advances at each [`Host::commit`], [`Host::catch_up`] and [`Host::wait`].
 #[async_trait]
 pub trait Host: Send + Sync {
     fn mount(&self) -> &MountInfo;
@@ -121,6 +121,12 @@ pub trait Host: Send + Sync {
     /// Waits until the snapshot includes every change acknowledged before the request began. Only the first call in a
     /// request waits. Without a leader, the snapshot stays as it is.
     async fn catch_up(&self) -> Result<(), EngineError>;
+
+    /// Gives other work on any node a moment to finish, and advances the snapshot. Returns `false` at once in a
+    /// background task, or if the request has no time left to wait. See [`Stored::load_when`](crate::Stored::load_when).
+    async fn wait(&self) -> Result<bool, EngineError> {
+        Ok(false)
+    }
 
     /// Commits a pending lease together with `transaction`. The engine creates the credential only after this returns.
     ///

@@ -1,7 +1,9 @@
 //! An in-memory [`Host`] for the tests of engines. It has a manual clock, and no authorization or encryption.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use async_trait::async_trait;
 use hyperion_vault_core::identity::{IdentityId, ResolvedEntity};
@@ -32,12 +34,22 @@ type SharedState = Arc<Mutex<State>>;
 struct State {
     now: Timestamp,
     is_paused: bool,
+    wait: Wait,
     revision: u64,
     rows: BTreeMap<(u8, String), Row>,
     leases: Vec<Lease>,
     identity: BTreeMap<String, String>,
     entity: Option<ResolvedEntity>,
     restored_at: Option<Timestamp>,
+}
+
+/// The progress of [`MemoryHost::during_wait`].
+#[derive(Default, PartialEq)]
+enum Wait {
+    #[default]
+    Refused,
+    Allowed,
+    Begun,
 }
 
 /// The rows of a [`MemoryHost`] at one time.
@@ -101,6 +113,28 @@ impl MemoryHost {
             }
         }
         Ok(())
+    }
+
+    /// Runs `request` until it calls [`Host::wait`], then `meanwhile`, and then the rest of `request`. Fails if the
+    /// request does not wait. This host allows no other waits.
+    pub async fn during_wait(
+        &self,
+        request: impl Future<Output = Result<Response, EngineError>>,
+        meanwhile: impl Future<Output = ()>,
+    ) -> Result<Response, EngineError> {
+        let mut request = Box::pin(request);
+        self.state.lock().wait = Wait::Allowed;
+        let early = poll_fn(|context| match request.as_mut().poll(context) {
+            Poll::Pending if self.state.lock().wait == Wait::Begun => Poll::Ready(None),
+            other => other.map(Some),
+        })
+        .await;
+        self.state.lock().wait = Wait::Refused;
+        if let Some(result) = early {
+            return Err(EngineError::Internal(format!("the request did not wait: {:?}", result.map(drop))));
+        }
+        meanwhile.await;
+        request.await
     }
 
     /// Sets the clock back, as when a wrong one is corrected.
@@ -259,6 +293,17 @@ impl Host for MemoryHost {
 
     async fn catch_up(&self) -> Result<(), EngineError> {
         Ok(())
+    }
+
+    async fn wait(&self) -> Result<bool, EngineError> {
+        if self.state.lock().wait != Wait::Allowed {
+            return Ok(false);
+        }
+        self.state.lock().wait = Wait::Begun;
+        // No waker is needed, because `during_wait` polls the request again.
+        poll_fn(|_| if self.state.lock().wait == Wait::Begun { Poll::Pending } else { Poll::Ready(()) })
+            .await;
+        Ok(true)
     }
 
     async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError> {

@@ -48,6 +48,22 @@ impl<T: Versioned> Stored<T> {
         Ok(Some(Stored { name: name.to_owned(), revision: Some(index.revision), value }))
     }
 
+    /// Loads the record once it passes `check` at the current time, for example after a rotation has ended. Returns the
+    /// error of `check` if the request cannot wait that long.
+    pub async fn load_when(
+        host: &dyn Host,
+        name: &str,
+        check: fn(&T, Timestamp) -> Result<(), EngineError>,
+    ) -> Result<Option<Stored<T>>, EngineError> {
+        loop {
+            let Some(stored) = Self::load(host, name)? else { return Ok(None) };
+            let Err(error) = check(&stored.value, host.now()) else { return Ok(Some(stored)) };
+            if !host.wait().await? {
+                return Err(error);
+            }
+        }
+    }
+
     /// Commits the record together with `transaction`, unless it has changed since it was loaded.
     pub async fn save(&mut self, host: &dyn Host, transaction: Transaction) -> Result<(), EngineError> {
         let set_at = self.value.set_at().as_unix_ms();

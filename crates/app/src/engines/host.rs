@@ -1,6 +1,7 @@
 //! Implements the services that an engine uses, for one mount during one request or background task.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{AccessEffect, AuditContext, CertificateRecord};
@@ -19,6 +20,7 @@ use hyperion_vault_engine::{
     Revision, Row, SignedCertificate, Table, Transaction,
 };
 use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
 use super::dispatch::Authorized;
 use super::leases::BegunLease;
@@ -33,6 +35,11 @@ use crate::state::replica::request::{self, Basis};
 
 const UNCONFIRMED_REJECTION: &str = "the request failed on this node's state, which may be stale because no leader \
     is reachable; retry later or at another node";
+/// Limits all waits of one request. It exceeds the 15 s for which an unanswered statement can still reach a database,
+/// and leaves time for the request's own work within the 60 s timeout of Vault's client.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+/// Waits poll, because the passing of cluster time can also end them.
+const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct MountHost<'a> {
     pub engines: &'a Engines,
@@ -49,6 +56,7 @@ pub(super) struct MountHost<'a> {
 struct State {
     view: View,
     has_caught_up: bool,
+    first_wait_at: Option<Instant>,
     /// Whether a transaction has taken effect, or still may.
     has_committed: bool,
     /// Whether the request has committed a transaction on the row of an upsert, which settles its authorization.
@@ -83,6 +91,7 @@ impl<'a> MountHost<'a> {
         let state = State {
             view: engines.replica.view(),
             has_caught_up: false,
+            first_wait_at: None,
             has_committed: false,
             has_upserted: false,
             is_unfinished: false,
@@ -411,6 +420,16 @@ impl Host for MountHost<'_> {
 
     async fn catch_up(&self) -> Result<(), EngineError> {
         self.wait_for_leader_state().await.map_err(|error| self.engine_error(error))
+    }
+
+    async fn wait(&self) -> Result<bool, EngineError> {
+        let waited = self.state.lock().first_wait_at.get_or_insert_with(Instant::now).elapsed();
+        if self.request.is_none() || waited >= WAIT_MAX {
+            return Ok(false);
+        }
+        sleep(WAIT_INTERVAL).await;
+        self.catch_up().await?;
+        Ok(true)
     }
 
     async fn begin_lease(&self, lease: NewLease, transaction: Transaction) -> Result<Lease, EngineError> {

@@ -91,6 +91,39 @@ async fn a_slow_key_is_switched_in_the_background() {
     assert_ne!(settled_key(&fixture).await, ROOT_KEY);
 }
 
+/// Regression test: these requests failed with "a rotation of the access key is in progress".
+#[tokio::test(start_paused = true)]
+async fn changes_wait_for_a_running_rotation() {
+    for (path, body) in [(ROTATE, Value::Null), ("config/root", json!({"region": "eu-west-1"}))] {
+        let fixture = Fixture::new().await;
+        assert!(fixture.interrupt(2, Fault::CrashBefore, fixture.call(Write, ROTATE, Value::Null)).await);
+        let finish = async { fixture.wait_a_minute().await.unwrap() };
+        assert_eq!(fixture.host.during_wait(fixture.call(Write, path, body), finish).await.err(), None);
+        assert_ne!(settled_key(&fixture).await, ROOT_KEY);
+    }
+}
+
+/// Regression test: the request failed with a conflict if the leader finished an interrupted rotation first.
+#[tokio::test(start_paused = true)]
+async fn a_rotation_continues_after_the_leader_has_overtaken_it() {
+    let fixture = Fixture::new().await;
+    fixture.iam().denied.push("DeleteAccessKey");
+    fixture.refuses(Write, ROTATE, Value::Null, "AccessDenied").await;
+    assert!(fixture.wait_a_minute().await.is_err());
+    fixture.iam().denied.clear();
+
+    fixture.inject(0, Fault::Throttling);
+    let request = fixture.host.during_wait(fixture.call(Write, ROTATE, Value::Null), async {});
+    let leader = async {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        fixture.host.advance(&fixture.engine, Seconds::ZERO).await.unwrap();
+        settled_key(&fixture).await
+    };
+    let (result, key_of_leader) = tokio::join!(request, leader);
+    assert_eq!(result.err(), None);
+    assert_ne!(settled_key(&fixture).await, key_of_leader);
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_old_key_that_cannot_be_deleted_still_counts_as_current() {
     let fixture = Fixture::new().await;

@@ -2,14 +2,15 @@
 
 use hyperion_vault_engine::{EngineError, Response, Transaction};
 
-use super::{Config, load, own_account, verify};
+use super::{Config, own_account, unknown, verify};
 use crate::input::parse_statements;
 use crate::rotation::{self, Account};
 use crate::store::Stored;
 use crate::{Context, account_uses};
 
 pub(crate) async fn rotate(context: Context<'_>, name: &str) -> Result<Response, EngineError> {
-    let config = load(context.host, name)?;
+    let config =
+        rotation::load_rotatable::<Config>(context.host, name).await?.ok_or_else(|| unknown(name))?;
     let logins = config.value.logins()?;
     if logins.current.has_literal_password() {
         return Err(EngineError::invalid(

@@ -11,7 +11,7 @@ use crate::input::{self, update};
 use crate::password::generate_password;
 use crate::static_role::claims;
 use crate::store::{CONNECTIONS, Stored};
-use crate::{Context, account_uses, username};
+use crate::{Context, account_uses, rotation, username};
 
 const ALLOWED_ROLES_MAX: usize = 1_000;
 
@@ -47,7 +47,7 @@ pub(crate) async fn write(
     let pins_plugin = fields.text("plugin_version")?.is_some_and(|version| !version.is_empty());
     let is_same_server = change.same_server;
     let must_verify = change.verify_connection;
-    let (mut config, before) = load_or_create(host, name)?;
+    let (mut config, before) = load_or_create(host, name).await?;
     let sent_plaintext = config.value.sends_plaintext;
     config.value.apply(change, host.now());
     config.value.apply_details(fields)?;
@@ -86,8 +86,7 @@ true => response.with_warning(
 }
 
 pub(crate) async fn delete(host: &dyn Host, name: &str) -> Result<Response, EngineError> {
-    let Some(config) = Stored::<Config>::load(host, name)? else { return Ok(Response::empty()) };
-    config.value.credential.check_idle(host.now())?;
+    let Some(config) = rotation::load_idle::<Config>(host, name).await? else { return Ok(Response::empty()) };
     if let Some(usage) = usage(host, name)? {
         return Err(EngineError::Invalid(format!("cannot delete connection {name:?}: {usage}")));
     }
@@ -96,9 +95,11 @@ pub(crate) async fn delete(host: &dyn Host, name: &str) -> Result<Response, Engi
 }
 
 /// Also returns the address and account of an existing connection.
-fn load_or_create(host: &dyn Host, name: &str) -> Result<(Stored<Config>, Option<Connection>), EngineError> {
-    if let Some(config) = Stored::<Config>::load(host, name)? {
-        config.value.credential.check_idle(host.now())?;
+async fn load_or_create(
+    host: &dyn Host,
+    name: &str,
+) -> Result<(Stored<Config>, Option<Connection>), EngineError> {
+    if let Some(config) = rotation::load_idle::<Config>(host, name).await? {
         let before = config.value.current()?;
         return Ok((config, Some(before)));
     }

@@ -47,11 +47,16 @@ fn claimed_account(host: &dyn Host, role: &Stored<StaticRole>) -> Result<Account
 }
 
 fn load(host: &dyn Host, name: &str) -> Result<Stored<StaticRole>, EngineError> {
-    Stored::load(host, name)?.ok_or_else(|| EngineError::missing(format!("unknown role: {name}")))
+    Stored::load(host, name)?.ok_or_else(|| unknown(name))
+}
+
+fn unknown(name: &str) -> EngineError {
+    EngineError::missing(format!("unknown role: {name}"))
 }
 
 pub(crate) async fn rotate(context: Context<'_>, name: &str) -> Result<Response, EngineError> {
-    let role = load(context.host, name)?;
+    let role =
+        rotation::load_rotatable::<StaticRole>(context.host, name).await?.ok_or_else(|| unknown(name))?;
     let warnings = conflicts(context.host, name, &role.value).await?;
     attempt(context, role).await?;
     Ok(Response { warnings, ..Response::empty() })

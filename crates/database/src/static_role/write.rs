@@ -39,7 +39,7 @@ pub(crate) async fn write(
     input::check_credential_type(fields)?;
     input::refuse_unsupported(fields, &UNSUPPORTED)?;
     let sent = StaticRoleChange::default().updated(fields)?;
-    match Stored::load(context.host, name)? {
+    match rotation::load_idle::<StaticRole>(context.host, name).await? {
         Some(role) => change(context.host, role, &sent).await.map(|()| Response::empty()),
         None => create(context, name, &sent).await,
     }
@@ -47,8 +47,7 @@ pub(crate) async fn write(
 
 /// The account keeps its current password.
 pub(crate) async fn delete(host: &dyn Host, name: &str) -> Result<Response, EngineError> {
-    if let Some(role) = Stored::<StaticRole>::load(host, name)? {
-        role.value.credential.check_idle(host.now())?;
+    if let Some(role) = rotation::load_idle::<StaticRole>(host, name).await? {
         remove(host, &role).await?;
     }
     Ok(Response::empty())
@@ -141,7 +140,6 @@ async fn change(
         settings.reschedule(if is_period { settings.credential.set_at.min(host.now()) } else { host.now() });
     }
     password::account(&connection::load_for_role(host, &settings.db_name, &role.name)?.value, settings)?;
-    settings.credential.check_idle(host.now())?;
     role.save(host, Transaction::default()).await
 }
 

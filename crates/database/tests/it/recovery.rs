@@ -47,6 +47,42 @@ async fn finishes_interrupted_rotations() {
     fixture.expect_error(Write, "rotate-role/app", Value::Null, "may still take effect").await;
 }
 
+/// Regression test: a request that met the vault's own attempt failed with "a password rotation is in progress".
+#[tokio::test]
+async fn changes_wait_for_a_running_attempt() {
+    let (fixture, _server) = Fixture::with_postgres().await;
+    fixture.write("static-roles/app", static_role("app")).await;
+    for (rotation, verb, path, body) in [
+        ("rotate-role/app", Write, "rotate-role/app", Value::Null),
+        ("rotate-role/app", Write, "static-roles/app", json!({"rotation_period": "2h"})),
+        ("rotate-root/db", Write, "rotate-root/db", Value::Null),
+        ("rotate-root/db", Write, "config/db", json!({"allowed_roles": "app"})),
+        ("rotate-role/app", Delete, "static-roles/app", Value::Null),
+        ("rotate-root/db", Delete, "config/db", Value::Null),
+    ] {
+        fixture.interrupt(Fault::CrashAfter, Write, rotation, Value::Null).await;
+        let request = fixture.call(verb, path, body);
+        let result = fixture.host.during_wait(request, fixture.advance(ATTEMPT_SECONDS)).await;
+        assert_eq!(result.err(), None, "{verb:?} {path}");
+    }
+    fixture.expect_error(Read, "config/db", Value::Null, "not found").await;
+}
+
+/// Regression test: `rotate-role` failed for 15 s after an outage, if the vault's own retry had come first.
+#[tokio::test]
+async fn rotation_waits_until_an_unanswered_statement_cannot_arrive() {
+    let (fixture, server) = Fixture::with_postgres().await;
+    fixture.write("static-roles/app", static_role("app")).await;
+    fixture.interrupt(Fault::LostResponse, Write, "rotate-role/app", Value::Null).await;
+    fixture.advance(1).await;
+    let (_, retried) = fixture.credentials(CREDS).await;
+
+    let request = fixture.call(Write, "rotate-role/app", Value::Null);
+    assert_eq!(fixture.host.during_wait(request, fixture.advance(14)).await.err(), None);
+    assert!(!server.can_log_in("app", &retried));
+    assert!(server.can_log_in("app", &fixture.credentials(CREDS).await.1));
+}
+
 /// Regression test: after a clock jump, a delayed statement undid a later rotation and locked the vault out.
 #[tokio::test]
 async fn connection_survives_statement_that_arrives_after_next_rotation() {

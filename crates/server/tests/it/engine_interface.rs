@@ -23,6 +23,7 @@ const NOT_UTF_8: &[u8] = b"\x30\x82\xff\0";
 const CODES: Table = Table { id: 0, name: "codes", on_restore: OnRestore::Replace, is_external: false };
 const ROUTES: &[Route] = &[
     Route::new(Verb::Write, "codes/{}", "toy.issue", Effect::Change).without_data(),
+    Route::new(Verb::Write, "await/{}", "toy.await", Effect::Change).without_data(),
     Route::new(Verb::Read, "terms", "toy.terms", Effect::Inspect),
     public(Verb::Write, "verify", "toy.verify", Effect::Change).without_data(),
     public(Verb::Read, "ca", "toy.ca", Effect::Compute),
@@ -41,6 +42,7 @@ const fn public(verb: Verb, pattern: &'static str, action: &'static str, effect:
 #[derive(Default)]
 struct Toy {
     evictions: AtomicU32,
+    waits: AtomicU32,
 }
 
 #[async_trait]
@@ -81,6 +83,15 @@ impl Engine for Toy {
                 );
             }
             "codes/{}" => empty.put(&CODES, name, None, &(), None)?,
+            "await/{}" => loop {
+                if let Some(row) = host.get(&CODES, name)? {
+                    break empty.delete(&CODES, name, row.revision);
+                }
+                self.waits.fetch_add(1, Ordering::Relaxed);
+                if !host.wait().await? {
+                    return Err(EngineError::invalid("code not found"));
+                }
+            },
             "verify" => {
                 let code = request.fields.text("code")?.unwrap_or_default();
                 let row = host.get(&CODES, &code)?.ok_or_else(|| EngineError::invalid("code not found"))?;
@@ -183,6 +194,18 @@ async fn failed_public_writes_count_towards_lockout() {
     }
     expect(vault.anonymous("GET toy/ca"), 200).await;
     assert_eq!(vault.stop("toy.verify").await, attempts.map(|(_, status)| format!("anonymous {status}")));
+}
+
+#[tokio::test]
+async fn a_waiting_request_sees_later_changes() {
+    let vault = Vault::start().await;
+    let issue = async {
+        let waits = || vault.engine.waits.load(Ordering::Relaxed);
+        until("the request waits again", async || (waits() >= 2).then_some(())).await;
+        expect(vault.admin("POST toy/codes/a"), 204).await;
+    };
+    tokio::join!(expect(vault.admin("POST toy/await/a"), 204), issue);
+    assert_eq!(vault.stop("toy.await").await.len(), 1);
 }
 
 #[tokio::test]
