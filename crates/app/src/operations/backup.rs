@@ -11,6 +11,7 @@ mod directory;
 mod engines;
 mod grants;
 mod imported_crls;
+mod live_safeguards;
 mod mount_keys;
 mod needed_keys;
 mod offline;

@@ -23,11 +23,10 @@ use super::check::{CheckedBackup, RequiredKmsKey, refused};
 use super::engines::{disable_displaced_mounts, is_destination, live_audit_devices};
 use super::format::{BackupReader, FormatError, Header};
 use super::grants::relist;
-use super::imported_crls::LiveCrls;
+use super::live_safeguards::LiveSafeguards;
 use super::mount_keys::MountKeys;
 use super::restore::is_restored;
 use super::{BackupDependencies, RestoreRequest};
-use crate::access::logins::mfa::LiveFactors;
 use crate::error::AppError;
 
 /// Maximum names listed per kind of change. Further names are only counted.
@@ -131,8 +130,7 @@ fn compute(
     let is_own =
         meta::cluster(&*view)?.is_some_and(|cluster| cluster.id == checked.verified.header.cluster_id);
     let mut secrets = SecretComparison::new(&*view);
-    let mut factors = LiveFactors::default();
-    let mut crls = LiveCrls::default();
+    let mut safeguards = LiveSafeguards::default();
     let mut mount_keys = MountKeys::new(dependencies, request, &checked.readability.branch_keys);
     let runtime = tokio::runtime::Handle::current();
     let input = checked.file.reader().map_err(FormatError::Io);
@@ -143,8 +141,7 @@ fn compute(
             dependencies.grants.keys()?.adopt(&mut record, &checked.keys)?;
             checked.retention.restart(&mut record, &*view)?;
             if !request.revive_tokens {
-                factors.keep(&mut record, &*view, &dependencies.grants)?;
-                crls.keep(&mut record, &*view, &dependencies.grants)?;
+                safeguards.keep(&mut record, &*view, &dependencies.grants)?;
             }
             let records = runtime.block_on(mount_keys.convert(vec![record]))?;
             relist(&records, request.revive_tokens, &*view)?.map_or(Ok(()), |command| run.apply(&command))?;
@@ -156,15 +153,9 @@ fn compute(
     reader.verified().map_err(refused)?;
     if prefix.is_none() {
         let displaced = disable_displaced_mounts(&run.rows, now, &dependencies.grants)?;
-        let enrolled = factors.newer_entities(&*view, &dependencies.grants)?;
-        let added = crls.added_since(&*view, &dependencies.grants)?;
+        let added = safeguards.added_since(&*view, &dependencies.grants)?;
         let devices = live_audit_devices(&*view, &dependencies.grants)?;
-        enrolled
-            .into_iter()
-            .chain(added)
-            .chain(devices)
-            .chain(displaced)
-            .try_for_each(|record| run.stage(record))?;
+        added.into_iter().chain(devices).chain(displaced).try_for_each(|record| run.stage(record))?;
     }
     run.apply(&Command::SwitchRestore(SwitchRestore { id, chunks: run.chunks, caller: caller.fingerprint }))?;
 

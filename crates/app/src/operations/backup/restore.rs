@@ -22,12 +22,11 @@ use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
 use super::engines::{disable_displaced_mounts, is_destination, live_audit_devices};
 use super::format::{BackupReader, FormatError, Verified};
 use super::grants::{adopt, relist};
-use super::imported_crls::LiveCrls;
+use super::live_safeguards::LiveSafeguards;
 use super::mount_keys::MountKeys;
 use super::plan::{Plan, plan};
 use super::rotations::{RotationSummary, rescheduled};
 use super::{Backups, RestoreRequest, SpooledBackup};
-use crate::access::logins::mfa::LiveFactors;
 use crate::access::record::Import;
 use crate::access::roles::assignment::check_own_admin_role;
 use crate::error::AppError;
@@ -279,8 +278,7 @@ impl Backups {
         let request = request.clone();
         let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
         let mut count = 0;
-        let mut factors = LiveFactors::default();
-        let mut crls = LiveCrls::default();
+        let mut safeguards = LiveSafeguards::default();
         while let Some(chunk) = chunks.recv().await {
             progress::advance(STAGING, chunk.len());
             let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
@@ -291,8 +289,7 @@ impl Backups {
             records.retain(|record| !(is_own && is_destination(record)));
             for record in records.iter_mut().filter(|_| !revives) {
                 let view = self.dependencies.replica.view();
-                factors.keep(record, &*view, &self.dependencies.grants)?;
-                crls.keep(record, &*view, &self.dependencies.grants)?;
+                safeguards.keep(record, &*view, &self.dependencies.grants)?;
             }
             let records = mount_keys.convert(records).await?;
             let relisting = relist(&records, revives, &*self.dependencies.replica.view())?;
@@ -307,7 +304,7 @@ impl Backups {
         }
         let read_again = reading.await.map_err(AppError::internal)?.map_err(refused)?;
         match read_again {
-            Some(again) if again == verified => self.stage_newer(id, count, factors, crls, is_full).await,
+            Some(again) if again == verified => self.stage_newer(id, count, safeguards, is_full).await,
             _ => Err(AppError::internal("the uploaded backup changed on disk during staging")),
         }
     }
@@ -317,18 +314,14 @@ impl Backups {
         &self,
         id: RestoreId,
         mut chunk: u64,
-        factors: LiveFactors,
-        crls: LiveCrls,
+        safeguards: LiveSafeguards,
         is_full: bool,
     ) -> Result<u64, AppError> {
         let view = self.dependencies.replica.view();
         let grants = self.dependencies.grants.clone();
         let finding = tokio::task::spawn_blocking(move || {
             let devices = if is_full { live_audit_devices(&*view, &grants)? } else { Vec::new() };
-            Ok::<_, AppError>(
-                [factors.newer_entities(&*view, &grants)?, crls.added_since(&*view, &grants)?, devices]
-                    .concat(),
-            )
+            Ok::<_, AppError>([safeguards.added_since(&*view, &grants)?, devices].concat())
         });
         let newer = finding.await.map_err(AppError::internal)??;
         let mut largest = 1_usize;
