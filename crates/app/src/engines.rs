@@ -15,6 +15,7 @@ mod fixed;
 mod host;
 mod leases;
 mod mounts;
+mod overdue;
 mod pause;
 mod problems;
 mod published;

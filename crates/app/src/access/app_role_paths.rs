@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_core::auth::{AppRoleId, AppRoleSecretId, ClusterSetting};
 use hyperion_vault_core::state::Rows;
-use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::time::Timestamp;
 
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 pub(crate) struct AppRolePaths(BTreeMap<AppRoleId, String>);
 
@@ -16,16 +16,12 @@ impl AppRolePaths {
     /// Scans all cluster settings.
     pub(crate) fn read(rows: &dyn Rows) -> Result<AppRolePaths, AppError> {
         let mut paths = BTreeMap::new();
-        scan(
-            usize::MAX,
-            |last, limit| cluster_settings::page_all(rows, last, limit),
-            |stored| {
-                if let ClusterSetting::AppRole(role) = &stored.setting {
-                    paths.insert(role.id, format!("{}/{}", stored.mount, stored.name));
-                }
-                Ok(())
-            },
-        )?;
+        for stored in scan_table::<StoredSetting>(rows) {
+            let stored = stored?;
+            if let ClusterSetting::AppRole(role) = &stored.setting {
+                paths.insert(role.id, format!("{}/{}", stored.mount, stored.name));
+            }
+        }
         Ok(AppRolePaths(paths))
     }
 

@@ -19,9 +19,8 @@ use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica, request};
 use crate::state::revision;
+use crate::state::scan::Scan;
 
-/// Page size for scanning settings.
-const PAGE_SETTINGS: usize = 1_000;
 /// Maximum attempts at a write that conflicts with concurrent changes.
 const PUT_TRIES_MAX: usize = 5;
 
@@ -105,15 +104,13 @@ impl ClusterSettings {
     ) -> Result<Vec<T>, AppError> {
         let view = self.replica.view();
         let mut selected = Vec::new();
-        let mut last = None;
-        loop {
-            let page = cluster_settings::page(&*view, mount, kind, last.as_ref(), PAGE_SETTINGS)?;
-            let Some(end) = page.last() else { return Ok(selected) };
-            last = Some(end.name.clone());
-            for row in page {
-                selected.extend(select(row)?);
-            }
+        let page = |last: Option<&StoredSetting>, limit| {
+            cluster_settings::page(&*view, mount, kind, last.map(|last| &last.name), limit)
+        };
+        for row in Scan::new(page) {
+            selected.extend(select(row?)?);
         }
+        Ok(selected)
     }
 
     /// Returns all enabled auth mounts, sorted by name.

@@ -7,6 +7,7 @@ use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::policy::{Permit, Policy, call};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::command::{DeletePolicy, PutPolicy};
+use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::{meta, policies};
 use hyperion_vault_core::state::{Command, Effect, IDENTITY_SINCE, Refusal};
 
@@ -17,9 +18,8 @@ use crate::ports::View;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica, request};
 use crate::state::revision;
+use crate::state::scan::scan_table;
 
-/// Page size for scanning policies.
-const PAGE_POLICIES: usize = 1_000;
 /// The feature level from which every member can parse `subscribe`.
 const EVENT_RULES_SINCE: u32 = 14;
 /// The feature level from which every member can parse `scan`.
@@ -43,13 +43,11 @@ impl Policies {
     pub fn list(&self, _: &Permit<call::ListPolicies>) -> Result<Vec<String>, AppError> {
         let view = self.replica.view();
         let mut names = Vec::new();
-        let mut last = None;
-        loop {
-            let page = policies::page(&*view, last.as_ref(), PAGE_POLICIES)?;
-            let Some(end) = page.last() else { break };
-            last = Some(end.name.clone());
-            let written = page.iter().filter(|policy| !policy.name.is_built_in());
-            names.extend(written.map(|policy| policy.name.to_string()));
+        for policy in scan_table::<StoredPolicy>(&*view) {
+            let name = policy?.name;
+            if !name.is_built_in() {
+                names.push(name.to_string());
+            }
         }
         names.extend(PolicyName::BUILT_IN.map(str::to_owned));
         Ok(names)

@@ -8,23 +8,24 @@ use std::fmt::Display;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
-use hyperion_vault_core::identity::{IdentityKind, IdentityName, StoredIdentity};
+use hyperion_vault_core::identity::{IdentityKind, IdentityName};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
-use hyperion_vault_core::state::table::{policies, roles, service_tokens, tokens};
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::roles;
 use hyperion_vault_core::time::Timestamp;
 
 use crate::error::AppError;
 use crate::ports::View;
+use crate::state::holders::{self, Holder, Order};
 use crate::state::replica::{Replica, request};
+use crate::state::scan::{Scan, TableRow};
 
-const PAGE_ROWS: usize = 500;
-/// The most pages of each table that are examined.
-const PAGES_MAX: usize = 100;
+/// The most rows of each table that are examined.
+const ROWS_MAX: usize = 50_000;
 /// The most records that a notice names. It counts the others.
 const NAMED_MAX: usize = 8;
 
@@ -241,35 +242,32 @@ impl References {
         (!self.named.is_empty()).then(|| self.named.join(", "))
     }
 
-    async fn add_holders(&mut self, view: &View, name: &Name, now: Timestamp) -> Result<(), StateFault> {
-        let page = |last: Option<&StoredSetting>| cluster_settings::page_all(&**view, last, PAGE_ROWS);
-        self.scan(page, |found, row| {
-            if let Some(kind) = name.holder_kind(&row.setting) {
-                found.add(kind, &format_args!("{}/{}", row.mount, row.name));
+    async fn add_holders(&mut self, view: &View, name: &Name, now: Timestamp) -> Result<(), AppError> {
+        let mut visit = |holder: Holder<'_>| match holder {
+            Holder::Setting(row) => {
+                if let Some(kind) = name.holder_kind(&row.setting) {
+                    self.add(kind, &format_args!("{}/{}", row.mount, row.name));
+                }
             }
-        })
-        .await?;
-        let page = |last: Option<&StoredIdentity>| identities::page_all(&**view, last, PAGE_ROWS);
-        self.scan(page, |found, StoredIdentity { identity, .. }| {
-            if name.is_among(identity.roles(), &identity.policies) {
-                found.add(identity.kind.as_str(), &identity.name);
+            Holder::Identity(identity) => {
+                if name.is_among(identity.roles(), &identity.policies) {
+                    self.add(identity.kind.as_str(), &identity.name);
+                }
             }
-        })
-        .await?;
-        for token in tokens::all(&**view)? {
-            if token.is_live(now) && name.is_among(&token.permissions.roles, &token.permissions.policies) {
-                self.add("token", &token.name);
+            Holder::Token(token) => {
+                if name.is_among(&token.permissions.roles, &token.permissions.policies) {
+                    self.add("token", &token.name);
+                }
             }
-        }
-        let page = |last: Option<&ServiceToken>| {
-            service_tokens::page(&**view, last.map(|last| &last.grant.accessor), PAGE_ROWS)
+            Holder::ServiceToken(token) => {
+                if name.is_among(&token.grant.roles, &token.grant.policies) {
+                    self.count("service token");
+                }
+            }
         };
-        self.scan(page, |found, token| {
-            if token.is_live(now) && name.is_among(&token.grant.roles, &token.grant.policies) {
-                found.count("service token");
-            }
-        })
-        .await
+        let extent = holders::visit_up_to(view, now, Order::SettingsFirst, ROWS_MAX, &mut visit).await?;
+        self.is_partial |= !extent.is_complete();
+        Ok(())
     }
 
     /// Adds the policies that have a rule for one of `paths` or below it, or that use `placeholder`.
@@ -278,9 +276,8 @@ impl References {
         view: &View,
         paths: &[String],
         placeholder: Option<&str>,
-    ) -> Result<(), StateFault> {
-        let page = |last: Option<&PolicyText>| policy_page(view, last);
-        self.scan(page, |found, (name, text)| {
+    ) -> Result<(), AppError> {
+        self.visit_policies(view, |found, StoredPolicy { name, text, .. }| {
             if paths.iter().any(|path| quotes_path(text, path))
                 || placeholder.is_some_and(|it| text.contains(it))
             {
@@ -291,10 +288,9 @@ impl References {
     }
 
     /// Adds the policies whose paths depend on one of these fields of an entity, as those of personal folders do.
-    async fn add_templates(&mut self, view: &View, fields: &[String]) -> Result<(), StateFault> {
+    async fn add_templates(&mut self, view: &View, fields: &[String]) -> Result<(), AppError> {
         let placeholders = Vec::from_iter(fields.iter().map(|field| format!("identity.entity.{field}")));
-        let page = |last: Option<&PolicyText>| policy_page(view, last);
-        self.scan(page, |found, (name, text)| {
+        self.visit_policies(view, |found, StoredPolicy { name, text, .. }| {
             // Vault's default policy lets each entity read its own record.
             let mut paths = text.split('"').filter(|quoted| !quoted.starts_with("identity/"));
             if paths.any(|path| placeholders.iter().any(|placeholder| path.contains(placeholder))) {
@@ -332,33 +328,20 @@ impl References {
         Ok(Some(mount.api_accessor()))
     }
 
-    /// Lets other requests run between pages.
-    async fn scan<T>(
+    async fn visit_policies(
         &mut self,
-        page: impl Fn(Option<&T>) -> Result<Vec<T>, StateFault>,
-        visit: impl Fn(&mut References, &T),
-    ) -> Result<(), StateFault> {
-        let mut rows = Vec::new();
-        for _ in 0..PAGES_MAX {
-            rows = page(rows.last())?;
-            for row in &rows {
-                visit(self, row);
-            }
-            if rows.len() < PAGE_ROWS {
-                return Ok(());
-            }
-            tokio::task::yield_now().await;
-        }
-        self.is_partial = true;
+        view: &View,
+        visit: impl Fn(&mut References, &StoredPolicy),
+    ) -> Result<(), AppError> {
+        let scan = Scan::new(|last, limit| StoredPolicy::page(&**view, last, limit));
+        let visit = |policy: StoredPolicy| {
+            visit(self, &policy);
+            Ok(())
+        };
+        let extent = scan.visit_yielding(ROWS_MAX, visit).await?;
+        self.is_partial |= !extent.is_complete();
         Ok(())
     }
-}
-
-type PolicyText = (PolicyName, String);
-
-fn policy_page(view: &View, last: Option<&PolicyText>) -> Result<Vec<PolicyText>, StateFault> {
-    let page = policies::page(&**view, last.map(|(name, _)| name), PAGE_ROWS)?;
-    Ok(page.into_iter().map(|policy| (policy.name, policy.text)).collect())
 }
 
 /// A policy's paths are quoted in both HCL and JSON, so it need not be parsed.

@@ -23,8 +23,6 @@ pub use question::{FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub use subject::{Grant, Subject, SubjectKind};
 
-pub(crate) use directory::scan;
-
 use crate::access::authentication::ServiceAcls;
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;

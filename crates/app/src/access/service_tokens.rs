@@ -38,9 +38,7 @@ use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica};
-
-/// Page size for scanning tokens.
-const PAGE_TOKENS: usize = 1_000;
+use crate::state::scan::scan_table;
 
 pub struct ServiceTokens {
     replica: Arc<Replica>,
@@ -151,18 +149,17 @@ impl ServiceTokens {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let mut accessors = Vec::new();
-        let mut last = None;
-        loop {
-            let page = service_tokens::page(&*view, last.as_ref(), PAGE_TOKENS)?;
-            let Some(end) = page.last() else { return Ok(accessors) };
-            last = Some(end.grant.accessor);
-            for token in page.into_iter().filter(|token| token.is_live(now) && !token.grant.is_batch()) {
-                let accessor = token.grant.accessor;
-                if has_valid_login_chain(&*view, &Bearer::Service(Box::new(token)), now)? {
-                    accessors.push(accessor);
-                }
+        for token in scan_table::<ServiceToken>(&*view) {
+            let token = token?;
+            let accessor = token.grant.accessor;
+            if token.is_live(now)
+                && !token.grant.is_batch()
+                && has_valid_login_chain(&*view, &Bearer::Service(Box::new(token)), now)?
+            {
+                accessors.push(accessor);
             }
         }
+        Ok(accessors)
     }
 
     /// Revokes a token and its descendants. Returns whether the token existed.

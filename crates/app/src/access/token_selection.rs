@@ -7,13 +7,13 @@ use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenGrant};
 use hyperion_vault_core::state::command::RevokeServiceToken;
 use hyperion_vault_core::state::held::Item;
-use hyperion_vault_core::state::table::{leases, meta, service_tokens};
+use hyperion_vault_core::state::table::{leases, meta};
 use hyperion_vault_core::state::{Bearer, Command, OWNERS_SINCE, Refusal, ancestors};
 
-use crate::access::review::scan;
 use crate::error::AppError;
 use crate::operations::quotas;
 use crate::state::replica::{ChangeError, Replica};
+use crate::state::scan::scan_table;
 
 /// Unexpired tokens that meet a condition, and their descendants.
 #[derive(Default)]
@@ -32,14 +32,12 @@ impl TokenSelection {
         let view = replica.view();
         let now = replica.now(&view)?;
         let find = move || {
-            let page = |last: Option<&ServiceToken>, limit| {
-                service_tokens::page(&*view, last.map(|last| &last.grant.accessor), limit)
-            };
             let mut found = TokenSelection::default();
-            scan(usize::MAX, page, |token| {
+            for token in scan_table::<ServiceToken>(&*view) {
+                let token = token?;
                 let accessor = token.grant.accessor;
                 let fingerprint = token.grant.fingerprint;
-                let Some(mut chain) = ancestors(&*view, token.grant.parent)? else { return Ok(()) };
+                let Some(mut chain) = ancestors(&*view, token.grant.parent)? else { continue };
                 chain.push(Bearer::Service(Box::new(token)));
                 if chain.iter().all(|bearer| bearer.is_live(now))
                     && chain
@@ -49,8 +47,7 @@ impl TokenSelection {
                     found.accessors.push(accessor);
                     found.leases += leases::count_owned(&*view, &fingerprint)?;
                 }
-                Ok(())
-            })?;
+            }
             Ok(found)
         };
         tokio::task::spawn_blocking(find).await.map_err(AppError::internal)?

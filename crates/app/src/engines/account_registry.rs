@@ -14,8 +14,7 @@ use super::host::MountHost;
 use super::{EngineMount, Engines};
 use crate::error::AppError;
 use crate::secrets::{rotated_accounts, stored_username};
-
-const PAGE_SECRETS: usize = 256;
+use crate::state::scan::Scan;
 
 impl Engines {
     fn account_mounts(&self) -> Result<Vec<EngineMount>, AppError> {
@@ -69,32 +68,22 @@ impl Engines {
         let view = self.replica.view();
         let envelopes = &self.store.envelopes;
         let mut uses = Vec::new();
-        let mut last = None;
-        loop {
-            let mut page = rotation_due::page(&*view, last.as_ref(), PAGE_SECRETS)?;
-            for due in &page {
-                let target = secrets::get(&*view, &due.name)?.and_then(|secret| secret.target);
-                let Some(target) = target.filter(|target| account.is_on(&target.hosts)) else { continue };
-                let username = stored_username(envelopes, &view, &due.name).await?;
-                if rotated_accounts(&target, username.as_ref())
-                    .iter()
-                    .any(|rotated| rotated.overlaps(account))
-                {
-                    uses.push((due.name.clone(), true));
-                }
-                if let Some(login) = target.login_secret
-                    && uses.iter().all(|(name, _)| *name != login)
-                    && stored_username(envelopes, &view, &login).await?.as_ref() == Some(&account.username)
-                {
-                    uses.push((login, false));
-                }
+        let mut schedule = Scan::new(|last, limit| rotation_due::page(&*view, last, limit));
+        while let Some(due) = schedule.next_yielding().await? {
+            let target = secrets::get(&*view, &due.name)?.and_then(|secret| secret.target);
+            let Some(target) = target.filter(|target| account.is_on(&target.hosts)) else { continue };
+            let username = stored_username(envelopes, &view, &due.name).await?;
+            if rotated_accounts(&target, username.as_ref()).iter().any(|rotated| rotated.overlaps(account)) {
+                uses.push((due.name.clone(), true));
             }
-            if page.len() < PAGE_SECRETS {
-                return Ok(uses);
+            if let Some(login) = target.login_secret
+                && uses.iter().all(|(name, _)| *name != login)
+                && stored_username(envelopes, &view, &login).await?.as_ref() == Some(&account.username)
+            {
+                uses.push((login, false));
             }
-            last = page.pop();
-            tokio::task::yield_now().await;
         }
+        Ok(uses)
     }
 
     fn describe_secret(&self, name: &SecretName, caller: Option<&Principal>) -> Result<String, AppError> {

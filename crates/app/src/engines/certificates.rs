@@ -11,9 +11,8 @@ use hyperion_vault_engine::{
 use super::host::MountHost;
 use super::{EngineMount, Engines, NO_SUCH_MOUNT};
 use crate::error::AppError;
+use crate::state::scan::SMALL_PAGE_ROWS;
 
-/// The rows that a scan decrypts before it lets other tasks run.
-const PAGE_ROWS: usize = 128;
 const ATTEMPTS_MAX: usize = 10;
 
 impl Engines {
@@ -29,7 +28,7 @@ impl Engines {
         let mut found = Vec::new();
         let mut after = None::<String>;
         loop {
-            let page = host.rows.list(&host.view(), table, "", after.as_deref(), PAGE_ROWS)?;
+            let page = host.rows.list(&host.view(), table, "", after.as_deref(), SMALL_PAGE_ROWS)?;
             let Some(last) = page.last() else { return Ok(found) };
             after = Some(last.clone());
             for key in page {

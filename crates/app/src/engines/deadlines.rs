@@ -14,11 +14,11 @@ use tokio::sync::Mutex;
 use super::Engines;
 use super::host::MountHost;
 use crate::error::AppError;
+use crate::state::scan::Scan;
 use crate::worker::{Job, RunsOn, report};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const FAILURE_DELAY: Duration = Duration::from_secs(15);
-const PAGE_ROWS: usize = 256;
 
 impl Engines {
     pub(super) fn time_on(&self, clock: DeadlineClock) -> Result<Timestamp, AppError> {
@@ -62,17 +62,13 @@ impl Engines {
     /// Lists the deadlines that start work, as opposed to those that end a lease or remove an expired record.
     async fn schedules(&self) -> Result<Vec<DueRow>, AppError> {
         let mut found = Vec::new();
-        let mut last = None;
-        loop {
-            let mut page = engine_due::page(&*self.replica.view(), last.as_ref(), PAGE_ROWS)?;
-            let is_expiry = |due| matches!(self.table_of(due), Ok(None | Some((_, DeadlineClock::Settled))));
-            found.extend(page.iter().filter(|due| !is_expiry(due)).cloned());
-            last = page.pop();
-            if last.is_none() {
-                return Ok(found);
+        let mut index = Scan::new(|last, limit| engine_due::page(&*self.replica.view(), last, limit));
+        while let Some(due) = index.next_yielding().await? {
+            if !matches!(self.table_of(&due), Ok(None | Some((_, DeadlineClock::Settled)))) {
+                found.push(due);
             }
-            tokio::task::yield_now().await;
         }
+        Ok(found)
     }
 
     async fn correct_deadline(&self, due: &DueRow) -> Result<(), AppError> {

@@ -4,22 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use hyperion_vault_core::state::table::{engine_due, engine_rows, engine_state, meta};
+use hyperion_vault_core::state::table::engine_due::DueRow;
+use hyperion_vault_core::state::table::{engine_rows, engine_state, meta};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::{Table, Verb};
 use parking_lot::Mutex;
 
 use super::host::MountHost;
+use super::overdue::{OVERDUE_AFTER, REPORTED_ROWS_MAX, scan_due};
 use super::store::LEASES;
 use super::{EngineMount, Engines, Pause};
 use crate::error::AppError;
 use crate::problems::{Code, Problem, Scope, Source, Subject};
 
-/// How long after its deadline unfinished work is a problem, unless it is known to have failed.
-const OVERDUE_AFTER: Seconds = Seconds::new(60);
-const PAGE_ROWS: usize = 250;
-/// Limits the work per check. Whatever lies beyond is listed once the older work is done.
-const PAGES_MAX: usize = 40;
 const FAILURES_MAX: usize = 1_024;
 const HOUR_MS: u64 = 3_600_000;
 const NO_KNOWN_CAUSE: &str =
@@ -108,29 +105,26 @@ impl Source for Deadlines {
         let paused_since = engine_state::paused_since(&*view)?.unwrap_or(now);
         let mut found = Vec::from_iter(pause.map(|pause| paused(pause, paused_since)));
         let mut revocations = BTreeMap::new();
-        let mut last = None;
-        for _ in 0..PAGES_MAX {
-            let mut page = engine_due::page(&*view, last.as_ref(), PAGE_ROWS)?;
-            page.retain(|due| due.at <= now);
-            for due in page.iter().filter(|due| !(pause.is_some() && due.is_external)) {
-                let Some(cause) = engines.lateness(&(due.mount, due.table, due.key.clone()), due.at, now)
-                else {
-                    continue;
-                };
-                if due.table == LEASES.id {
-                    revocations.entry(due.mount).or_insert((0, due.at, cause)).0 += 1;
-                } else if engines.is_enabled(&due.mount)?
-                    && !engines.is_early(due)
-                    && let Some((table, _)) = engines.table_of(due)?
-                {
-                    found.push(engines.overdue(&engines.mount(&due.mount)?, table, &due.key, due.at, &cause));
-                }
+        let visit = |due: DueRow| -> Result<(), AppError> {
+            if pause.is_some() && due.is_external {
+                return Ok(());
             }
-            if page.len() < PAGE_ROWS {
-                break;
+            let Some(cause) = engines.lateness(&(due.mount, due.table, due.key.clone()), due.at, now) else {
+                return Ok(());
+            };
+            if due.table == LEASES.id {
+                revocations.entry(due.mount).or_insert((0, due.at, cause)).0 += 1;
+            } else if engines.is_enabled(&due.mount)?
+                && !engines.is_early(&due)
+                && let Some((table, _)) = engines.table_of(&due)?
+            {
+                found.push(engines.overdue(&engines.mount(&due.mount)?, table, &due.key, due.at, &cause));
             }
-            last = page.pop();
-            tokio::task::yield_now().await;
+            Ok(())
+        };
+        let scan = scan_due(|| Arc::clone(&view), Seconds::new(0), now);
+        if !scan.visit_yielding(REPORTED_ROWS_MAX, visit).await?.is_complete() {
+            tracing::warn!("checked only the oldest {REPORTED_ROWS_MAX} engine deadlines that are due");
         }
         for (mount, (count, since, cause)) in revocations {
             found.push(unrevoked(&engines.mount(&mount)?.path, count, since, &cause));
@@ -198,9 +192,12 @@ impl Source for PostponedWork {
                     (&mount.id, table.id),
                     "",
                     None,
-                    PAGE_ROWS * PAGES_MAX,
+                    REPORTED_ROWS_MAX + 1,
                 )?;
-                for key in keys {
+                if keys.len() > REPORTED_ROWS_MAX {
+                    tracing::warn!(mount = %mount.path, "checking only {REPORTED_ROWS_MAX} rotations");
+                }
+                for key in keys.into_iter().take(REPORTED_ROWS_MAX) {
                     let row = (mount.id, table.id, key);
                     let Some((revision, due_at)) = self.read(&mount, table, &row).await? else { continue };
                     if let Some(due_at) = due_at

@@ -14,7 +14,8 @@ use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::wrap::{BranchKeyId, KeyVersion};
 use hyperion_vault_kms::{EncryptionContext, KeyProvider, KmsError, Outage, WrappedDataKey};
 
-const PAGE_KEYS: usize = 256;
+use crate::state::scan::PAGE_ROWS;
+
 const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
 /// Consecutive throttled calls for one key before giving up.
 const THROTTLED_CALLS_MAX: u32 = 30;
@@ -146,8 +147,8 @@ impl KeyPages {
             return Ok(None);
         }
         let of_cluster = if self.last.is_none() { cluster_keys(rows)? } else { Vec::new() };
-        let page = wraps::all(rows, self.last.as_ref(), PAGE_KEYS)?;
-        (self.last, self.is_done) = (page.last().cloned(), page.len() < PAGE_KEYS);
+        let page = wraps::all(rows, self.last.as_ref(), PAGE_ROWS)?;
+        (self.last, self.is_done) = (page.last().cloned(), page.len() < PAGE_ROWS);
         let owners = of_cluster.into_iter().chain(page.into_iter().map(KeyOwner::from));
         owners.filter_map(|owner| owner.load(rows).transpose()).collect::<Result<_, _>>().map(Some)
     }

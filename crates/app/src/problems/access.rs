@@ -19,13 +19,13 @@ use crate::operations::quotas::{ResourceUsage, usage_of};
 use crate::ports::View;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
+use crate::state::scan::PAGE_ROWS;
 
 const TOKEN_NOTICE_MS: u64 = 7 * 86_400_000;
 /// A token that was issued for at most this long is meant to expire.
 const SHORT_LIFETIME: Seconds = Seconds::new(86_400);
 /// Tokens have no index by expiry, so they are scanned this often, and after a change of settings.
 const SCAN_PERIOD_MS: u64 = 300_000;
-const PAGE_ROWS: usize = 256;
 const USED_PERCENT_MAX: u64 = 80;
 
 pub struct AccessProblems {

@@ -15,10 +15,10 @@ use crate::engines::Pause;
 use crate::error::AppError;
 use crate::secrets::mounts::SecretMounts;
 use crate::state::replica::Replica;
+use crate::state::scan::Scan;
 
 /// Allows for the jitter of a minute, and for many secrets that are due together.
 const OVERDUE_AFTER: Seconds = Seconds::new(300);
-const PAGE_ROWS: usize = 128;
 
 pub struct RotationProblems {
     pub replica: Arc<Replica>,
@@ -42,21 +42,16 @@ impl Source for RotationProblems {
         let view = self.replica.view();
         let pause = Pause::find(&*view, self.is_enabled)?;
         let mut found = Vec::from_iter(self.time_ahead(now)?);
-        let mut last = None;
-        loop {
-            let mut page = rotation_due::page(&*view, last.as_ref(), PAGE_ROWS)?;
-            page.retain(|due| due.at.ms_since(now) <= RETRY_AFTER_MS_MAX);
-            for due in &page {
-                if let Some(secret) = secrets::get(&*view, &due.name)? {
-                    found.extend(self.problem_of(&secret, pause, now)?);
-                }
+        let mut schedule = Scan::new(|last, limit| rotation_due::page(&*view, last, limit)).small_pages();
+        while let Some(due) = schedule.next_yielding().await? {
+            if due.at.ms_since(now) > RETRY_AFTER_MS_MAX {
+                break;
             }
-            if page.len() < PAGE_ROWS {
-                return Ok(found);
+            if let Some(secret) = secrets::get(&*view, &due.name)? {
+                found.extend(self.problem_of(&secret, pause, now)?);
             }
-            last = page.pop();
-            tokio::task::yield_now().await;
         }
+        Ok(found)
     }
 }
 

@@ -26,7 +26,9 @@ pub(super) fn children(view: &View, folder: &SecretName) -> Result<Vec<Child>, A
     let mut last = None::<String>;
     for _ in 0..ENTRIES_MAX {
         let scope = Scope { mount: folder.mount(), prefix: &prefix };
-        let Some(secret) = secrets::page(&**view, scope, last.as_deref(), 1)?.pop() else { break };
+        let Some(secret) = secrets::page(&**view, scope, last.as_deref(), 1)?.pop() else {
+            return Ok(children);
+        };
         let rest = secret.name.as_str().strip_prefix(&prefix).unwrap_or_default();
         let (name, is_folder) = rest.split_once('/').map_or((rest, false), |(name, _)| (name, true));
         last =
@@ -38,6 +40,7 @@ pub(super) fn children(view: &View, folder: &SecretName) -> Result<Vec<Child>, A
             children.push(Child { name, is_folder });
         }
     }
+    tracing::warn!(%folder, "only the first {ENTRIES_MAX} entries of a folder were examined for environments");
     Ok(children)
 }
 

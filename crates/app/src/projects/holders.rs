@@ -4,19 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt::Arguments;
 
 use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, SettingKind};
-use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, StoredIdentity};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::service_token::ServiceToken;
-use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::{identities, service_tokens, tokens};
 
 use crate::access::identity::{IdentityReader, RightsReader};
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;
+use crate::state::holders::{self, Holder, Order};
 use crate::state::replica::Replica;
 
-const PAGE_ROWS: usize = 500;
 const NAMED_MAX: usize = 8;
 
 #[derive(Default)]
@@ -36,37 +32,26 @@ impl Holders {
         let now = replica.now(&view)?;
         let mounts = RightsReader::new(IdentityReader::new(&view, grants))?.mounts().clone();
         let mut found = Holders::default();
-        let page = |last: Option<&StoredIdentity>| identities::page_all(&*view, last, PAGE_ROWS);
-        visit_all(page, |StoredIdentity { identity, .. }| {
-            let kind = if identity.kind == IdentityKind::Group { "group" } else { "person" };
-            found.add(identity.roles(), format_args!("{kind} {}", display_name(identity, &mounts)));
-            for role in identity.roles() {
-                found.0.entry(role.clone()).or_default().identities.push((identity.kind, identity.id));
+        let mut visit = |holder: Holder<'_>| match holder {
+            Holder::Identity(identity) => {
+                let kind = if identity.kind == IdentityKind::Group { "group" } else { "person" };
+                found.add(identity.roles(), format_args!("{kind} {}", display_name(identity, &mounts)));
+                for role in identity.roles() {
+                    found.0.entry(role.clone()).or_default().identities.push((identity.kind, identity.id));
+                }
             }
-        })
-        .await?;
-        let page = |last: Option<&StoredSetting>| cluster_settings::page_all(&*view, last, PAGE_ROWS);
-        visit_all(page, |row| {
-            let kind = match row.setting.kind() {
-                SettingKind::User | SettingKind::UserMapping => "user",
-                SettingKind::Group => "group mapping",
-                _ => "login role",
-            };
-            found.add(row.setting.roles(), format_args!("{kind} {}/{}", row.mount, row.name));
-        })
-        .await?;
-        for token in tokens::all(&*view)?.iter().filter(|token| token.is_live(now)) {
-            found.add(&token.permissions.roles, format_args!("token {}", token.name));
-        }
-        let page = |last: Option<&ServiceToken>| {
-            service_tokens::page(&*view, last.map(|last| &last.grant.accessor), PAGE_ROWS)
+            Holder::Setting(row) => {
+                let kind = match row.setting.kind() {
+                    SettingKind::User | SettingKind::UserMapping => "user",
+                    SettingKind::Group => "group mapping",
+                    _ => "login role",
+                };
+                found.add(row.setting.roles(), format_args!("{kind} {}/{}", row.mount, row.name));
+            }
+            Holder::Token(token) => found.add(&token.permissions.roles, format_args!("token {}", token.name)),
+            Holder::ServiceToken(token) => found.add(&token.grant.roles, format_args!("a service token")),
         };
-        visit_all(page, |token| {
-            if token.is_live(now) {
-                found.add(&token.grant.roles, format_args!("a service token"));
-            }
-        })
-        .await?;
+        holders::visit_all(&view, now, Order::IdentitiesFirst, &mut visit).await?;
         Ok(found)
     }
 
@@ -118,20 +103,4 @@ pub(super) fn shown_login<'a>(
 pub(super) fn display_name(identity: &Identity, mounts: &BTreeMap<AuthName, AuthMount>) -> String {
     shown_login(identity, mounts)
         .map_or_else(|| identity.name.to_string(), |(path, name)| format!("{path}/{name}"))
-}
-
-/// Lets other requests run between pages.
-async fn visit_all<T>(
-    page: impl Fn(Option<&T>) -> Result<Vec<T>, StateFault>,
-    mut visit: impl FnMut(&T),
-) -> Result<(), StateFault> {
-    let mut rows = Vec::new();
-    loop {
-        rows = page(rows.last())?;
-        rows.iter().for_each(&mut visit);
-        if rows.len() < PAGE_ROWS {
-            return Ok(());
-        }
-        tokio::task::yield_now().await;
-    }
 }

@@ -3,12 +3,13 @@
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Acl, Action, Operation, Policy, Role};
-use hyperion_vault_core::state::table::{policies, roles};
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::roles;
 
 use super::plan::Planner;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
-const PAGE_ROWS: usize = 100;
 /// The most secrets that a warning names.
 const NAMED_MAX: usize = 4;
 
@@ -40,26 +41,23 @@ impl Planner<'_, '_> {
     fn warn_about_policies(&mut self, names: &[Naming]) -> Result<(), AppError> {
         let mount = self.mount();
         let built_in = self.projects.mounts.as_served(Mount::default())?.version();
-        let mut page = policies::page(&**self.view, None, PAGE_ROWS)?;
-        while let Some(last) = page.last() {
-            for stored in &page {
-                let Ok(policy) = Policy::parse(&stored.text) else { continue };
-                let acl = Acl::of_policy_alone(&policy, built_in);
-                let reads =
-                    |name: &SecretName| !acl.is_admin() && acl.allows_in(mount, Operation::Read, name);
-                for effect in effects(names, reads, reads) {
-                    self.warn(format!("the policy {} {effect}", stored.name));
-                }
-                let folder = self.permit.folder();
-                let is_rename = names.iter().any(|(old, _)| old.is_some());
-                if is_rename && policy.has_denials() && stored.text.contains(&format!("/{folder}")) {
-                    self.warn(format!(
-                        "the policy {} names {folder} and has deny rules, which do not follow a rename",
-                        stored.name
-                    ));
-                }
+        let view = self.view;
+        for stored in scan_table::<StoredPolicy>(&**view).small_pages() {
+            let stored = stored?;
+            let Ok(policy) = Policy::parse(&stored.text) else { continue };
+            let acl = Acl::of_policy_alone(&policy, built_in);
+            let reads = |name: &SecretName| !acl.is_admin() && acl.allows_in(mount, Operation::Read, name);
+            for effect in effects(names, reads, reads) {
+                self.warn(format!("the policy {} {effect}", stored.name));
             }
-            page = policies::page(&**self.view, Some(&last.name), PAGE_ROWS)?;
+            let folder = self.permit.folder();
+            let is_rename = names.iter().any(|(old, _)| old.is_some());
+            if is_rename && policy.has_denials() && stored.text.contains(&format!("/{folder}")) {
+                self.warn(format!(
+                    "the policy {} names {folder} and has deny rules, which do not follow a rename",
+                    stored.name
+                ));
+            }
         }
         Ok(())
     }

@@ -23,11 +23,10 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::state::replica::ChangeError;
 use crate::state::replica::request::{self, Basis};
+use crate::state::scan::Scan;
 
 /// Maximum deleted secrets scanned per request. A caller with access to few of them may get a short page.
 const LIST_SCANNED_MAX: usize = 200_000;
-/// Page size for scanning the state.
-const LIST_CHUNK: usize = 1_000;
 const ID_BYTES: usize = 16;
 
 /// Returned when there is nothing to undelete.
@@ -355,26 +354,22 @@ impl Secrets {
         let view = self.replica.view();
         let mut page = DeletedPage { secrets: Vec::new(), next_after: query.after.clone() };
         let limit = query.limit.min(PAGE_ITEMS_MAX);
-        for _ in 0..LIST_SCANNED_MAX / LIST_CHUNK {
-            let last =
-                page.next_after.as_ref().map(|after| after.hidden_name().in_mount(principal.mount.id()));
-            let chunk =
-                secrets::deleted_page(&*view, principal.scope(&query.prefix), last.as_ref(), LIST_CHUNK)?;
-            let is_last_chunk = chunk.len() < LIST_CHUNK;
-            for secret in chunk {
-                if page.secrets.len() == limit {
-                    return Ok(page);
-                }
-                page.next_after = Some(DeletedCursor::of(&secret));
-                if principal.is_visible(&secret.name, &query.prefix) {
-                    page.secrets.push(secret);
-                }
+        let start = query.after.as_ref().map(|after| after.hidden_name().in_mount(principal.mount.id()));
+        let scan = Scan::new(|last: Option<&Secret>, limit| {
+            let last = last.map(|last| &last.name).or(start.as_ref());
+            secrets::deleted_page(&*view, principal.scope(&query.prefix), last, limit)
+        });
+        for (scanned, secret) in scan.enumerate() {
+            let secret = secret?;
+            if page.secrets.len() == limit || scanned == LIST_SCANNED_MAX {
+                return Ok(page);
             }
-            if is_last_chunk {
-                return Ok(DeletedPage { next_after: None, ..page });
+            page.next_after = Some(DeletedCursor::of(&secret));
+            if principal.is_visible(&secret.name, &query.prefix) {
+                page.secrets.push(secret);
             }
         }
-        Ok(page)
+        Ok(DeletedPage { next_after: None, ..page })
     }
 }
 
@@ -398,16 +393,13 @@ fn find_deleted(view: &View, name: &SecretName, id: Option<SecretId>) -> Result<
         return Ok(found.filter(Secret::is_deleted).ok_or(NOT_RECOVERABLE)?);
     }
     let mut latest: Option<Secret> = None;
-    let mut last = None;
-    loop {
-        let page = secrets::deleted_by_name(&**view, name, last.as_ref(), LIST_CHUNK)?;
-        last = page.last().map(|secret| secret.name.clone());
-        let is_last_page = page.len() < LIST_CHUNK;
-        latest = latest.into_iter().chain(page).max_by_key(deleted_at);
-        if is_last_page {
-            return Ok(latest.ok_or(NOT_RECOVERABLE)?);
-        }
+    let page = |last: Option<&Secret>, limit| {
+        secrets::deleted_by_name(&**view, name, last.map(|last| &last.name), limit)
+    };
+    for secret in Scan::new(page) {
+        latest = latest.into_iter().chain([secret?]).max_by_key(deleted_at);
     }
+    Ok(latest.ok_or(NOT_RECOVERABLE)?)
 }
 
 fn deleted_at(secret: &Secret) -> Option<Timestamp> {

@@ -20,11 +20,10 @@ use parking_lot::Mutex;
 use crate::error::AppError;
 use crate::problems::{Code, Problem, Scope, Source, Subject};
 use crate::state::replica::Replica;
+use crate::state::scan::SMALL_PAGE_ROWS;
 
 /// How long before its date a secret is listed.
 pub const NOTICE_MS: u64 = 30 * 86_400_000;
-/// Rows to read before other tasks may run.
-const PAGE_ROWS: usize = 128;
 /// The secrets with the earliest dates are listed.
 const LISTED_MAX: usize = 1_000;
 
@@ -111,7 +110,7 @@ impl Index {
         if after == bounds.last {
             return Ok(true);
         }
-        let last = bounds.last.min(after.saturating_add(PAGE_ROWS as u64));
+        let last = bounds.last.min(after.saturating_add(SMALL_PAGE_ROWS as u64));
         for change in changes::range(rows, after, last)? {
             self.read(rows, &change.name)?;
         }
@@ -122,11 +121,11 @@ impl Index {
     /// Returns whether every secret has been read.
     fn scan(&mut self, rows: &dyn Rows) -> Result<bool, StateFault> {
         if !self.is_scanned {
-            let mut page = secrets::page_visible(rows, "", self.scanned_to.as_ref(), PAGE_ROWS)?;
+            let mut page = secrets::page_visible(rows, "", self.scanned_to.as_ref(), SMALL_PAGE_ROWS)?;
             for secret in &page {
                 self.read(rows, &secret.name)?;
             }
-            self.is_scanned = page.len() < PAGE_ROWS;
+            self.is_scanned = page.len() < SMALL_PAGE_ROWS;
             self.scanned_to = page.pop().map(|secret| secret.name);
         }
         Ok(self.is_scanned)

@@ -17,13 +17,12 @@ use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
 use crate::operations::memory;
 use crate::ports::View;
+use crate::state::scan::Scan;
 
 /// Maximum secrets scanned per request. A caller with access to few of them may get a short page.
 const LIST_SCANNED_MAX: usize = 200_000;
 /// Half of the KMS calls that a node makes at once, so that 100 uncached secrets take four round trips.
 const CONCURRENT_BATCH_UNWRAPS: usize = 32;
-/// Page size for scanning the state.
-const LIST_CHUNK: usize = 1_000;
 
 const NO_SUCH_VERSION: AppError = AppError::NotFound(
     "no such version, or its grace period is over; reading a past version requires a token with read \
@@ -247,24 +246,21 @@ impl Secrets {
         let limit = query.limit.min(PAGE_ITEMS_MAX);
         let part = query.contains.to_lowercase();
         let has_part = |name: &str| part.is_empty() || name.to_lowercase().contains(&part);
-        for _ in 0..LIST_SCANNED_MAX / LIST_CHUNK {
-            let chunk = secrets::page(&*view, principal.scope(&query.prefix), after.as_deref(), LIST_CHUNK)?;
-            let last_chunk = chunk.len() < LIST_CHUNK;
-            for secret in chunk {
-                if page.secrets.len() == limit {
-                    page.next_after = after;
-                    return Ok(page);
-                }
-                after = Some(secret.name.to_string());
-                if has_part(secret.name.as_str()) && principal.is_visible(&secret.name, &query.prefix) {
-                    page.secrets.push(self.described(&view, secret)?);
-                }
-            }
-            if last_chunk {
+        let scan = Scan::new(|last: Option<&Secret>, limit| {
+            let last = last.map(|last| last.name.as_str()).or(query.after.as_deref());
+            secrets::page(&*view, principal.scope(&query.prefix), last, limit)
+        });
+        for (scanned, secret) in scan.enumerate() {
+            let secret = secret?;
+            if page.secrets.len() == limit || scanned == LIST_SCANNED_MAX {
+                page.next_after = after;
                 return Ok(page);
             }
+            after = Some(secret.name.to_string());
+            if has_part(secret.name.as_str()) && principal.is_visible(&secret.name, &query.prefix) {
+                page.secrets.push(self.described(&view, secret)?);
+            }
         }
-        page.next_after = after;
         Ok(page)
     }
 

@@ -8,11 +8,10 @@ use hyperion_vault_core::state::table::secrets;
 
 use super::{DescribedSecret, Secrets};
 use crate::error::AppError;
+use crate::state::scan::Scan;
 
 /// Twice the largest state that is tested.
 pub const VISIBLE_SCANNED_MAX: usize = 2_000_000;
-/// Page size for scanning the state.
-const CHUNK: usize = 1_000;
 
 /// The error for a scan that reaches [`VISIBLE_SCANNED_MAX`].
 #[must_use]
@@ -31,17 +30,16 @@ impl Secrets {
     pub fn visible(&self, principal: &Principal, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let view = self.replica.view();
         let mut visible = Vec::new();
-        let mut after: Option<String> = None;
-        for _ in 0..VISIBLE_SCANNED_MAX / CHUNK {
-            let chunk = secrets::page(&*view, principal.scope(prefix), after.as_deref(), CHUNK)?;
-            let is_last = chunk.len() < CHUNK;
-            after = chunk.last().map(|secret| secret.name.to_string());
-            visible.extend(chunk.into_iter().filter(|secret| principal.may(Operation::List, &secret.name)));
-            if is_last {
-                return Ok(visible);
+        let page = |last: Option<&Secret>, limit| {
+            secrets::page(&*view, principal.scope(prefix), last.map(|last| last.name.as_str()), limit)
+        };
+        let extent = Scan::new(page).visit_up_to(VISIBLE_SCANNED_MAX - 1, |secret| {
+            if principal.may(Operation::List, &secret.name) {
+                visible.push(secret);
             }
-        }
-        Err(too_many_to_list())
+            Ok(())
+        })?;
+        if extent.is_complete() { Ok(visible) } else { Err(too_many_to_list()) }
     }
 
     /// Looks up one secret, without its value, for a principal that is about to perform `operation`.

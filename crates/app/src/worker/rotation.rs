@@ -26,13 +26,12 @@ use crate::error::{AppError, KEYS_UNAVAILABLE};
 use crate::ports::View;
 use crate::secrets::{AttemptError, FailedAttempt, Secrets};
 use crate::state::replica::Replica;
+use crate::state::scan::PAGE_ROWS;
 
 pub use attempts::RotationAttempts;
 
 /// With more rotations overdue than this, a new deadline may wait for the next round.
 const AGENDA_SECRETS_MAX: usize = 1_024;
-/// Page size for scanning the rotation index. A scan starts with one entry, because usually nothing is due.
-const PAGE_SECRETS: usize = 256;
 /// Enough concurrent rotations to share disk syncs without slowing client requests.
 const CONCURRENT_ROTATIONS: usize = 8;
 /// Delay when nothing is due. The supervisor caps it.
@@ -92,7 +91,8 @@ impl Rotation {
         let mut next: Option<Timestamp> = None;
         let mut last = None;
         loop {
-            let limit = if last.is_none() { 1 } else { PAGE_SECRETS };
+            // Start with one entry, because usually nothing is due.
+            let limit = if last.is_none() { 1 } else { PAGE_ROWS };
             let page = rotation_due::page(&*self.replica.view(), last.as_ref(), limit)?;
             let mut due_now = Vec::new();
             let mut later = Vec::new();

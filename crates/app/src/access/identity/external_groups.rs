@@ -7,8 +7,8 @@ use hyperion_vault_core::policy::fold_case;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 
 use super::IdentityReader;
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::Scan;
 
 impl IdentityReader<'_> {
     /// Returns the matching groups by folded name. Earlier versions allowed several with one name, and all of them apply.
@@ -33,15 +33,15 @@ impl IdentityReader<'_> {
         let page = |last: Option<&StoredIdentity>, limit| {
             identities::page(self.rows, IdentityKind::Group, last.map(|last| last.identity.id), limit)
         };
-        scan(usize::MAX, page, |stored: StoredIdentity| {
+        for stored in Scan::new(page) {
+            let stored = stored?;
             let name = stored.identity.alias_at(mount_accessor).map(|alias| fold_case(alias.name.as_str()));
             if let Some(name) = name.filter(|name| folded.contains(name))
                 && let Some(found) = self.grants.verified(Some(stored))?
             {
                 groups.entry(name).or_default().insert(found.identity.id);
             }
-            Ok(())
-        })?;
+        }
         Ok(groups)
     }
 

@@ -28,8 +28,8 @@ pub(crate) use sso_user::SsoUser;
 use super::login::alias_name;
 use super::{IdentityReader, ResolveError};
 use crate::access::logins::{group_mappings, user_mapping, with_group_rights};
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::Scan;
 
 /// The name of the only login role of a directory, whose configuration has the token settings.
 const CONFIG_ROLE: &str = "config";
@@ -291,7 +291,10 @@ impl<'a> RightsReader<'a> {
         let page = |last: Option<&StoredIdentity>, limit| {
             identities::page(self.identities.rows, kind, last.map(|last| last.identity.id), limit)
         };
-        scan(usize::MAX, page, |stored| visit(stored.identity)).map(drop)
+        for stored in Scan::new(page) {
+            visit(stored?.identity)?;
+        }
+        Ok(())
     }
 
     fn settings(&self, path: &AuthName, kind: SettingKind) -> Result<Rc<Settings>, AppError> {
@@ -302,12 +305,12 @@ impl<'a> RightsReader<'a> {
         let page = |last: Option<&StoredSetting>, limit| {
             cluster_settings::page(self.identities.rows, path, kind, last.map(|last| &last.name), limit)
         };
-        scan(usize::MAX, page, |row| {
+        for row in Scan::new(page) {
+            let row = row?;
             if let Some(StoredSetting { name, setting, .. }) = self.identities.grants.authentic(row)? {
                 found.insert(name, setting);
             }
-            Ok(())
-        })?;
+        }
         let found = Rc::new(found);
         self.settings.borrow_mut().insert((path.clone(), kind), Rc::clone(&found));
         Ok(found)

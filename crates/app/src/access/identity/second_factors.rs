@@ -7,13 +7,13 @@ use hyperion_vault_core::auth::AuthMount;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, StoredIdentity};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::service_token::TokenMetadata;
-use hyperion_vault_core::state::table::{identities, restore};
+use hyperion_vault_core::state::table::restore;
 use hyperion_vault_core::time::Timestamp;
 
 use super::{EntityLogin, Identities, IdentityReader, LoginAlias, invalid};
 use crate::access::logins::mfa::{Config, Factors};
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 impl Identities {
     /// Returns the result of `change` once what it did to the entity is committed. `operator` is `None` if the entity
@@ -98,12 +98,11 @@ impl Identities {
         }
         let find = move || {
             let mut found = Vec::new();
-            let page = |last: Option<&StoredIdentity>, limit| identities::page_all(&*view, last, limit);
-            scan(usize::MAX, page, |StoredIdentity { identity, .. }| {
+            for stored in scan_table::<StoredIdentity>(&*view) {
+                let identity = stored?.identity;
                 let at = Factors::of(&identity)?.generated_by(&operators, &tokens, &config);
                 found.extend(at.filter(|_| !operators.contains(&identity.id)).map(|at| (identity, at)));
-                Ok(())
-            })?;
+            }
             Ok(found)
         };
         tokio::task::spawn_blocking(find).await.map_err(AppError::internal)?

@@ -21,12 +21,11 @@ use crate::error::AppError;
 use crate::operations::rate_limits::meter;
 use crate::ports::View;
 use crate::state::replica::{ChangeError, request};
+use crate::state::scan::Scan;
 
 /// Minimum length of a custom secret ID. A shorter one could be recovered from its stored hash.
 pub(super) const CUSTOM_BYTES_MIN: usize = 16;
 pub(super) const CUSTOM_BYTES_MAX: usize = 4_096;
-/// Page size for scanning secret IDs.
-const PAGE_SECRET_IDS: usize = 1_000;
 
 impl Logins {
     /// Returns `None` if the role doesn't exist.
@@ -154,14 +153,14 @@ impl Logins {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let mut accessors = Vec::new();
-        let mut last = None;
-        loop {
-            let page = table::page(&*view, role.id, last.as_ref(), PAGE_SECRET_IDS)?;
-            let Some(end) = page.last() else { return Ok(Some(accessors)) };
-            last = Some(end.grant.accessor);
-            accessors
-                .extend(page.iter().filter(|found| found.is_live(now)).map(|found| found.grant.accessor));
+        let page = |last: Option<&AppRoleSecretId>, limit| {
+            table::page(&*view, role.id, last.map(|last| &last.grant.accessor), limit)
+        };
+        for found in Scan::new(page) {
+            let found = found?;
+            accessors.extend(found.is_live(now).then_some(found.grant.accessor));
         }
+        Ok(Some(accessors))
     }
 
     /// Returns the metadata of a valid secret ID.

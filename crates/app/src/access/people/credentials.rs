@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_core::auth::AppRoleSecretId;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::command::{
     BOOTSTRAP_TOKEN_NAME, RemoveSecretId, RevokeServiceToken, RevokeToken,
 };
-use hyperion_vault_core::state::table::{secret_ids, tokens};
+use hyperion_vault_core::state::table::tokens;
 use hyperion_vault_core::state::{
     Bearer, Command, Rows, StateFault, ancestors, find_bearer, service_token_live,
 };
@@ -20,9 +21,9 @@ use super::holdings::{Holdings, id_of, write_near};
 use super::{Names, People};
 use crate::access::app_role_paths::AppRolePaths;
 use crate::access::record::{Credential, Recorded};
-use crate::access::review::scan;
 use crate::access::token_selection::TokenSelection;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 const TOKEN: &str = "A service that uses it needs a new one. Its child tokens and leases end with it.";
 const OWN_TOKEN: &str = "Your own token depends on it. Revoke it with another token.";
@@ -178,37 +179,31 @@ impl People {
         let find = move || {
             let roles = AppRolePaths::read(&*view)?;
             let mut items = Vec::new();
-            scan(
-                usize::MAX,
-                |last, limit| secret_ids::page_all(&*view, last, limit),
-                |id| {
-                    let Some(role) = roles.of_usable(&id, now) else { return Ok(()) };
-                    let accessor = id.grant.accessor;
-                    let at = id.grant.created_at;
-                    let is_near = |time: &Timestamp| time.since(at).max(at.since(*time)) <= WRITE_DELAY_MAX;
-                    let is_certain = named.get(&accessor.to_string()).copied();
-                    let verdict = if is_certain == Some(false) {
-                        (State::Unverified, Step::Manual, DOUBTFUL)
-                    } else if is_certain.is_some() {
-                        let command =
-                            Command::RemoveSecretId(RemoveSecretId { role: id.grant.role, accessor });
-                        (State::Current, Step::Revoke(Box::new(command)), SECRET_ID)
-                    } else if unnamed.get(&role.to_lowercase()).is_some_and(|times| times.iter().any(is_near))
-                    {
-                        (State::Unverified, Step::Manual, UNNAMED_SECRET_ID)
-                    } else if unrecorded.as_ref().is_some_and(|period| period.contains(&at))
-                        && !has_creator(&recorded, &Credential::SecretId(accessor.to_string()))
-                    {
-                        (State::Unverified, Step::Manual, UNTRACED)
-                    } else {
-                        return Ok(());
-                    };
-                    let place = Place::SecretId(accessor.to_string());
-                    let kind = format!("secret ID of {role}");
-                    items.push(Item::new(place, kind, at, verdict));
-                    Ok(())
-                },
-            )?;
+            for id in scan_table::<AppRoleSecretId>(&*view) {
+                let id = id?;
+                let Some(role) = roles.of_usable(&id, now) else { continue };
+                let accessor = id.grant.accessor;
+                let at = id.grant.created_at;
+                let is_near = |time: &Timestamp| time.since(at).max(at.since(*time)) <= WRITE_DELAY_MAX;
+                let is_certain = named.get(&accessor.to_string()).copied();
+                let verdict = if is_certain == Some(false) {
+                    (State::Unverified, Step::Manual, DOUBTFUL)
+                } else if is_certain.is_some() {
+                    let command = Command::RemoveSecretId(RemoveSecretId { role: id.grant.role, accessor });
+                    (State::Current, Step::Revoke(Box::new(command)), SECRET_ID)
+                } else if unnamed.get(&role.to_lowercase()).is_some_and(|times| times.iter().any(is_near)) {
+                    (State::Unverified, Step::Manual, UNNAMED_SECRET_ID)
+                } else if unrecorded.as_ref().is_some_and(|period| period.contains(&at))
+                    && !has_creator(&recorded, &Credential::SecretId(accessor.to_string()))
+                {
+                    (State::Unverified, Step::Manual, UNTRACED)
+                } else {
+                    continue;
+                };
+                let place = Place::SecretId(accessor.to_string());
+                let kind = format!("secret ID of {role}");
+                items.push(Item::new(place, kind, at, verdict));
+            }
             Ok(items)
         };
         tokio::task::spawn_blocking(find).await.map_err(AppError::internal)?

@@ -1,24 +1,21 @@
 //! Finds the tokens that stem from a person's credentials. The access record has no row for a single login.
 
 use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
-use hyperion_vault_core::state::table::service_tokens;
 use hyperion_vault_core::state::{Bearer, Rows, ancestors};
 
 use super::holdings::{Holding, Holdings};
 use crate::access::record::{Credential, Stamp};
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 /// Adds the tokens of logins with a held credential, and the descendants of held tokens.
 pub(super) fn hold(rows: &dyn Rows, holdings: &mut Holdings) -> Result<(), AppError> {
     if holdings.is_empty() {
         return Ok(());
     }
-    let page = |last: Option<&ServiceToken>, limit| {
-        service_tokens::page(rows, last.map(|last| &last.grant.accessor), limit)
-    };
-    scan(usize::MAX, page, |token| {
-        let Some(chain) = ancestors(rows, token.grant.parent)? else { return Ok(()) };
+    for token in scan_table::<ServiceToken>(rows) {
+        let token = token?;
+        let Some(chain) = ancestors(rows, token.grant.parent)? else { continue };
         let inherited = chain.iter().filter_map(|bearer| of_ancestor(bearer, holdings));
         let found =
             inherited.chain(of_login(&token.grant, holdings)).max_by_key(|holding| holding.is_certain);
@@ -26,9 +23,8 @@ pub(super) fn hold(rows: &dyn Rows, holdings: &mut Holdings) -> Result<(), AppEr
             let at = Stamp { time: token.grant.created_at, ..Stamp::default() };
             holdings.hold(Credential::Token(token.grant.accessor.to_string()), Holding { at, ..holding });
         }
-        Ok(())
-    })
-    .map(drop)
+    }
+    Ok(())
 }
 
 fn of_ancestor(bearer: &Bearer, holdings: &Holdings) -> Option<Holding> {

@@ -62,6 +62,7 @@ impl People {
         seen: &Disclosures,
     ) -> Result<Vec<Item>, AppError> {
         let mut items = Vec::new();
+        let mut issuers = Vec::new();
         for ((mount, action, name), span) in &seen.engine_items {
             let found = self.disclosing_route(action);
             let Some((engine, route)) =
@@ -71,14 +72,14 @@ impl People {
             };
             let at = span.last.time;
             let period = span.first.time.minus_ms(WRITE_DELAY_MAX.get() * 1_000)..=at.plus(WRITE_DELAY_MAX);
-            if self.engines.has_late_lease((mount, name), period).await? {
-                let mount = evidence.current_path(mount, span.last);
-                let sighting = Sighting { engine, route, mount: mount.trim_matches('/'), name, at };
-                let item = sighting.item(State::Current, Step::Manual, UNREVOKED);
-                items.push(Item { kind: format!("account from {}", item.kind), ..item });
-            }
+            issuers.push((mount.as_str(), name.as_str(), period));
+            let mount = evidence.current_path(mount, span.last);
+            let sighting = Sighting { engine, route, mount: mount.trim_matches('/'), name, at };
+            let item = sighting.item(State::Current, Step::Manual, UNREVOKED);
+            items.push(Item { kind: format!("account from {}", item.kind), ..item });
         }
-        Ok(items)
+        let late = self.engines.have_late_leases(&issuers).await?;
+        Ok(items.into_iter().zip(late).filter_map(|(item, is_late)| is_late.then_some(item)).collect())
     }
 
     fn disclosing_route(&self, action: &str) -> Option<(&dyn Engine, &'static Route)> {

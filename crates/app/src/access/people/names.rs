@@ -13,9 +13,10 @@ use hyperion_vault_engine::Requester;
 use super::People;
 use crate::access::identity::SsoUser;
 use crate::access::record::{PAGE_WAIT, Reader, Recorded};
-use crate::access::review::{Subject, scan};
+use crate::access::review::Subject;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::state::scan::Scan;
 
 /// All that the vault calls a person.
 #[derive(Clone)]
@@ -126,12 +127,12 @@ fn earlier_entities(view: &View, entity: &Identity, enabled: &[String]) -> Resul
     let page = |last: Option<&StoredIdentity>, limit| {
         identities::page(&**view, IdentityKind::Entity, last.map(|last| last.identity.id), limit)
     };
-    scan(usize::MAX, page, |StoredIdentity { identity, .. }| {
+    for stored in Scan::new(page) {
+        let identity = stored?.identity;
         if identity.id != entity.id && identity.aliases.iter().any(is_earlier) {
             found.extend(identity.merged.iter().chain([&identity.id]).copied());
         }
-        Ok(())
-    })?;
+    }
     Ok(found)
 }
 

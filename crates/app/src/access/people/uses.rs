@@ -19,10 +19,10 @@ use super::People;
 use super::credentials::live_token;
 use super::exposure::{Place, coverage_gaps};
 use crate::access::record::{PAGE_WAIT, REPORT_WAIT, Reader, Reading, Recorded, TransferKind};
-use crate::access::review::scan;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::secrets::mounts::Resolved;
+use crate::state::scan::Scan;
 
 const FOLDER_SECRETS_MAX: usize = 2_000;
 
@@ -186,7 +186,7 @@ impl Survey {
             secrets::page(&*self.view, scope, last.map(|last| last.name.as_str()), limit)
         };
         let mut items = Vec::new();
-        let is_complete = scan(FOLDER_SECRETS_MAX, page, |secret| {
+        let extent = Scan::new(page).visit_up_to(FOLDER_SECRETS_MAX, |secret| {
             if secret.is_readable(self.now) {
                 items.extend(self.of_secret(mount, secret.name.as_str())?.items);
             }
@@ -194,7 +194,8 @@ impl Survey {
         })?;
         let mut gaps = self.gaps(items.iter().map(|item| item.created_at).min().unwrap_or(self.now));
         gaps.extend(
-            (!is_complete).then(|| format!("only the first {FOLDER_SECRETS_MAX} secrets were examined")),
+            (!extent.is_complete())
+                .then(|| format!("only the first {FOLDER_SECRETS_MAX} secrets were examined")),
         );
         Ok(Uses { items, gaps })
     }
@@ -253,9 +254,12 @@ impl Survey {
                 let scope = secrets::Scope { mount: mount.id(), prefix: "" };
                 secrets::page(&*self.view, scope, last.map(|last| last.name.as_str()), limit)
             };
-            scan(usize::MAX, page, |secret| {
-                if secret.is_readable(self.now) { visit(mount, &secret) } else { Ok(()) }
-            })?;
+            for secret in Scan::new(page) {
+                let secret = secret?;
+                if secret.is_readable(self.now) {
+                    visit(mount, &secret)?;
+                }
+            }
         }
         Ok(())
     }

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hyperion_vault_core::auth::AppRoleSecretId;
 use hyperion_vault_core::name::TokenName;
-use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::sealed::AsStored;
-use hyperion_vault_core::state::table::{secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::table::tokens;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::row::Row;
@@ -16,8 +17,8 @@ use super::store::{Id, Store, Table};
 use super::{
     AccessRecord, Acquisition, Credential, CredentialHistory, Disclosed, PAGE_WAIT, Reader, Reading, Sighting,
 };
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 /// A credential is recorded before it exists, and a request with it can outlast it.
 const QUIET_MIN: Seconds = Seconds::new(600);
@@ -145,22 +146,13 @@ fn end_reading(store: &Store, sighting: &Sighting, rows: &mut Vec<Row>) -> Resul
 fn ended(store: &Store, now: Timestamp) -> Result<Vec<Credential>, AppError> {
     let state = &AsStored(&*store.view);
     let mut live = BTreeSet::new();
-    scan(
-        usize::MAX,
-        |last, limit| secret_ids::page_all(state, last, limit),
-        |id| {
-            live.insert(id.grant.accessor);
-            Ok(())
-        },
-    )?;
-    let mut last = None;
-    loop {
-        let page = service_tokens::page(state, last.as_ref(), BATCH_MAX)?;
-        let Some(end) = page.last() else { break };
-        last = Some(end.grant.accessor);
-        live.extend(
-            page.iter().flat_map(|token| [Some(token.grant.accessor), token.grant.secret_id]).flatten(),
-        );
+    for id in scan_table::<AppRoleSecretId>(state) {
+        live.insert(id?.grant.accessor);
+    }
+    for token in scan_table::<ServiceToken>(state) {
+        let token = token?;
+        live.insert(token.grant.accessor);
+        live.extend(token.grant.secret_id);
     }
     let mut ended = Vec::new();
     for_each(store, Table::Credentials, |row| {
@@ -210,11 +202,8 @@ fn for_each(
     table: Table,
     mut visit: impl FnMut(Row) -> Result<(), AppError>,
 ) -> Result<(), AppError> {
-    let mut last = None;
-    loop {
-        store.next_page(&store.id(table), &mut last)?.into_iter().try_for_each(&mut visit)?;
-        if last.is_none() {
-            return Ok(());
-        }
+    for row in store.scan(&store.id(table)) {
+        visit(row?)?;
     }
+    Ok(())
 }

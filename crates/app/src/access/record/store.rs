@@ -21,9 +21,9 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::state::grants::KeySet;
 use crate::state::replica::request::{self, Basis};
+use crate::state::scan::Scan;
 
 const HASH_BYTES: usize = 16;
-const PAGE_ROWS: usize = 256;
 /// The most proposals in a row that other nodes' changes may overtake.
 const TRIES_MAX: usize = 32;
 
@@ -106,24 +106,12 @@ impl Store {
     }
 
     pub(super) fn all(&self, prefix: &Id) -> Result<Vec<Row>, AppError> {
-        let mut rows = Vec::new();
-        let mut last = None;
-        loop {
-            let page = self.next_page(prefix, &mut last)?;
-            let is_last = page.len() < PAGE_ROWS;
-            rows.extend(page);
-            if is_last {
-                return Ok(rows);
-            }
-        }
+        self.scan(prefix).collect()
     }
 
-    /// Returns the rows after `last`, and advances it.
-    pub(super) fn next_page(&self, prefix: &Id, last: &mut Option<SealedFact>) -> Result<Vec<Row>, AppError> {
-        let mut page = facts::page(&*self.view, &prefix.bytes, last.as_ref(), PAGE_ROWS)?;
-        let rows = page.iter().map(|fact| self.open(fact)).collect();
-        *last = page.pop();
-        rows
+    pub(super) fn scan(&self, prefix: &Id) -> impl Iterator<Item = Result<Row, AppError>> {
+        Scan::new(move |last, limit| facts::page(&*self.view, &prefix.bytes, last, limit))
+            .map(move |fact| self.open(&fact?))
     }
 
     pub(super) fn ledger(&self) -> Result<Ledger, AppError> {

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping};
-use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity};
+use hyperion_vault_core::identity::{
+    Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
+};
 use hyperion_vault_core::policy_name::PolicyName;
-use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::{identities, policies, roles, tokens};
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::{identities, roles, tokens};
 use hyperion_vault_core::time::Timestamp;
 
 use super::AccessReview;
@@ -17,8 +19,8 @@ use crate::access::identity::{IdentityReader, Login, ResolveError, RightsReader}
 use crate::access::service_tokens::role_offers;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::state::scan::{Scan, scan_table};
 
-const PAGE_ROWS: usize = 1_000;
 /// The most entities, and the most service tokens, that one review examines.
 pub(super) const ROWS_MAX: usize = 100_000;
 
@@ -49,25 +51,6 @@ impl Directory {
         let named = self.subjects.iter().filter(|subject| subject.is_named(who) && filter(subject));
         let has_exact = named.clone().any(|subject| subject.method.is_some() && subject.name == who);
         named.filter(|subject| !has_exact || subject.name == who).cloned().collect()
-    }
-}
-
-/// Visits up to `limit` rows, page by page. Returns whether that was all of them.
-pub(crate) fn scan<T: Clone>(
-    limit: usize,
-    page: impl Fn(Option<&T>, usize) -> Result<Vec<T>, StateFault>,
-    mut visit: impl FnMut(T) -> Result<(), AppError>,
-) -> Result<bool, AppError> {
-    let mut last = None;
-    let mut visited = 0;
-    loop {
-        let rows = page(last.as_ref(), PAGE_ROWS)?;
-        last = rows.last().cloned();
-        if rows.is_empty() || visited >= limit {
-            return Ok(rows.is_empty());
-        }
-        visited += rows.len();
-        rows.into_iter().try_for_each(&mut visit)?;
     }
 }
 
@@ -102,27 +85,26 @@ impl AccessReview {
             collector.add_named_tokens()?;
         }
         if scope >= Scope::People {
-            scan(
-                usize::MAX,
-                |last, limit| cluster_settings::page_all(&*view, last, limit),
-                |row| collector.add_setting(row),
-            )?;
+            for row in scan_table::<StoredSetting>(&*view) {
+                collector.add_setting(row?)?;
+            }
             for kind in [IdentityKind::Group, IdentityKind::Entity] {
-                let page = |last: Option<&Identity>, limit| {
-                    let rows = identities::page(&*view, kind, last.map(|last| last.id), limit)?;
-                    Ok(rows.into_iter().map(|row| row.identity).collect())
+                let page = |last: Option<&StoredIdentity>, limit| {
+                    identities::page(&*view, kind, last.map(|last| last.identity.id), limit)
                 };
-                is_complete &= scan(ROWS_MAX, page, |identity| match kind {
-                    IdentityKind::Group => collector.add_group(&identity),
-                    IdentityKind::Entity
-                        if identity.expires
-                            && scope < Scope::Everything
-                            && identity.aliases.iter().all(|alias| alias.account.is_none()) =>
-                    {
-                        Ok(())
-                    }
-                    IdentityKind::Entity => collector.add_entity(identity.id),
-                })?;
+                let extent =
+                    Scan::new(page).visit_up_to(ROWS_MAX, |StoredIdentity { identity, .. }| match kind {
+                        IdentityKind::Group => collector.add_group(&identity),
+                        IdentityKind::Entity
+                            if identity.expires
+                                && scope < Scope::Everything
+                                && identity.aliases.iter().all(|alias| alias.account.is_none()) =>
+                        {
+                            Ok(())
+                        }
+                        IdentityKind::Entity => collector.add_entity(identity.id),
+                    })?;
+                is_complete &= extent.is_complete();
             }
         }
         // The people of a federation are known only by their tokens.
@@ -130,7 +112,7 @@ impl AccessReview {
         let has_federation =
             rights.mounts().values().any(|mount| rights.declaration(mount).federation.is_some());
         if scope == Scope::Everything || (scope >= Scope::People && has_federation) {
-            is_complete &= collector.add_sessions(scope)?;
+            is_complete &= collector.add_sessions(scope)?.is_complete();
         }
         collector.describe_second_factors()?;
         let mut subjects = collector.subjects;
@@ -145,13 +127,10 @@ impl Collector<'_> {
         for role in roles::all(&**self.view)? {
             grants.extend(self.review.grants.authentic(role)?.map(|role| Grant::Role(role.name)));
         }
-        let page = |last: Option<&PolicyName>, limit| {
-            Ok(policies::page(&**self.view, last, limit)?.into_iter().map(|policy| policy.name).collect())
-        };
-        scan(usize::MAX, page, |name| {
+        for policy in scan_table::<StoredPolicy>(&**self.view) {
+            let name = policy?.name;
             grants.extend((!name.is_built_in()).then_some(Grant::Policy(name)));
-            Ok(())
-        })?;
+        }
         let built_in = PolicyName::BUILT_IN.into_iter().filter_map(|name| PolicyName::parse(name).ok());
         for grant in grants.into_iter().chain(built_in.map(Grant::Policy)) {
             self.subjects.push(Subject::new(grant.kind(), &grant.name(), Rights::of_grant(&grant)));

@@ -8,10 +8,11 @@ use hyperion_vault_core::state::table::service_tokens;
 use hyperion_vault_core::state::{Bearer, ancestors, login_mount, login_sources_valid};
 
 use super::AccessReview;
-use super::directory::{Collector, ROWS_MAX, Scope, scan};
+use super::directory::{Collector, ROWS_MAX, Scope};
 use super::subject::{Rights, Subject, SubjectKind};
 use crate::access::identity::SsoUser;
 use crate::error::AppError;
+use crate::state::scan::{Extent, scan_table};
 
 impl AccessReview {
     /// Returns the valid service token with the accessor `who` as a subject of its own.
@@ -25,18 +26,15 @@ impl AccessReview {
 }
 
 impl Collector<'_> {
-    /// Returns whether all tokens were examined. Below [`Scope::Everything`], only the logins of a federation count.
-    pub(super) fn add_sessions(&mut self, scope: Scope) -> Result<bool, AppError> {
+    /// Below [`Scope::Everything`], only the logins of a federation count.
+    pub(super) fn add_sessions(&mut self, scope: Scope) -> Result<Extent, AppError> {
         let is_holder = |subject: &Subject| subject.method.is_some() || subject.kind == SubjectKind::Token;
         let holders = self.subjects.iter().enumerate().filter(|(_, subject)| is_holder(subject));
         let mut by_name: BTreeMap<_, _> =
             holders.map(|(at, subject)| ((subject.kind, subject.name.clone()), at)).collect();
         let view = self.view;
         let mut seen = HashSet::new();
-        let page = |last: Option<&ServiceToken>, limit| {
-            service_tokens::page(&**view, last.map(|last| &last.grant.accessor), limit)
-        };
-        scan(ROWS_MAX, page, |token| {
+        scan_table::<ServiceToken>(&**view).visit_up_to(ROWS_MAX, |token| {
             let grant = &token.grant;
             if scope < Scope::Everything && self.sso_user(grant).is_none() {
                 return Ok(());

@@ -4,18 +4,13 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
-use hyperion_vault_core::state::table::{engine_due, leases};
+use hyperion_vault_core::state::table::leases;
 use hyperion_vault_core::time::Seconds;
 
+use crate::engines::overdue::{OVERDUE_AFTER, REPORTED_ROWS_MAX, scan_due};
 use crate::engines::store::LEASES;
 use crate::engines::{Engines, Pause};
 use crate::error::AppError;
-
-/// How long after its deadline unfinished work counts as overdue.
-const OVERDUE_AFTER: Seconds = Seconds::new(60);
-const PAGE_ROWS: usize = 250;
-/// Limits the work per report. The counts stop at 10,000.
-const PAGES_MAX: usize = 40;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LeaseStatus {
@@ -46,29 +41,22 @@ impl Engines {
         };
         let mut by_mount = BTreeMap::new();
         let mut enabled = BTreeMap::new();
-        let mut after = None;
-        for _ in 0..PAGES_MAX {
-            let mut page = engine_due::page(&*view, after.as_ref(), PAGE_ROWS)?;
-            page.retain(|due| due.at.plus(OVERDUE_AFTER) <= now);
-            for due in &page {
-                if due.table == LEASES.id {
-                    status.overdue_revocations += 1;
-                    *by_mount.entry(due.mount).or_default() += 1;
-                } else if *enabled
-                    .entry(due.mount)
-                    .or_insert_with(|| self.is_enabled(&due.mount) != Ok(false))
-                    && !self.is_early(due)
-                {
-                    status.overdue_deadlines += 1;
-                } else {
-                    continue;
-                }
-                status.overdue_for = status.overdue_for.max(now.since(due.at));
+        let extent = scan_due(|| view.clone(), OVERDUE_AFTER, now).visit_up_to(REPORTED_ROWS_MAX, |due| {
+            if due.table == LEASES.id {
+                status.overdue_revocations += 1;
+                *by_mount.entry(due.mount).or_default() += 1;
+            } else if *enabled.entry(due.mount).or_insert_with(|| self.is_enabled(&due.mount) != Ok(false))
+                && !self.is_early(&due)
+            {
+                status.overdue_deadlines += 1;
+            } else {
+                return Ok(());
             }
-            if page.len() < PAGE_ROWS {
-                break;
-            }
-            after = page.pop();
+            status.overdue_for = status.overdue_for.max(now.since(due.at));
+            Ok(())
+        })?;
+        if !extent.is_complete() {
+            tracing::warn!("counted only the oldest {REPORTED_ROWS_MAX} overdue engine deadlines");
         }
         Ok((status, by_mount))
     }

@@ -1,6 +1,6 @@
 //! Authenticates all engine rows on this node, to report altered ones before they are used.
 
-use hyperion_vault_core::engine_row::LEASE_TABLE;
+use hyperion_vault_core::engine_row::{EngineRow, LEASE_TABLE};
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::{engine_rows, kv_mounts};
 
@@ -8,6 +8,7 @@ use super::{EngineStore, MountRows};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::grants::AlteredRow;
+use crate::state::scan::Scan;
 
 /// The scan of a mount stops after this many altered rows.
 const ALTERED_ROWS_MAX: usize = 1_000;
@@ -41,21 +42,22 @@ impl EngineStore {
 
 fn scan(rows: &MountRows, view: &View, path: &str) -> Result<Vec<AlteredRow>, AppError> {
     let mut altered = Vec::new();
-    let mut last = None;
-    while altered.len() < ALTERED_ROWS_MAX {
-        let mut page = engine_rows::page(&**view, Some(&rows.mount), last.as_ref(), engine_rows::PAGE_ROWS)?;
-        for id in page
-            .iter()
-            .filter(|row| rows.decrypt(view, row).is_err_and(|error| !error.is_unavailability()))
-            .map(|row| &row.id)
-        {
+    let page = |last: Option<&EngineRow>, limit| {
+        engine_rows::page(&**view, Some(&rows.mount), last.map(|last| &last.id), limit)
+    };
+    for row in Scan::new(page).small_pages() {
+        let row = row?;
+        if rows.decrypt(view, &row).is_err_and(|error| !error.is_unavailability()) {
+            if altered.len() == ALTERED_ROWS_MAX {
+                tracing::warn!(mount = path, "reporting only the first {ALTERED_ROWS_MAX} altered rows");
+                break;
+            }
+            let id = &row.id;
             // The last segment of a lease ID allows renewal.
             let public = id.key.rsplit_once('/').filter(|_| id.table == LEASE_TABLE);
             let key = public.map_or(id.key.as_str(), |(prefix, _)| prefix);
             altered.push(AlteredRow::Engine(format!("{path}: table {}, {key:?}", id.table)));
         }
-        let Some(end) = page.pop() else { break };
-        last = Some(end.id);
     }
     Ok(altered)
 }

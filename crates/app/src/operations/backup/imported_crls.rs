@@ -8,9 +8,9 @@ use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{AccessRecord, Rows};
 
-use crate::access::review::scan;
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;
+use crate::state::scan::Scan;
 
 /// Sees every record of a backup.
 #[derive(Default)]
@@ -59,14 +59,14 @@ impl LiveCrls {
             let page = |last: Option<&StoredSetting>, limit| {
                 cluster_settings::page(live, mount, SettingKind::Crl, last.map(|last| &last.name), limit)
             };
-            scan(usize::MAX, page, |row: StoredSetting| {
+            for row in Scan::new(page) {
+                let row = row?;
                 if !names.contains(&row.name) && grants.is_authentic(&row)? {
                     records.push(ContentRecord::Access(Box::new(AccessRecord::ClusterSetting(signed(
                         row, grants,
                     )?))));
                 }
-                Ok(())
-            })?;
+            }
         }
         Ok(records)
     }

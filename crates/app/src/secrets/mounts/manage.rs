@@ -8,7 +8,8 @@ use hyperion_vault_core::mount::{BUILT_IN_MOUNT, FixedMount, KvVersion, Mount, M
 use hyperion_vault_core::policy::{Permit, Principal, call};
 use hyperion_vault_core::service_token::TokenMetadata;
 use hyperion_vault_core::state::command::PutClusterSetting;
-use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, meta, rotation_due, secrets};
+use hyperion_vault_core::state::table::rotation_due::RotationDue;
+use hyperion_vault_core::state::table::{cluster_settings, kv_mounts, meta, secrets};
 use hyperion_vault_core::state::{Refusal, SERVED_VERSION_SINCE};
 use hyperion_vault_core::time::Timestamp;
 
@@ -16,11 +17,10 @@ use super::version::Switch;
 use super::{SecretMounts, built_in_settings};
 use crate::access::auth_mounts::MountChange;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 /// The option that selects the KV version.
 const VERSION: &str = "version";
-/// Page size for scanning the rotation schedule.
-const PAGE_ROTATIONS: usize = 1_000;
 
 /// An update to a mount. Options that it doesn't name stay.
 #[derive(Debug, Clone, Default)]
@@ -308,19 +308,16 @@ impl SecretMounts {
     /// Otherwise the vault would keep changing a database password that nobody can read.
     fn check_no_rotation_target(&self, mount: &Mount) -> Result<(), AppError> {
         let view = self.replica.view();
-        let mut last = None;
-        loop {
-            let page = rotation_due::page(&*view, last.as_ref(), PAGE_ROTATIONS)?;
-            for due in page.iter().filter(|due| due.name.mount() == mount.id()) {
-                if secrets::get(&*view, &due.name)?.is_some_and(|secret| secret.target.is_some()) {
-                    let message =
-                        "a secret in this mount rotates a database password; remove its target first";
-                    return Err(AppError::Conflict(message.to_owned()));
-                }
+        for due in scan_table::<RotationDue>(&*view) {
+            let due = due?;
+            if due.name.mount() == mount.id()
+                && secrets::get(&*view, &due.name)?.is_some_and(|secret| secret.target.is_some())
+            {
+                let message = "a secret in this mount rotates a database password; remove its target first";
+                return Err(AppError::Conflict(message.to_owned()));
             }
-            let Some(end) = page.into_iter().last() else { return Ok(()) };
-            last = Some(end);
         }
+        Ok(())
     }
 
     /// Enables a disabled mount again, at `path` or else where it was.

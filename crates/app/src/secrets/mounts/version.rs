@@ -8,17 +8,16 @@ use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::{histories, kv_mounts, policies, roles, secrets};
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::{histories, kv_mounts, roles, secrets};
 
 use super::{SecretMounts, built_in_settings};
-use crate::access::review::scan;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::replica::request;
 use crate::state::revision;
+use crate::state::scan::{Scan, scan_table};
 
-/// Page size for scanning policies.
-const PAGE_POLICIES: usize = 100;
 /// The number of policies or secrets that a refusal names.
 const NAMES_MAX: usize = 50;
 
@@ -125,20 +124,15 @@ impl SecretMounts {
         depends: &dyn Fn(&Policy) -> bool,
     ) -> Result<Vec<String>, AppError> {
         let mut names = Vec::new();
-        let mut last = None;
-        loop {
-            let page = policies::page(&**view, last.as_ref(), PAGE_POLICIES)?;
-            let Some(end) = page.last() else { return Ok(names) };
-            last = Some(end.name.clone());
-            for stored in page {
-                let name = stored.name.to_string();
-                let policy =
-                    self.grants.authentic(stored)?.and_then(|stored| Policy::parse(&stored.text).ok());
-                if policy.as_ref().is_none_or(depends) {
-                    names.push(name);
-                }
+        for stored in scan_table::<StoredPolicy>(&**view).small_pages() {
+            let stored = stored?;
+            let name = stored.name.to_string();
+            let policy = self.grants.authentic(stored)?.and_then(|stored| Policy::parse(&stored.text).ok());
+            if policy.as_ref().is_none_or(depends) {
+                names.push(name);
             }
         }
+        Ok(names)
     }
 }
 
@@ -163,23 +157,20 @@ fn yields_to_roles(policy: &Policy) -> bool {
 /// Fails if a secret has a state that version 1 clients can neither see nor change.
 fn check_secrets(view: &View) -> Result<(), AppError> {
     let mut names = Vec::new();
-    scan::<Secret>(
-        usize::MAX,
-        |last, limit| {
-            let scope = secrets::Scope { mount: None, prefix: "" };
-            secrets::page(&**view, scope, last.map(|last| last.name.as_str()), limit)
-        },
-        |secret| {
-            let settings = histories::settings(&**view, &secret.name)?;
-            if settings.requires_check_and_set
-                || settings.delete_after.is_some()
-                || secret.unreadable_from.is_some()
-            {
-                names.push(secret.name.as_str().to_owned());
-            }
-            Ok(())
-        },
-    )?;
+    let page = |last: Option<&Secret>, limit| {
+        let scope = secrets::Scope { mount: None, prefix: "" };
+        secrets::page(&**view, scope, last.map(|last| last.name.as_str()), limit)
+    };
+    for secret in Scan::new(page) {
+        let secret = secret?;
+        let settings = histories::settings(&**view, &secret.name)?;
+        if settings.requires_check_and_set
+            || settings.delete_after.is_some()
+            || secret.unreadable_from.is_some()
+        {
+            names.push(secret.name.as_str().to_owned());
+        }
+    }
     if names.is_empty() {
         return Ok(());
     }

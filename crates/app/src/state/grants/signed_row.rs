@@ -4,26 +4,22 @@ use hyperion_vault_core::auth::AppRoleSecretId;
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
-use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
-use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
-use hyperion_vault_core::state::table::{
-    identities, roles, rotation_due, secret_ids, secrets, service_tokens, tokens,
-};
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::rotation_due::RotationDue;
+use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::token::Token;
 
 use super::{AlteredRow, KeySet};
-
-const PAGE_ROWS: usize = 1_000;
+use crate::state::scan::{TableRow, scan_table};
 
 /// A row that carries a MAC under the cluster's integrity key.
-pub(crate) trait SignedRow: Sized {
+pub(crate) trait SignedRow: TableRow {
     /// A row that can't be encoded is not authentic.
     fn is_authentic(&self, key: &KeySet) -> bool;
     /// Identifies the row in alarms.
     fn label(&self) -> AlteredRow;
-    /// Reads the next rows of the table after `last`.
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault>;
 }
 
 /// Scans every table of signed rows.
@@ -44,24 +40,22 @@ pub(super) fn altered_rows(key: &KeySet, rows: &dyn Rows) -> Result<Vec<AlteredR
 /// Covers the secrets that are scheduled for rotation. Damaged rows are left to the storage's own checks.
 fn altered_targets(rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
     let mut altered = Vec::new();
-    let mut page = rotation_due::page(rows, None, PAGE_ROWS)?;
-    while !page.is_empty() {
-        for secret in page.iter().filter_map(|due| secrets::get(rows, &due.name).ok().flatten()) {
-            if secret.target.is_some_and(|target| target.is_unreadable()) {
-                altered.push(AlteredRow::Target(secret.name.to_string()));
-            }
+    for due in scan_table::<RotationDue>(rows) {
+        let Ok(Some(secret)) = secrets::get(rows, &due?.name) else { continue };
+        if secret.target.is_some_and(|target| target.is_unreadable()) {
+            altered.push(AlteredRow::Target(secret.name.to_string()));
         }
-        page = rotation_due::page(rows, page.last(), PAGE_ROWS)?;
     }
     Ok(altered)
 }
 
 fn scan<R: SignedRow>(key: &KeySet, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
     let mut altered = Vec::new();
-    let mut page = R::page(rows, None)?;
-    while !page.is_empty() {
-        altered.extend(page.iter().filter(|row| !row.is_authentic(key)).map(R::label));
-        page = R::page(rows, page.last())?;
+    for row in scan_table::<R>(rows) {
+        let row = row?;
+        if !row.is_authentic(key) {
+            altered.push(row.label());
+        }
     }
     Ok(altered)
 }
@@ -78,10 +72,6 @@ impl SignedRow for Role {
     fn label(&self) -> AlteredRow {
         AlteredRow::Role(self.name.to_string())
     }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        roles::page(rows, last.map(|last| &last.name), PAGE_ROWS)
-    }
 }
 
 impl SignedRow for Token {
@@ -96,10 +86,6 @@ impl SignedRow for Token {
     fn label(&self) -> AlteredRow {
         AlteredRow::Token(self.name.to_string())
     }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        tokens::page(rows, last.map(|last| &last.name), PAGE_ROWS)
-    }
 }
 
 impl SignedRow for StoredPolicy {
@@ -109,10 +95,6 @@ impl SignedRow for StoredPolicy {
 
     fn label(&self) -> AlteredRow {
         AlteredRow::Policy(self.name.to_string())
-    }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        policies::page(rows, last.map(|last| &last.name), PAGE_ROWS)
     }
 }
 
@@ -124,10 +106,6 @@ impl SignedRow for ServiceToken {
     fn label(&self) -> AlteredRow {
         AlteredRow::ServiceToken(self.grant.accessor.to_string())
     }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        service_tokens::page(rows, last.map(|last| &last.grant.accessor), PAGE_ROWS)
-    }
 }
 
 impl SignedRow for StoredSetting {
@@ -137,10 +115,6 @@ impl SignedRow for StoredSetting {
 
     fn label(&self) -> AlteredRow {
         AlteredRow::ClusterSetting(format!("{}/{}", self.mount, self.name))
-    }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        cluster_settings::page_all(rows, last, PAGE_ROWS)
     }
 }
 
@@ -152,10 +126,6 @@ impl SignedRow for StoredIdentity {
     fn label(&self) -> AlteredRow {
         AlteredRow::Identity(format!("{} {}", self.identity.kind.as_str(), self.identity.id))
     }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        identities::page_all(rows, last, PAGE_ROWS)
-    }
 }
 
 impl SignedRow for AppRoleSecretId {
@@ -165,9 +135,5 @@ impl SignedRow for AppRoleSecretId {
 
     fn label(&self) -> AlteredRow {
         AlteredRow::ClusterSetting(format!("secret id {}", self.grant.accessor))
-    }
-
-    fn page(rows: &dyn Rows, last: Option<&Self>) -> Result<Vec<Self>, StateFault> {
-        secret_ids::page_all(rows, last, PAGE_ROWS)
     }
 }

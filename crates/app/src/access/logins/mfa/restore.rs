@@ -14,9 +14,9 @@ use hyperion_vault_core::state::{AccessRecord, Rows};
 use super::{Config, Factors};
 use crate::access::identity::displaced_name;
 use crate::access::logins::invitations::keep_withdrawn;
-use crate::access::review::scan;
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;
+use crate::state::scan::scan_table;
 
 /// Sees the records of a backup in their order, in which settings precede entities.
 #[derive(Default)]
@@ -156,20 +156,19 @@ impl LiveFactors {
         if self.config.methods.is_empty() {
             return Ok(records);
         }
-        let page = |last: Option<&StoredIdentity>, limit| identities::page_all(live, last, limit);
-        scan(usize::MAX, page, |stored: StoredIdentity| {
+        for stored in scan_table::<StoredIdentity>(live) {
+            let stored = stored?;
             if stored.identity.factors.is_none()
                 || !grants.is_authentic(&stored)?
                 || !Factors::of(&stored.identity)?.was_enrolled(&self.config)
             {
-                return Ok(());
+                continue;
             }
             for identity in self.remains_of(stored.identity)? {
                 let kept = StoredIdentity { mac: grants.mac(&identity.mac_input()?)?, identity };
                 records.push(ContentRecord::Access(Box::new(AccessRecord::Identity(kept))));
             }
-            Ok(())
-        })?;
+        }
         Ok(records)
     }
 

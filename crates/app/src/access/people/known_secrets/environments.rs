@@ -14,8 +14,10 @@ use hyperion_vault_core::time::Timestamp;
 use super::{Comparison, Item, Known, Member, Place, State, Stored, Trace, WRITE_DELAY_MAX, item, numbers};
 use crate::error::AppError;
 use crate::secrets::mounts::Resolved;
+use crate::state::scan::Scan;
 
-const PAGE_SECRETS: usize = 1_000;
+/// The most deleted secrets of one name that are compared.
+const DELETED_MAX: usize = 1_000;
 
 pub(super) struct Environments {
     projects: Vec<Project>,
@@ -75,8 +77,8 @@ impl Environments {
         let caller = Principal { mount, ..caller.clone() };
         let Some(exposed) = self.expose(&caller, &name, last) else { return Ok(()) };
         let view = people.replica.view();
-        let mut deleted = secrets::deleted_by_name(&*view, &name, None, PAGE_SECRETS)?;
-        exposed.known.is_partial |= deleted.len() == PAGE_SECRETS;
+        let mut deleted = secrets::deleted_by_name(&*view, &name, None, DELETED_MAX)?;
+        exposed.known.is_partial |= deleted.len() == DELETED_MAX;
         deleted.retain(|secret| {
             secret.created_at <= last.plus(WRITE_DELAY_MAX)
                 && secret.hidden.as_ref().is_some_and(|hidden| first <= hidden.since.plus(WRITE_DELAY_MAX))
@@ -125,18 +127,16 @@ impl Environments {
         let mut items = Vec::new();
         for (folder, mut project) in self.exposed {
             let prefix = format!("{}/", folder.as_str());
-            let mut after: Option<String> = None;
-            loop {
-                let view = comparison.people.replica.view();
-                let page =
-                    secrets::page(&*view, project.caller.scope(&prefix), after.as_deref(), PAGE_SECRETS)?;
-                let Some(last) = page.last() else { break };
-                after = Some(last.name.to_string());
-                for secret in page {
-                    if secret.is_readable(now) && !project.traced.contains_key(&secret.name) {
-                        let member = project.untraced(secret, comparison).await;
-                        items.extend(project.judge(member, now));
-                    }
+            let replica = &comparison.people.replica;
+            let scope = secrets::Scope { mount: project.caller.mount.id(), prefix: &prefix };
+            let page = |last: Option<&Secret>, limit| {
+                secrets::page(&*replica.view(), scope, last.map(|last| last.name.as_str()), limit)
+            };
+            for secret in Scan::new(page) {
+                let secret = secret?;
+                if secret.is_readable(now) && !project.traced.contains_key(&secret.name) {
+                    let member = project.untraced(secret, comparison).await;
+                    items.extend(project.judge(member, now));
                 }
             }
             let traced = std::mem::take(&mut project.traced);

@@ -1,48 +1,41 @@
 //! Lists the valid credentials, each with its last use.
 
-use hyperion_vault_core::auth::SettingKind;
+use hyperion_vault_core::auth::{AppRoleSecretId, SettingKind};
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::Bearer;
-use hyperion_vault_core::state::table::{cluster_settings, secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::tokens;
 use hyperion_vault_core::time::Timestamp;
 
 use super::{Place, Survey, UsedItem};
 use crate::access::app_role_paths::AppRolePaths;
 use crate::access::record::Credential;
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::scan_table;
 
 impl Survey {
     /// Returns those that existed at `start`. The tokens of logins and child tokens end with their source.
     pub(super) fn credentials(&self, start: Timestamp) -> Result<Vec<UsedItem>, AppError> {
         let mut items = self.tokens(start)?;
         let roles = AppRolePaths::read(&*self.view)?;
-        scan(
-            usize::MAX,
-            |last, limit| secret_ids::page_all(&*self.view, last, limit),
-            |id| {
-                if let Some(role) = roles.of_usable(&id, self.now).filter(|_| id.grant.created_at <= start) {
-                    let accessor = id.grant.accessor.to_string();
-                    let last = self.last_use(&Credential::SecretId(accessor.clone()))?;
-                    let kind = format!("secret ID of {role}");
-                    items.push(UsedItem::new(Place::SecretId(accessor), &kind, id.grant.created_at, last));
-                }
-                Ok(())
-            },
-        )?;
-        scan(
-            usize::MAX,
-            |last, limit| cluster_settings::page_all(&*self.view, last, limit),
-            |row| {
-                if row.setting.kind() == SettingKind::User && row.created_at <= start {
-                    let last = self.last_use(&Credential::Login(format!("{}/{}", row.mount, row.name)))?;
-                    let route = format!("{}/users/{}", row.mount, row.name);
-                    let place = Place::Engine { mount: "auth".to_owned(), route };
-                    items.push(UsedItem::new(place, "password", row.created_at, last));
-                }
-                Ok(())
-            },
-        )?;
+        for id in scan_table::<AppRoleSecretId>(&*self.view) {
+            let id = id?;
+            if let Some(role) = roles.of_usable(&id, self.now).filter(|_| id.grant.created_at <= start) {
+                let accessor = id.grant.accessor.to_string();
+                let last = self.last_use(&Credential::SecretId(accessor.clone()))?;
+                let kind = format!("secret ID of {role}");
+                items.push(UsedItem::new(Place::SecretId(accessor), &kind, id.grant.created_at, last));
+            }
+        }
+        for row in scan_table::<StoredSetting>(&*self.view) {
+            let row = row?;
+            if row.setting.kind() == SettingKind::User && row.created_at <= start {
+                let last = self.last_use(&Credential::Login(format!("{}/{}", row.mount, row.name)))?;
+                let route = format!("{}/users/{}", row.mount, row.name);
+                let place = Place::Engine { mount: "auth".to_owned(), route };
+                items.push(UsedItem::new(place, "password", row.created_at, last));
+            }
+        }
         Ok(items)
     }
 
@@ -55,10 +48,8 @@ impl Survey {
                 items.push(UsedItem::new(Place::Token(name), "named token", token.created_at, last));
             }
         }
-        let page = |last: Option<&ServiceToken>, limit| {
-            service_tokens::page(&*self.view, last.map(|last| &last.grant.accessor), limit)
-        };
-        scan(usize::MAX, page, |token| {
+        for token in scan_table::<ServiceToken>(&*self.view) {
+            let token = token?;
             let accessor = token.grant.accessor;
             let created_at = token.grant.created_at;
             let is_orphan = !token.grant.is_login && token.grant.parent.is_none();
@@ -71,8 +62,7 @@ impl Survey {
                     last,
                 ));
             }
-            Ok(())
-        })?;
+        }
         Ok(items)
     }
 

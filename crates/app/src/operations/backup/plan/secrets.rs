@@ -10,8 +10,8 @@ use hyperion_vault_core::state::table::{histories, kv_mounts, secrets};
 use hyperion_vault_core::state::{Rows, StateFault};
 
 use super::{Difference, Kind};
-use crate::access::review::scan;
 use crate::error::AppError;
+use crate::state::scan::Scan;
 
 pub(super) struct SecretComparison<'a> {
     rows: &'a dyn Rows,
@@ -65,15 +65,15 @@ impl<'a> SecretComparison<'a> {
         let page = |last: Option<&Secret>, limit| {
             secrets::page_all(rows, prefix, last.map(|last| &last.name), limit)
         };
-        scan(usize::MAX, page, |secret| {
+        for secret in Scan::new(page) {
+            let secret = secret?;
             let id = secret.id.as_bytes();
             if secret.is_deleted() && !self.backed_up.contains(id) {
                 deleted.removed.add(secret.name.visible().as_qualified());
             } else if secret.hidden.is_none() && !secret.name.is_engine_key() && !self.matched.contains(id) {
                 self.visible.removed.add(secret.name.as_qualified());
             }
-            Ok(())
-        })?;
+        }
         let Difference { added, changed, removed } = &mut self.visible;
         for name in
             [added, changed, removed, &mut deleted.removed].into_iter().flat_map(|names| &mut names.names)

@@ -24,9 +24,9 @@ use hyperion_vault_engine::Engine;
 
 use super::{Difference, Kind};
 use crate::access::app_role_paths::AppRolePaths;
-use crate::access::review::scan;
 use crate::error::AppError;
 use crate::secrets::mounts::served_version;
+use crate::state::scan::Scan;
 
 /// A record before and after the restore.
 type Pair<'a, T> = (Option<&'a T>, Option<&'a T>);
@@ -66,13 +66,17 @@ impl TableComparison<'_> {
     ) -> Result<(), AppError> {
         let before = self.before;
         let after = self.after;
-        let visit_old = |old: T| Ok(visit(self, &old, (Some(&old), counterpart(after, &old)?.as_ref()))?);
-        scan(usize::MAX, |last, limit| page(before, last, limit), visit_old)?;
-        let visit_new = |new: T| match counterpart(before, &new)? {
-            Some(_) => Ok(()),
-            None => Ok(visit(self, &new, (None, Some(&new)))?),
-        };
-        scan(usize::MAX, |last, limit| page(after, last, limit), visit_new).map(drop)
+        for old in Scan::new(|last, limit| page(before, last, limit)).small_pages() {
+            let old = old?;
+            visit(self, &old, (Some(&old), counterpart(after, &old)?.as_ref()))?;
+        }
+        for new in Scan::new(|last, limit| page(after, last, limit)).small_pages() {
+            let new = new?;
+            if counterpart(before, &new)?.is_none() {
+                visit(self, &new, (None, Some(&new)))?;
+            }
+        }
+        Ok(())
     }
 
     /// Notes something that can only begin or cease to apply.
@@ -214,7 +218,7 @@ impl TableComparison<'_> {
 
     fn engine_rows(&mut self) -> Result<(), AppError> {
         self.each::<EngineRow>(
-            |rows, last, _| engine_rows::page(rows, None, last.map(|last| &last.id), engine_rows::PAGE_ROWS),
+            |rows, last, limit| engine_rows::page(rows, None, last.map(|last| &last.id), limit),
             |rows, row| engine_rows::get(rows, &row.id.mount, row.id.table, &row.id.key),
             |this, row, pair| {
                 if row.public.lease.is_some() {

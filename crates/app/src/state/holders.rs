@@ -1,0 +1,77 @@
+//! Visits the records that can hold a role or a policy. Rows are not verified, and tokens that have ended are skipped.
+
+use hyperion_vault_core::identity::{Identity, StoredIdentity};
+use hyperion_vault_core::service_token::ServiceToken;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::token::Token;
+
+use super::scan::{Extent, Scan, TableRow};
+use crate::error::AppError;
+use crate::ports::View;
+
+pub(crate) enum Holder<'a> {
+    Identity(&'a Identity),
+    Setting(&'a StoredSetting),
+    Token(&'a Token),
+    ServiceToken(&'a ServiceToken),
+}
+
+/// Decides which holders a message names, if it has room for only a few. Tokens always come last.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    IdentitiesFirst,
+    SettingsFirst,
+}
+
+pub(crate) async fn visit_all(
+    view: &View,
+    now: Timestamp,
+    order: Order,
+    visit: &mut (dyn FnMut(Holder<'_>) + Send),
+) -> Result<(), AppError> {
+    visit_up_to(view, now, order, usize::MAX, visit).await.map(drop)
+}
+
+/// Examines up to `rows_max` rows of each table, and all named tokens, whose number is limited.
+pub(crate) async fn visit_up_to(
+    view: &View,
+    now: Timestamp,
+    order: Order,
+    rows_max: usize,
+    visit: &mut (dyn FnMut(Holder<'_>) + Send),
+) -> Result<Extent, AppError> {
+    let mut extents = Vec::new();
+    for is_settings in [order == Order::SettingsFirst, order == Order::IdentitiesFirst] {
+        extents.push(if is_settings {
+            visit_table(view, rows_max, |row: StoredSetting| visit(Holder::Setting(&row))).await?
+        } else {
+            visit_table(view, rows_max, |row: StoredIdentity| visit(Holder::Identity(&row.identity))).await?
+        });
+    }
+    let named = |token: Token| {
+        if token.is_live(now) {
+            visit(Holder::Token(&token));
+        }
+    };
+    extents.push(visit_table(view, usize::MAX, named).await?);
+    let service = |token: ServiceToken| {
+        if token.is_live(now) {
+            visit(Holder::ServiceToken(&token));
+        }
+    };
+    extents.push(visit_table(view, rows_max, service).await?);
+    Ok(if extents.contains(&Extent::Truncated) { Extent::Truncated } else { Extent::Complete })
+}
+
+async fn visit_table<T: TableRow>(
+    view: &View,
+    rows_max: usize,
+    mut visit: impl FnMut(T),
+) -> Result<Extent, AppError> {
+    let visit = |row| {
+        visit(row);
+        Ok(())
+    };
+    Scan::new(|last, limit| T::page(&**view, last, limit)).visit_yielding(rows_max, visit).await
+}
