@@ -9,6 +9,12 @@ jobs:
     uses: ./.github/workflows/test.yml
   advisories:
     uses: ./.github/workflows/advisories.yml
+  rustdoc:
+    runs-on: ubuntu-24.04
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo xtask rustdoc
   packages:
     strategy:
       matrix:
@@ -46,7 +52,7 @@ jobs:
           name: ${{ matrix.target }}
           path: target/clients
   draft:
-    needs: [test, advisories, packages, clients]
+    needs: [test, advisories, rustdoc, packages, clients]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -17,7 +17,7 @@ const USAGE: &str = "\
 cargo xtask <task>
 
   test     run all tests, or with FILTER those whose names contain it
-  lint     run rustfmt, tidy, clippy, rustdoc, ruff, mypy, actionlint, shellcheck and cargo-deny
+  lint     run rustfmt, tidy, clippy, ruff, mypy, actionlint, shellcheck and cargo-deny
   fix      format, apply clippy's suggestions, regenerate the references in docs
   docs     build the manual as a searchable site in target/book/html
   setup    install the test prerequisites and report any that remain missing
@@ -29,6 +29,7 @@ cargo xtask <task>
   tidy     check project rules: lengths, names, crate boundaries, dependencies, links
 
   advisories             check the dependencies against the RustSec database
+  rustdoc                build the documentation of every crate, and fail on warnings
   release TAG BUILT OUT  collect the builds of all platforms, with checksums";
 
 fn main() -> ExitCode {
@@ -47,6 +48,7 @@ fn main() -> ExitCode {
         ["package", arguments @ ..] => package::run(root, arguments),
         ["release", tag, built, out] => package::assemble(root, tag, Path::new(built), Path::new(out)),
         ["advisories"] => task::advisories(root),
+        ["rustdoc"] => task::rustdoc(root),
         ["docs"] => task::docs(root),
         ["pictures"] => task::pictures(root),
         ["compat", arguments @ ..] => task::compat(root, arguments),

@@ -22,7 +22,7 @@ use anyhow::Context;
 use crate::step::{Step, run_all};
 
 pub(crate) use book::docs;
-pub(crate) use lint::{advisories, lint};
+pub(crate) use lint::{advisories, lint, rustdoc};
 pub(crate) use soak::soak;
 pub(crate) use test::test;
 

@@ -54,6 +54,11 @@ pub(crate) fn advisories(root: &Path) -> anyhow::Result<bool> {
     ADVISORIES.run(root)
 }
 
+/// A release check. It is not part of [`lint`], because rustdoc cannot reuse clippy's work on the workspace's crates.
+pub(crate) fn rustdoc(root: &Path) -> anyhow::Result<bool> {
+    DOC.run(root)
+}
+
 /// Runs every check without modifying source files.
 pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
     needs::ensure_installed(needs::LINT_NEEDS, root)?;
@@ -62,7 +67,6 @@ pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
     summary.record("cargo xtask tidy", || tidy::run(root));
     summary.record("one build for all commands", || one_build::check(root));
     summary.run(CLIPPY, root);
-    summary.run(DOC, root);
     summary.record("ruff and mypy", || python::lint(root));
     summary.run(DENY, root);
     summary.run(WORKFLOWS, root);
