@@ -64,6 +64,7 @@ pub(super) async fn missed_deadlines() -> Stage {
     stage.advises(Code::RevocationOverdue, "Remove the cause");
     postgres.restart();
     stage.run_fix(Code::RotationFailing, "");
+    // If the leader's retry comes first, this waits up to 15 s for the statements of the failed attempts to expire.
     stage.run_fix(Code::RotationOverdue, "");
     stage.run_fix(Code::TokenExpiring, "--yes");
     stage.ends(&problems.map(|(code, _)| code)).await;
