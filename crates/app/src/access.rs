@@ -10,6 +10,7 @@ pub mod cluster_settings;
 pub mod identity;
 pub mod logins;
 pub mod owners;
+pub mod ownership;
 pub mod password_policies;
 pub mod people;
 pub mod policies;

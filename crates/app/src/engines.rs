@@ -190,6 +190,14 @@ impl Engines {
         found.filter(|mount| mount.path == path).ok_or(NO_SUCH_MOUNT)
     }
 
+    pub fn pause(&self) -> Result<Option<Pause>, AppError> {
+        Pause::find(&*self.replica.view(), self.changes_outside)
+    }
+
+    fn is_paused(&self) -> Result<bool, AppError> {
+        Ok(self.pause()?.is_some())
+    }
+
     /// Returns `None` for a KV mount.
     fn describe(&self, record: &KvMount) -> Option<EngineMount> {
         let kind = self.of_kind(record.engine.as_ref()?.as_str())?.kind();

@@ -8,6 +8,7 @@ pub mod engines;
 pub mod error;
 mod failpoint;
 pub mod keys;
+pub mod limits;
 pub mod notifications;
 pub mod operations;
 pub mod ports;

@@ -3,6 +3,7 @@
 //! Start with `projects/change.rs`. Every change is planned from one view of the state, and committed as one batch.
 
 mod change;
+pub(crate) mod credentials;
 mod delete;
 mod folder;
 mod holders;

@@ -46,14 +46,14 @@ pub use map::{KeyChanges, SecretMap};
 pub use move_copy::MoveCopyPermits;
 pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, batch_too_large};
 pub use rotate::{
-    AttemptError, FailedAttempt, LoginTest, RotationDependencies, TargetTester, authorize_target,
+    AttemptError, FailedAttempt, LoginTest, ManagedAccounts, RotationDependencies, TargetTester,
+    authorize_target,
 };
 pub(crate) use rotate::{rotated_accounts, stored_username};
 pub use tag::{ExpectedVersion, VersionTag};
 pub use versioned::{FoundVersion, HistoryChange, SecretState, VersionedSecret, VersionsChange};
 pub use visible::{VISIBLE_SCANNED_MAX, too_many_to_list};
 
-use crate::engines::Engines;
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::state::replica::Replica;
@@ -80,7 +80,7 @@ pub struct Secrets {
     envelopes: Arc<Envelopes>,
     /// Whether this vault may change passwords on rotation targets. A copy of another vault must not.
     changes_targets: bool,
-    engines: Option<Arc<Engines>>,
+    engines: Option<Arc<dyn ManagedAccounts>>,
     /// Retention period for soft-deleted secrets.
     deleted_retention: Seconds,
 }
@@ -113,7 +113,7 @@ impl Secrets {
 
     /// Keeps rotation targets away from the accounts that these engines manage.
     #[must_use]
-    pub fn with_engines(self, engines: Arc<Engines>) -> Secrets {
+    pub fn with_engines(self, engines: Arc<dyn ManagedAccounts>) -> Secrets {
         Secrets { engines: Some(engines), ..self }
     }
 

@@ -7,6 +7,7 @@ mod kms;
 mod lineage;
 mod membership;
 mod proposal;
+mod recorded;
 mod status;
 
 pub use fitness::{Impairment, Standing};
@@ -14,4 +15,5 @@ pub use kms::KmsFinding;
 pub use lineage::LineageId;
 pub use membership::{MemberChange, MembershipError, node_list};
 pub use proposal::{PROPOSE_TIMEOUT, ProposeError};
+pub use recorded::ProposeRecorded;
 pub use status::{ClusterStatus, CompactionStatus, MemberStatus, Role};

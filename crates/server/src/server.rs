@@ -366,7 +366,7 @@ impl Components {
             backups: Arc::new(backups.with_stores(backup_stores.clone(), settings.backup.schedule)),
             backup_stores,
             audit_stores,
-            secrets: Arc::new(secrets.with_engines(Arc::clone(&engines))),
+            secrets: Arc::new(secrets.with_engines(Arc::clone(&engines) as _)),
             metrics: Arc::new(metrics),
             kms_metrics,
             job_outcomes: Arc::default(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting, InertChange, SettingKind};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::limits::MOUNT_PATH_SEGMENTS_MAX;
@@ -14,11 +14,11 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::Effect;
 use hyperion_vault_core::state::command::DeleteAuthMount;
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::time::Seconds;
 
 use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::identity::Identities;
 use crate::error::AppError;
+use crate::secrets::mounts::MountChange;
 use crate::state::replica::Replica;
 
 /// The built-in token auth mount, which cannot be disabled.
@@ -38,15 +38,6 @@ pub struct AuthMounts {
 pub struct NamedMount {
     pub name: String,
     pub mount: AuthMount,
-}
-
-/// An update to a mount. `None` leaves a field unchanged.
-#[derive(Debug, Clone, Default)]
-pub struct MountChange {
-    pub default_ttl: Option<Seconds>,
-    pub max_ttl: Option<Seconds>,
-    pub description: Option<TokenText>,
-    pub inert: InertChange,
 }
 
 impl AuthMounts {
@@ -227,28 +218,6 @@ impl AuthMounts {
             max_ttl: None,
             inert: None,
         })
-    }
-}
-
-impl MountChange {
-    /// Returns the new default and maximum TTL. Zero selects the system default.
-    pub(crate) fn ttls(
-        &self,
-        default: Option<Seconds>,
-        max: Option<Seconds>,
-    ) -> Result<(Option<Seconds>, Option<Seconds>), AppError> {
-        let merge =
-            |new: Option<Seconds>, old: Option<Seconds>| new.or(old).filter(|ttl| *ttl > Seconds::ZERO);
-        match (merge(self.default_ttl, default), merge(self.max_ttl, max)) {
-            (Some(default), Some(max)) if default > max && self.default_ttl.or(self.max_ttl).is_some() => {
-                let default = default.get();
-                let max = max.get();
-                Err(AppError::Invalid(format!(
-                    "backend max lease TTL of {max} would be less than backend default lease TTL of {default}"
-                )))
-            }
-            ttls => Ok(ttls),
-        }
     }
 }
 

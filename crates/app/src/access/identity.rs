@@ -42,7 +42,7 @@ pub use listing::{IdentityDetails, IdentitySummary, Listing, OwnedAlias, Page};
 pub use write::{IdentityInput, WrittenIdentity};
 
 pub(crate) use accounts::{AccountLink, Holder, displaced_name};
-pub(crate) use assignments::{Assignments, Revised, RoleChange};
+pub(crate) use assignments::{Assignee, Assignments, Revised, RoleChange};
 pub(crate) use login::{EntityLogin, LoginAlias, alias_name};
 pub(crate) use reader::{IdentityReader, ResolveError};
 pub(crate) use rights::{Admin, Login, RightsReader, SsoUser};

@@ -31,6 +31,7 @@ mod verify;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use hyperion_vault_auth::Method;
 use hyperion_vault_core::auth::{AppRole, AppRoleSecretId, AuthName};
 use hyperion_vault_core::ports::Entropy;
@@ -62,12 +63,21 @@ pub(crate) use supplied::{Fingerprint, Handled};
 use crate::access::authentication::ServiceAcls;
 use crate::access::client_setup::ClientSetup;
 use crate::access::cluster_settings::ClusterSettings;
-use crate::engines::Engines;
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica};
+
+/// The certificates that secrets engines have revoked.
+#[async_trait]
+pub trait RevokedCertificates: Send + Sync {
+    /// Returns those of the X.509 certificates that a mount has revoked, or that depend on a revoked CA.
+    async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AppError>;
+
+    /// Whether any mount has revoked a certificate with this serial number.
+    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AppError>;
+}
 
 /// Configures auth methods and handles logins.
 pub struct Logins {
@@ -83,7 +93,7 @@ pub struct Logins {
     entropy: Arc<dyn Entropy>,
     methods: Vec<Arc<dyn Method>>,
     source: Option<Arc<dyn transition::MigrationSource>>,
-    engines: Option<Arc<Engines>>,
+    engines: Option<Arc<dyn RevokedCertificates>>,
     parameter_check: ParameterCheck,
     refusals: LogThrottle,
     client_setup: ClientSetup,
@@ -181,7 +191,7 @@ impl Logins {
 
     /// Lets certificate logins see the revocations of the vault's own CAs. Without this, they fail.
     #[must_use]
-    pub fn with_engines(self, engines: Arc<Engines>) -> Logins {
+    pub fn with_engines(self, engines: Arc<dyn RevokedCertificates>) -> Logins {
         Logins { engines: Some(engines), ..self }
     }
 

@@ -10,24 +10,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::auth::{ClusterSetting, SettingKind, TokenSettings};
+use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::grant::GrantMac;
-use hyperion_vault_core::identity::Identity;
-use hyperion_vault_core::policy::{Policy, Principal, ProjectPermit};
-use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX, PROJECTS_MAX, Project};
-use hyperion_vault_core::state::Command;
-use hyperion_vault_core::state::command::PutPolicy;
-use hyperion_vault_core::state::table::{cluster_settings, policies};
+use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX, Project};
+use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::time::Timestamp;
 
 pub use credentials::{ListedCredential, NewCredential, ProjectToken};
 pub use logins::{LOGIN_PROVIDERS, login_questions};
 pub use members::{Access, Grantee, Member};
-
-pub(crate) use credentials::revocation;
 
 use crate::access::cluster_settings::ClusterSettings;
 use crate::access::logins::{Invited, Invitee, Inviter, Logins};
@@ -36,11 +29,7 @@ use crate::access::tokens::Tokens;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::projects::Projects;
-use crate::state::grants::GrantVerifier;
 use crate::state::replica::Replica;
-
-/// Takes the place of `default`, to which an admin may have added rules for other secrets.
-const BASE_POLICY: &str = "project-default";
 
 pub struct Owners {
     pub replica: Arc<Replica>,
@@ -101,62 +90,8 @@ impl Owners {
     }
 }
 
-impl ClusterSettings {
-    /// Returns the projects of all mounts. One whose row was altered has no owners, and is omitted.
-    pub(crate) fn projects(&self) -> Result<Vec<Project>, AppError> {
-        let view = self.replica().view();
-        let mut projects = Vec::new();
-        for row in
-            cluster_settings::page(&*view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?
-        {
-            if let Some(ClusterSetting::Project(project)) = self.grants.authentic(row)?.map(|row| row.setting)
-            {
-                projects.push(*project);
-            }
-        }
-        Ok(projects)
-    }
-}
-
-/// Whether the project lists this entity or group, or one that was merged into it.
-pub(crate) fn is_owner(project: &Project, identity: &Identity) -> bool {
-    identity.merged.iter().chain([&identity.id]).any(|id| project.owners.contains(&(identity.kind, *id)))
-}
-
 pub(crate) fn full_folder(permit: &ProjectPermit) -> FullPath {
     FullPath::of(permit.caller().mount.path(), permit.folder().as_str())
-}
-
-/// Returns the settings of a login that a project's owners create. Adds the command that creates its policy, if needed.
-pub(crate) fn confined_settings(
-    view: &View,
-    grants: &GrantVerifier,
-    project: &Project,
-    commands: &mut Vec<Command>,
-) -> Result<TokenSettings, AppError> {
-    let name = PolicyName::parse(BASE_POLICY).map_err(AppError::internal)?;
-    let text = Policy::built_in_default().text().to_owned();
-    match grants.verified(policies::get(&**view, &name)?)? {
-        Some(stored) if stored.text == text => {}
-        Some(_) => {
-            return Err(AppError::Conflict(format!(
-                "the policy {name} differs from the built-in default policy, and could give access outside the \
-                 project; ask an admin to delete it, and then try again"
-            )));
-        }
-        None => {
-            let mac = GrantMac::from_bytes([0; 32]);
-            let mut put = PutPolicy { name: name.clone(), text, mac, sealed: None, allows_slashes: None };
-            put.mac = grants.mac(&put.mac_input())?;
-            commands.push(Command::PutPolicy(put));
-        }
-    }
-    Ok(TokenSettings {
-        policies: PolicyNames::new([name]).map_err(AppError::internal)?,
-        no_default_policy: true,
-        project: Some(project.id),
-        ..TokenSettings::default()
-    })
 }
 
 fn parse_level(text: &str) -> Result<Option<AccessLevel>, AppError> {

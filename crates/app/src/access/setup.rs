@@ -19,13 +19,14 @@ use serde_json::Value;
 pub use answers::Answers;
 pub use hyperion_vault_core::setup::{Provider, Question, Style};
 
-use crate::access::auth_mounts::{AuthMounts, MountChange};
+use crate::access::auth_mounts::AuthMounts;
 use crate::access::client_setup::ClientSetup;
 use crate::access::cluster_settings::auth_name;
 use crate::access::logins::{Entry, Logins, Mode};
 use crate::access::reused_names::Name;
 use crate::access::roles::{NewRole, Roles};
 use crate::error::AppError;
+use crate::secrets::mounts::MountChange;
 use crate::state::replica::{Replica, request};
 use recipe::Recipe;
 

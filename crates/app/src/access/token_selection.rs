@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::{leases, meta};
 use hyperion_vault_core::state::{Bearer, Command, OWNERS_SINCE, Refusal, ancestors};
 
 use crate::error::AppError;
-use crate::operations::quotas;
+use crate::limits::removal;
 use crate::state::replica::{ChangeError, Replica};
 use crate::state::scan::scan_table;
 
@@ -62,7 +62,7 @@ impl TokenSelection {
         if has_batches {
             for batch in self.accessors.chunks(COMMAND_ITEMS_MAX) {
                 let items: Vec<_> = batch.iter().copied().map(Item::Token).collect();
-                quotas::remove(replica, &items, audit).await?;
+                removal::remove(replica, &items, audit).await?;
             }
             return Ok(());
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, PERIOD_MAX, TOKEN_ALLOWED_IPS_MAX};
 use hyperion_vault_core::name::TokenName;

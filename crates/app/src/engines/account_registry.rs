@@ -1,6 +1,7 @@
 //! Finds everything that depends on the password of a database account: rotated secrets, their login secrets, and the
 //! items of engines. It is computed from those records, so a restore or an older release cannot leave it out of date.
 
+use async_trait::async_trait;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::AuthName;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -13,8 +14,19 @@ use hyperion_vault_engine::{AccountUse, Host};
 use super::host::MountHost;
 use super::{EngineMount, Engines};
 use crate::error::AppError;
-use crate::secrets::{rotated_accounts, stored_username};
+use crate::secrets::{ManagedAccounts, rotated_accounts, stored_username};
 use crate::state::scan::Scan;
+
+#[async_trait]
+impl ManagedAccounts for Engines {
+    fn has_account_mounts(&self) -> Result<bool, AppError> {
+        Ok(!self.account_mounts()?.is_empty())
+    }
+
+    async fn rotates(&self, account: &DatabaseAccount, audit: &mut AuditContext) -> Result<bool, AppError> {
+        Ok(self.account_uses(account, audit).await?.iter().any(|(_, found)| found.rotates))
+    }
+}
 
 impl Engines {
     fn account_mounts(&self) -> Result<Vec<EngineMount>, AppError> {
@@ -25,12 +37,8 @@ impl Engines {
             .collect())
     }
 
-    pub(crate) fn has_account_mounts(&self) -> Result<bool, AppError> {
-        Ok(!self.account_mounts()?.is_empty())
-    }
-
     /// Returns the items of enabled mounts that depend on `account`.
-    pub(crate) async fn account_uses(
+    async fn account_uses(
         &self,
         account: &DatabaseAccount,
         audit: &mut AuditContext,

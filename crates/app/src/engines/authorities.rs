@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::host::MountHost;
 use super::mounts::EngineMounts;
 use super::{EngineMount, Engines};
+use crate::access::logins::RevokedCertificates;
 use crate::error::AppError;
 use crate::worker::{Job, RunsOn, report};
 
@@ -95,34 +96,6 @@ impl Engines {
         Ok(mounts
             .filter_map(|mount| self.of_kind(mount.kind)?.authority().map(|found| (mount, found)))
             .collect())
-    }
-
-    /// Returns those of the X.509 certificates that a mount has revoked, or that depend on a revoked CA.
-    pub(crate) async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AppError> {
-        let mut revoked = Vec::new();
-        for engine in &self.registered {
-            let Some(authority) = engine.authority() else { continue };
-            let mounts = EngineMounts { engines: self, kind: engine.kind() };
-            let found = authority.revoked_among(&mounts, certificates, self.replica.present_time()).await;
-            revoked.extend(found.map_err(check_failed)?);
-        }
-        Ok(revoked)
-    }
-
-    /// See [`Authority::is_serial_revoked`].
-    pub(crate) async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AppError> {
-        for engine in &self.registered {
-            let Some(authority) = engine.authority() else { continue };
-            let mounts = EngineMounts { engines: self, kind: engine.kind() };
-            if authority
-                .is_serial_revoked(&mounts, serial, self.replica.present_time())
-                .await
-                .map_err(check_failed)?
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// Returns what a purge of the mount must keep, or `None` if it issues no certificates.
@@ -245,6 +218,35 @@ impl Engines {
             AuditContext::for_worker(log, self.request_ids.next(), "engines", Action::EngineDeadline);
         audit.set_mount(Some(&mount.path));
         audit
+    }
+}
+
+#[async_trait]
+impl RevokedCertificates for Engines {
+    async fn revoked_among(&self, certificates: &[&[u8]]) -> Result<Vec<Vec<u8>>, AppError> {
+        let mut revoked = Vec::new();
+        for engine in &self.registered {
+            let Some(authority) = engine.authority() else { continue };
+            let mounts = EngineMounts { engines: self, kind: engine.kind() };
+            let found = authority.revoked_among(&mounts, certificates, self.replica.present_time()).await;
+            revoked.extend(found.map_err(check_failed)?);
+        }
+        Ok(revoked)
+    }
+
+    async fn is_serial_revoked(&self, serial: &[u8]) -> Result<bool, AppError> {
+        for engine in &self.registered {
+            let Some(authority) = engine.authority() else { continue };
+            let mounts = EngineMounts { engines: self, kind: engine.kind() };
+            if authority
+                .is_serial_revoked(&mounts, serial, self.replica.present_time())
+                .await
+                .map_err(check_failed)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

@@ -3,7 +3,6 @@
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::engine_state;
 
-use super::Engines;
 use crate::error::AppError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,15 +36,5 @@ impl Pause {
                 "{subject} are paused after a restore; an administrator can resume them at sys/leases/resume"
             ),
         })
-    }
-}
-
-impl Engines {
-    pub fn pause(&self) -> Result<Option<Pause>, AppError> {
-        Pause::find(&*self.replica.view(), self.changes_outside)
-    }
-
-    pub(super) fn is_paused(&self) -> Result<bool, AppError> {
-        Ok(self.pause()?.is_some())
     }
 }

@@ -1,6 +1,7 @@
 //! Reads destinations and stores their progress. This needs only the integrity key, which a running node keeps in
 //! memory, and neither the KMS nor the audit log.
 
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::notification::{Destination, Progress};

@@ -8,22 +8,19 @@ use hyperion_vault_core::limits::{
     COMMAND_ITEMS_MAX, LEASES_MAX, ONE_TIME_RESPONSES_BYTES_MAX, SECRET_IDS_MAX, SERVICE_TOKENS_MAX,
 };
 use hyperion_vault_core::policy::{AdminPermit, Principal};
-use hyperion_vault_core::state::command::UsageCommand;
 use hyperion_vault_core::state::held::{self, Item};
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::{access_counts, holdings, leases, meta, one_time, service_tokens};
-use hyperion_vault_core::state::{Command, Effect, OWNERS_SINCE, Rows, StateFault};
+use hyperion_vault_core::state::{OWNERS_SINCE, Rows, StateFault};
 use hyperion_vault_core::usage::{Owner, Resource, UsageError};
 
 use crate::engines::Engines;
 use crate::error::AppError;
-use crate::operations::progress;
+use crate::limits::removal::remove;
 use crate::state::replica::Replica;
 
 /// Maximum number of owners reported for each resource.
 pub const REPORTED_OWNERS_MAX: usize = 100;
-/// The size of a batch of removals on a disk that has no room for a whole one.
-pub(crate) const SMALL_BATCH_ITEMS: u8 = 16;
 
 pub struct QuotaUsage {
     pub replica: Arc<Replica>,
@@ -123,32 +120,6 @@ impl QuotaUsage {
         let rows: Vec<_> = rows.collect();
         self.engines.discard_certificates(&rows, audit).await
     }
-}
-
-/// Revokes or deletes the items, and returns how many of them existed.
-pub(crate) async fn remove(
-    replica: &Replica,
-    mut items: &[Item],
-    audit: &mut AuditContext,
-) -> Result<u64, AppError> {
-    let mut size = items.len();
-    let mut removed = 0;
-    while !items.is_empty() {
-        let (batch, rest) = items.split_at(size.min(items.len()));
-        audit.continue_change();
-        let command = Command::Usage(UsageCommand::Free(batch.to_vec()));
-        match replica.change(command, audit).await.map_err(AppError::from) {
-            Ok(Effect::Swept(count)) => {
-                progress::advance("removing records", batch.len());
-                items = rest;
-                removed += count;
-            }
-            Ok(_) => return Err(AppError::internal("unexpected result from usage command")),
-            Err(error) if error.is_disk_full() && size > 1 => size /= 2,
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(removed)
 }
 
 pub(crate) fn usage_of(rows: &dyn Rows, resource: Resource) -> Result<ResourceUsage, StateFault> {

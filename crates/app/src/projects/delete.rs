@@ -12,8 +12,8 @@ use hyperion_vault_core::state::table::role_tokens;
 use super::plan::{Planner, parse_environment};
 use super::{NO_SUCH_ENVIRONMENT, folder};
 use crate::access::identity::{Revised, RoleChange};
-use crate::access::owners::revocation;
 use crate::error::AppError;
+use crate::projects::credentials::revocation;
 use crate::secrets::steps::SecretStep;
 
 /// The most people and groups from which one call takes roles. The others keep an empty role.

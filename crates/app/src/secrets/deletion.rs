@@ -6,6 +6,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::limits::PAGE_ITEMS_MAX;
 use hyperion_vault_core::name::{Author, SecretName};

@@ -5,6 +5,7 @@
 
 use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::history::HistorySettings;
 use hyperion_vault_core::limits::{PAST_VERSIONS_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;

@@ -2,6 +2,7 @@
 
 mod manage;
 mod resolve;
+mod tuning;
 mod version;
 
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use hyperion_vault_core::time::Seconds;
 
 pub use manage::{Disabled, KvMountChange, NewKvMount};
 pub use resolve::Resolved;
+pub use tuning::MountChange;
 pub(crate) use version::served_version;
 
 use crate::access::cluster_settings::ClusterSettings;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::history::{History, VersionMetadata, VersionState};
 use hyperion_vault_core::limits::{MOVED_BYTES_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;

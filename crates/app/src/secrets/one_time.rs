@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenText};

@@ -16,6 +16,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::SecretPayload;
 use tokio::time::Instant;
 
+pub use accounts::ManagedAccounts;
 pub(crate) use accounts::{rotated_accounts, stored_username};
 pub use attempt::{AttemptError, FailedAttempt, RotationDependencies};
 pub use login_test::{LoginTest, TargetTester, authorize_target};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::SWEPT_ACCESS_MAX;
 use hyperion_vault_core::state::command::{SweepAccess, UsageCommand};
 use hyperion_vault_core::state::table::{deadlines, entity_uses};
@@ -13,7 +14,7 @@ use hyperion_vault_core::state::{Command, Effect, Outcome};
 use super::failures::report;
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
-use crate::operations::quotas::SMALL_BATCH_ITEMS;
+use crate::limits::removal::SMALL_BATCH_ITEMS;
 use crate::state::replica::Replica;
 
 /// Short, because expired records count towards quotas until they are removed.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Hash, Head, Outcome, contains_head};
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::state::command::AnchorAuditHead;
 use hyperion_vault_core::state::table::audit_heads::{self, AnchoredHead};
 use hyperion_vault_core::state::table::meta;

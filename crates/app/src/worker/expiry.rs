@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completion, Outcome};
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::RemoveExpired;
 use hyperion_vault_core::state::table::expiry_due::{self, ExpiryDue};

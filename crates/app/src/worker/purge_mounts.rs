@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::state::command::{EngineCommand, PurgeMount, ReleaseLeases};

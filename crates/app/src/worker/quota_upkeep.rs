@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::UsageCommand;
 use hyperion_vault_core::state::held::{self, Item};
@@ -18,7 +19,7 @@ use super::agenda::Agenda;
 use super::failures::report;
 use super::supervisor::{Job, RunsOn};
 use crate::error::AppError;
-use crate::operations::quotas::SMALL_BATCH_ITEMS;
+use crate::limits::removal::SMALL_BATCH_ITEMS;
 use crate::ports::View;
 use crate::state::replica::Replica;
 

@@ -264,7 +264,7 @@ impl Components {
             Arc::clone(&self.entropy),
             crate::auth_methods::counting_refusals(refusals, settings.backup.s3.is_some()),
         )
-        .with_engines(Arc::clone(&self.engines))
+        .with_engines(Arc::clone(&self.engines) as _)
         .with_client_setup(ClientSetup {
             ca: settings.private_ca.clone(),
             readers: settings.access.readers.clone(),

@@ -1,7 +1,9 @@
 //! Drafts the changes to entities and groups that are one part of an invitation or of a project's change of access.
 
-use hyperion_vault_core::auth::{AuthMethod, AuthMount};
-use hyperion_vault_core::identity::{Alias, Identity, IdentityKind, IdentityName, StoredIdentity};
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName};
+use hyperion_vault_core::identity::{
+    Alias, Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity,
+};
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::ports::Entropy;
@@ -12,7 +14,6 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::draft::Draft;
 use super::{IdentityReader, RightsReader, alias_name};
-use crate::access::review::{Subject, SubjectKind};
 use crate::error::AppError;
 
 #[derive(Default)]
@@ -52,6 +53,17 @@ impl From<StoredIdentity> for Revised {
     }
 }
 
+/// A person or group that gets roles, and may have no record yet.
+pub(crate) struct Assignee<'a> {
+    pub kind: IdentityKind,
+    pub id: Option<IdentityId>,
+    /// The path of the auth method that knows them as `alias`.
+    pub mount: Option<&'a AuthName>,
+    pub alias: &'a str,
+    /// How messages name them.
+    pub name: &'a str,
+}
+
 pub(crate) struct Assignments<'a> {
     pub reader: IdentityReader<'a>,
     pub entropy: &'a dyn Entropy,
@@ -61,10 +73,10 @@ pub(crate) struct Assignments<'a> {
 impl Assignments<'_> {
     pub(crate) fn change_roles(
         &self,
-        subject: &Subject,
+        assignee: &Assignee<'_>,
         change: &RoleChange,
     ) -> Result<Option<Command>, AppError> {
-        let mut record = self.record_of(subject)?;
+        let mut record = self.record_of(assignee)?;
         let before = record.new.roles.clone();
         change.apply(&mut record.new)?;
         if record.new.roles == before {
@@ -111,21 +123,20 @@ impl Assignments<'_> {
         Ok(draft.finish().map(Command::ChangeIdentities))
     }
 
-    fn record_of(&self, subject: &Subject) -> Result<Revised, AppError> {
+    fn record_of(&self, assignee: &Assignee<'_>) -> Result<Revised, AppError> {
         const MISSING: AppError = AppError::NotFound("no such person or group");
-        let kind =
-            if subject.kind == SubjectKind::Group { IdentityKind::Group } else { IdentityKind::Entity };
-        if let Some(id) = subject.id {
+        let kind = assignee.kind;
+        if let Some(id) = assignee.id {
             return self.reader.get(kind, id)?.map(Revised::from).ok_or(MISSING);
         }
         let rights = RightsReader::new(self.reader)?;
-        let mount = subject.method.as_ref().and_then(|(path, _)| rights.mounts().get(path)).ok_or(MISSING)?;
+        let mount = assignee.mount.and_then(|path| rights.mounts().get(path)).ok_or(MISSING)?;
         match (kind, mount.method) {
-            (IdentityKind::Group, _) => self.external_group(mount, subject.short_name()),
-            (IdentityKind::Entity, AuthMethod::UserPass) => self.entity_at(mount, subject.short_name()),
+            (IdentityKind::Group, _) => self.external_group(mount, assignee.alias),
+            (IdentityKind::Entity, AuthMethod::UserPass) => self.entity_at(mount, assignee.alias),
             (IdentityKind::Entity, _) => Err(AppError::Conflict(format!(
                 "{} must log in once before they can get access",
-                subject.name
+                assignee.name
             ))),
         }
     }

@@ -6,9 +6,8 @@ use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::project_credential::{CredentialRow, PROJECT_CREDENTIALS_MAX, ProjectCredential};
-use hyperion_vault_core::state::command::{DeleteClusterSetting, RevokeToken};
-use hyperion_vault_core::state::table::{cluster_settings, service_tokens, tokens};
-use hyperion_vault_core::state::{Command, Refusal};
+use hyperion_vault_core::state::Refusal;
+use hyperion_vault_core::state::table::{service_tokens, tokens};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token_limits::LimitError;
 use zeroize::Zeroizing;
@@ -19,6 +18,7 @@ use crate::access::review::{Subject, SubjectKind};
 use crate::access::tokens::NewToken;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::projects::credentials::revocation;
 use crate::state::replica::ChangeError;
 
 const NAME_CHARS_MAX: usize = 48;
@@ -194,19 +194,6 @@ impl Owners {
         }
         Ok(listed)
     }
-}
-
-/// Returns the command that ends a credential, unless an admin has already removed it.
-pub(crate) fn revocation(view: &View, credential: &ProjectCredential) -> Result<Option<Command>, AppError> {
-    Ok(match credential.row.clone() {
-        CredentialRow::Token(name) => tokens::get(&**view, &name)?
-            .filter(|token| token.revoked_at.is_none())
-            .map(|_| Command::RevokeToken(RevokeToken { name })),
-        CredentialRow::LoginRole { mount, kind, name } => {
-            cluster_settings::get(&**view, &mount, kind, &name)?
-                .map(|_| Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind, name }))
-        }
-    })
 }
 
 fn existing(view: &View, project: &Project) -> Result<Vec<ProjectCredential>, AppError> {

@@ -9,8 +9,9 @@ use hyperion_vault_core::auth::{AuthName, SettingKind, TokenSettings};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project_credential::CredentialRow;
 
-use super::{NewCredential, Owners, audited_level, confined_settings, full_folder};
+use super::{NewCredential, Owners, audited_level, full_folder};
 use crate::access::cluster_settings::auth_name;
+use crate::access::ownership::confined_settings;
 use crate::access::setup::{Answers, Provider, Question, SetupResult};
 use crate::error::AppError;
 use crate::ports::View;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
@@ -14,7 +15,7 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 
 use super::{ListedCredential, Owners, audited_levels, parse_level};
-use crate::access::identity::{Assignments, IdentityReader, RoleChange};
+use crate::access::identity::{Assignee, Assignments, IdentityReader, RoleChange};
 use crate::access::logins::INVITED;
 use crate::access::review::{Subject, SubjectKind};
 use crate::error::AppError;
@@ -99,7 +100,7 @@ impl Owners {
             }
             let reader = IdentityReader::new(view, &self.settings.grants);
             let assignments = Assignments { reader, entropy: &*self.entropy, now: self.replica.now(view)? };
-            let assigned = assignments.change_roles(&subject, &change)?;
+            let assigned = assignments.change_roles(&assignee(&subject), &change)?;
             let removal = row.map(|row| self.without_roles(row, &change.taken)).transpose()?.flatten();
             let has_tokens = removal.is_some();
             Ok((Vec::from_iter(assigned.into_iter().chain(removal)), (change, has_tokens)))
@@ -271,4 +272,14 @@ pub(super) fn level_of(project: &Project, role: &RoleName) -> Option<(String, &'
         let (_, level) = levels.into_iter().find(|(own, _)| *own == role)?;
         Some((environment.name.to_string(), level))
     })
+}
+
+fn assignee(subject: &Subject) -> Assignee<'_> {
+    Assignee {
+        kind: if subject.kind == SubjectKind::Group { IdentityKind::Group } else { IdentityKind::Entity },
+        id: subject.id,
+        mount: subject.method.as_ref().map(|(path, _)| path),
+        alias: subject.short_name(),
+        name: &subject.name,
+    }
 }

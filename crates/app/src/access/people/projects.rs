@@ -5,9 +5,9 @@ use hyperion_vault_core::project_credential::CredentialRow;
 
 use super::exposure::{Item, Place, State, Step};
 use super::{Names, People};
-use crate::access::owners::revocation;
 use crate::access::review::Subject;
 use crate::error::AppError;
+use crate::projects::credentials::revocation;
 
 const OWNER: &str =
     "They could give anyone access. Check who has it, and that the project has another owner.";

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::state::command::{ChangeFacts, Conditional, KeyUse};
 use hyperion_vault_core::state::table::facts::{self, SealedFact};

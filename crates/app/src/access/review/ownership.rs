@@ -11,7 +11,7 @@ use hyperion_vault_core::project::Project;
 
 use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
 use crate::access::cluster_settings::ClusterSettings;
-use crate::access::owners::is_owner;
+use crate::access::ownership::is_owner;
 use crate::error::AppError;
 
 impl AccessReview {

@@ -1,6 +1,7 @@
 //! The phases of the integrity key. The conversion of old rows is a replacement without a new key.
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::command::{
     Conditional, KeyCommand, KeyUse, ProtectedRecord, ProtectedRows, SetKeyRing,

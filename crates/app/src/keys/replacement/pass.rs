@@ -1,5 +1,6 @@
 //! One pass over the rows under a key.
 
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::{STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::state::command::{Conditional, KeyCommand, ProtectedRecord, ProtectedRows, Reseal};
 use hyperion_vault_core::state::sealed::Sealable;

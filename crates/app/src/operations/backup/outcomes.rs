@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::HealthCommand;
 use hyperion_vault_core::state::table::health::{self, BackupOutcomes, HEALTH_SINCE};

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::{CLUSTER_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{

@@ -15,8 +15,8 @@ use hyperion_vault_core::time::Timestamp;
 
 use super::version::Switch;
 use super::{SecretMounts, built_in_settings};
-use crate::access::auth_mounts::MountChange;
 use crate::error::AppError;
+use crate::secrets::mounts::MountChange;
 use crate::state::scan::scan_table;
 
 /// The option that selects the KV version.

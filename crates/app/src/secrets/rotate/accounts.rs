@@ -1,5 +1,6 @@
 //! The database accounts that a secret rotates.
 
+use async_trait::async_trait;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::{SealedVersion, Secret, VersionNumber};
@@ -15,6 +16,15 @@ use crate::secrets::{SecretChange, Secrets};
 
 const MANAGED: &str = "a static role of a database mount already rotates this account, and each would invalidate the \
     other's password; delete the role first";
+
+/// The database accounts whose passwords secrets engines rotate.
+#[async_trait]
+pub trait ManagedAccounts: Send + Sync {
+    /// Whether any enabled mount can manage accounts. This needs no KMS.
+    fn has_account_mounts(&self) -> Result<bool, AppError>;
+
+    async fn rotates(&self, account: &DatabaseAccount, audit: &mut AuditContext) -> Result<bool, AppError>;
+}
 
 /// `username` is the secret's own.
 pub(crate) fn rotated_accounts(
@@ -96,8 +106,7 @@ impl Secrets {
     ) -> Result<(), AppError> {
         let Some(engines) = &self.engines else { return Ok(()) };
         for account in accounts {
-            // Boxed, to keep the future of other writes small.
-            if Box::pin(engines.account_uses(&account, audit)).await?.iter().any(|(_, found)| found.rotates) {
+            if engines.rotates(&account, audit).await? {
                 return Err(AppError::Conflict(MANAGED.to_owned()));
             }
         }

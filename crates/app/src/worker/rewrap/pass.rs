@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::{
     BranchKeyCommand, KeyCommand, RewrapKeys, RewrappedKey, RewrappedVersion,

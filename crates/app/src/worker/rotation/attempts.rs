@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::{Action, AuditContext, Completion};
+use hyperion_vault_cluster::ProposeRecorded;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::rotation::{PASSWORD_RULES_SINCE, RotationFault, retry_after_ms};

@@ -1,9 +1,8 @@
 //! `/ui/kv-mount`: enables a KV or engine mount. With `?path=` it edits, moves or disables one, and with `?deleted=ID` it
 //! restores or deletes a disabled one.
 
-use hyperion_vault_app::access::auth_mounts::MountChange;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::{KvMountChange, NewKvMount};
+use hyperion_vault_app::secrets::mounts::{KvMountChange, MountChange, NewKvMount};
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::mount::{KvVersion, Mount, MountPath};

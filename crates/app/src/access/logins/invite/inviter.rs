@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{INVITED, Invitation, Plan};
 use crate::access::identity::{IdentityReader, RightsReader, RoleChange};
-use crate::access::owners::{confined_settings, is_owner};
+use crate::access::ownership::{confined_settings, is_owner};
 use crate::error::AppError;
 
 /// A project's share of the users of an auth method.
