@@ -4,6 +4,7 @@ mod book;
 mod lint;
 pub(crate) mod needs;
 mod one_build;
+mod previous;
 mod python;
 mod release_build;
 mod selection;

@@ -1,25 +1,62 @@
-//! Builds the latest release from git, for the upgrade tests.
+//! Builds the latest release and its tests from git, for `soak upgrade` and `soak previous`.
 
 use std::path::Path;
 
 use crate::step::Step;
 
 /// The commit of the newest recording in `crates/cli/tests/released`.
-pub(super) const LATEST_RELEASE: &str = "a866e8d";
+pub(super) const LATEST_RELEASE: &str = "a0a28ef";
 
-/// Builds commit `$0` and keeps only its executable, as `$1`. An interrupted build resumes.
-const BUILD: &str = r#"set -e
-mkdir -p "$1.source" && git archive --output "$1.source/tree.tar" "$0" && cd "$1.source" && tar -xf tree.tar
-CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --target-dir target
-mv target/debug/hyperion-vault "$1" && cd .. && rm -r "$1.source""#;
+/// Builds commit `$0` in the directory `$1`. An interrupted build resumes, and `binaries.json` marks a complete one.
+///
+/// Some tests ask Git which files are tracked or ignored, so the source gets an index of its own.
+const BUILD: &str = r#"mkdir -p "$1" target/tools
+if [ ! -d "$1/source" ]; then
+    git archive --prefix partial/ --output "$1/source.tar" "$0"
+    tar -xf "$1/source.tar" -C "$1"
+    rm "$1/source.tar"
+    mkdir -p "$1/partial/target"
+    ln -sfn "$PWD/target/tools" "$1/partial/target/tools"
+    mv "$1/partial" "$1/source"
+fi
+cd "$1/source"
+git init --quiet
+git add .
+export CARGO_INCREMENTAL=0 CARGO_TARGET_DIR="$PWD/target"
+cargo test --locked -p hyperion-vault --test it --no-run
+cp target/debug/hyperion-vault ../hyperion-vault.new
+mv ../hyperion-vault.new ../hyperion-vault
+cargo metadata --locked --no-deps --format-version 1 > ../cargo.json
+cargo nextest list --locked -p hyperion-vault --test it --list-type binaries-only --message-format json > ../binaries.new
+mv ../binaries.new ../binaries.json"#;
 
-/// Returns the path of the release's executable, which is built on first use.
-pub(super) fn executable(root: &Path) -> anyhow::Result<String> {
-    let path = format!("{}/target/released/{LATEST_RELEASE}/hyperion-vault", root.display());
-    anyhow::ensure!(
-        Path::new(&path).exists()
-            || Step::new("sh", &["-c", BUILD, LATEST_RELEASE]).run_with(&[&path], &[], root)?,
-        "can't build release {LATEST_RELEASE}; in a shallow clone, run `git fetch --unshallow` first"
-    );
-    Ok(path)
+/// The absolute paths of a complete build.
+pub(super) struct ReleaseBuild {
+    /// The release's workspace, which has its own `target`.
+    pub(super) source: String,
+    /// A copy of the release's executable, which no test run replaces.
+    pub(super) executable: String,
+    /// With this file and the next, nextest runs the tests without calling Cargo.
+    pub(super) binaries_metadata: String,
+    pub(super) cargo_metadata: String,
+}
+
+impl ReleaseBuild {
+    /// Builds the release on first use.
+    pub(super) fn ensure(root: &Path) -> anyhow::Result<ReleaseBuild> {
+        let directory = format!("{}/target/released/{LATEST_RELEASE}", root.display());
+        let build = ReleaseBuild {
+            source: format!("{directory}/source"),
+            executable: format!("{directory}/hyperion-vault"),
+            binaries_metadata: format!("{directory}/binaries.json"),
+            cargo_metadata: format!("{directory}/cargo.json"),
+        };
+        let outputs = [&build.source, &build.executable, &build.binaries_metadata];
+        anyhow::ensure!(
+            outputs.iter().all(|path| Path::new(path).exists())
+                || Step::new("sh", &["-ec", BUILD, LATEST_RELEASE]).run_with(&[&directory], &[], root)?,
+            "can't build release {LATEST_RELEASE}; in a shallow clone, run `git fetch --unshallow` first"
+        );
+        Ok(build)
+    }
 }

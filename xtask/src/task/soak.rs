@@ -10,7 +10,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 
 use super::needs::{self, NEEDS, Need};
-use super::release_build::{self, LATEST_RELEASE};
+use super::previous;
+use super::release_build::{LATEST_RELEASE, ReleaseBuild};
 use super::skipped::SkipLog;
 use crate::step::{Step, timed};
 use crate::terminal::print_line;
@@ -65,6 +66,8 @@ cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 
 
 /// The test that needs the executable of the latest release.
 const UPGRADE: &str = "upgrade";
+/// The test whose step only builds the binary for [`previous::run`].
+const PREVIOUS: &str = "previous";
 
 const SOAKS: &[Soak] = &[
     Soak {
@@ -156,6 +159,13 @@ const SOAKS: &[Soak] = &[
         needs: NEEDS,
         step: LONG_TESTS,
         args: &["--package", "hyperion-vault", "released::opens_data_of_cluster"],
+    },
+    Soak {
+        name: PREVIOUS,
+        description: "the latest release's tests pass with the current binary, and each one's CLI works with the other's server",
+        needs: NEEDS,
+        step: Step::cargo(&["build", "--locked", "--bin", "hyperion-vault", "--target-dir", "target"]),
+        args: &[],
     },
     Soak {
         name: "snapshot",
@@ -499,9 +509,14 @@ pub(crate) fn soak(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
 }
 
 fn run(soak: &Soak, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
-    let released = (soak.name == UPGRADE).then(|| release_build::executable(root)).transpose()?;
+    if soak.name == PREVIOUS {
+        // Some tests have a fixed default seed. Another one could find a bug that the release also has.
+        let unseeded = Vec::from_iter(env.iter().copied().filter(|(name, _)| !name.ends_with("_SEED")));
+        return previous::run(soak.step, &unseeded, root);
+    }
+    let released = (soak.name == UPGRADE).then(|| ReleaseBuild::ensure(root)).transpose()?;
     let mut env = env.to_vec();
-    env.extend(released.as_deref().map(|path| ("VAULT_RELEASED_BINARY", path)));
+    env.extend(released.as_ref().map(|build| ("VAULT_RELEASED_BINARY", build.executable.as_str())));
     soak.step.run_with(soak.args, &env, root)
 }
 
@@ -535,6 +550,11 @@ fn table(results: &[(&Soak, bool, Duration)], seed: &str) -> String {
         let result = if *succeeded { "passed" } else { "**failed**" };
         let _ =
             writeln!(text, "| `{}` | {} | {result} | {} s |", soak.name, soak.description, elapsed.as_secs());
+    }
+    if results.iter().any(|(soak, ..)| soak.name == PREVIOUS)
+        && let Some(notice) = previous::narrowing_notice()
+    {
+        let _ = writeln!(text, "\n{notice}");
     }
     text
 }

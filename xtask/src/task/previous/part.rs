@@ -1,0 +1,52 @@
+//! The combinations of CLI and server, and the tests that each one runs.
+
+use anyhow::Context;
+
+/// The tests that drive the CLI against a server. This leaves out those that need no server, or that are about other
+/// programs, signals and the terminal. [`Part::Binary`] runs them all.
+const CLI_TESTS: &str = "\
+(test(/^(terminal|operator|usage|browser_login)::/) \
+- test(/^terminal::(migrate|admin::loaders|program|paste|shell|typo)::/) \
+- test(=terminal::generates_man_pages_and_completions)) \
+| test(=terminal::migrate::native::moves_a_development_server) \
+| test(=kms::verify::announced_integrity_key_follows_a_rewrap) \
+| test(=notifications::a_restored_copy_sends_nothing_until_it_is_resumed) \
+| test(=docs::all_tours_work_on_one_server) \
+| test(=docs::three_node_cli_example_works)";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    /// The current binary is both CLI and server.
+    Binary,
+    /// The release's CLI calls the current server.
+    OldCli,
+    /// The current CLI calls the release's server.
+    OldServer,
+}
+
+impl Part {
+    pub(super) const ALL: [Part; 3] = [Part::Binary, Part::OldCli, Part::OldServer];
+
+    pub(super) fn parse(name: &str) -> anyhow::Result<Part> {
+        let part = Part::ALL.into_iter().find(|part| part.name() == name);
+        part.with_context(|| {
+            format!("`{name}` is not a part; use one of: {}", Part::ALL.map(Part::name).join(", "))
+        })
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Part::Binary => "binary",
+            Part::OldCli => "old-cli",
+            Part::OldServer => "old-server",
+        }
+    }
+
+    /// Returns nextest's expression for the part's tests.
+    pub(super) fn filterset(self) -> &'static str {
+        match self {
+            Part::Binary => "all()",
+            Part::OldCli | Part::OldServer => CLI_TESTS,
+        }
+    }
+}
