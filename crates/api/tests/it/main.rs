@@ -9,6 +9,8 @@ mod program_of_143b66b;
 mod program_of_53bdfd7;
 #[path = "../released/9e2d066.rs"]
 mod program_of_9e2d066;
+#[path = "../released/a0a28ef.rs"]
+mod program_of_a0a28ef;
 #[path = "../released/a63a323.rs"]
 mod program_of_a63a323;
 #[path = "../released/a866e8d.rs"]
@@ -37,4 +39,9 @@ async fn release_143b66b_program_reports_unreachable_server() {
 #[tokio::test]
 async fn release_a866e8d_program_reports_unreachable_server() {
     program_of_a866e8d::expect_unreachable().await;
+}
+
+#[tokio::test]
+async fn release_a0a28ef_program_reports_unreachable_server() {
+    program_of_a0a28ef::expect_unreachable().await;
 }

@@ -6,6 +6,7 @@ mod branch_keys;
 mod conversion;
 mod database;
 mod exchange;
+mod fixed_address;
 mod issued;
 mod make;
 mod metrics;
@@ -17,14 +18,18 @@ mod program_of_143b66b;
 mod program_of_53bdfd7;
 #[path = "../../../api/tests/released/9e2d066.rs"]
 mod program_of_9e2d066;
+#[path = "../../../api/tests/released/a0a28ef.rs"]
+mod program_of_a0a28ef;
 #[path = "../../../api/tests/released/a63a323.rs"]
 mod program_of_a63a323;
 #[path = "../../../api/tests/released/a866e8d.rs"]
 mod program_of_a866e8d;
 mod recovery;
 mod rewound;
+mod server_init;
 mod settings;
 mod stored;
+mod team;
 
 use std::fs;
 use std::path::Path;
@@ -33,6 +38,7 @@ use database::Database;
 use exchange::Exchange;
 use futures::future::join_all;
 use hyperion_vault_audit::{Hash, Head, verify};
+use hyperion_vault_fixtures::webhook::Receiver;
 use nodes::Nodes;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -146,6 +152,8 @@ async fn run_programs(vault: &Vault) {
     program_of_9e2d066::run(&address, ADMIN).await;
     program_of_143b66b::run(&address, ADMIN).await;
     program_of_a866e8d::run(&address, ADMIN).await;
+    let receiver = Receiver::start();
+    program_of_a0a28ef::run(&address, ADMIN, &receiver.url()).await;
 }
 
 fn is_read_of_value(exchange: &Exchange) -> bool {
@@ -176,7 +184,7 @@ async fn opens_data_of_crashed_node_and_restores_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn opens_data_of_cluster() {
     for (release, manifest) in recordings("cluster") {
-        let mut nodes = Nodes::prepare(&manifest, &[]);
+        let mut nodes = Nodes::prepare(&manifest);
         nodes.unpack(&release);
         nodes.start().await;
         let checks = nodes.all().iter().zip(1..).map(async |(node, id)| {

@@ -13,6 +13,8 @@ mod resumption;
 mod rewound;
 mod script;
 mod sealed;
+mod server_init;
+mod team;
 mod transit;
 
 use std::fs;
@@ -60,18 +62,15 @@ async fn write_the_release() {
     let settings = serde_json::to_string_pretty(&settings::load_current()).unwrap();
     fs::write(release.join("settings.json"), settings + "\n").unwrap();
     fs::copy(api::current_path(), release.join("openapi.json")).unwrap();
-    // The launcher substitutes the release's binary for the current one.
-    let launcher = match test_env::text("VAULT_RELEASED_BINARY") {
-        Some(binary) => ["sh", "-c", r#"exec "$0" "$2""#, &binary].map(str::to_owned).to_vec(),
-        None => Vec::new(),
-    };
     // `age-keygen` does not overwrite the key of an earlier attempt.
     let _ = fs::remove_file(release.join(RECOVERY_KEY));
     let recipient = AgeKey::generate(&release.join(RECOVERY_KEY)).recipient;
-    rewound::record(&launcher, &release).await;
-    let backed_up = stopped(&launcher, &release, &recipient).await;
-    killed(&launcher, &release, &backed_up).await;
-    cluster(&launcher, &release, &recipient).await;
+    team::record(&release).await;
+    server_init::record(&release).await;
+    rewound::record(&release).await;
+    let backed_up = stopped(&release, &recipient).await;
+    killed(&release, &backed_up).await;
+    cluster(&release, &recipient).await;
 }
 
 /// What one vault holds in addition to its [`content`].
@@ -124,14 +123,18 @@ fn manifest(extra: &[(&str, &str)]) -> Manifest {
     ];
     let settings =
         settings.iter().chain(extra).map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    Manifest { settings: settings.collect(), ..Manifest::default() }
+    Manifest { settings: settings.collect(), ..empty_manifest() }
+}
+
+fn empty_manifest() -> Manifest {
+    Manifest { binary: test_env::text("VAULT_RELEASED_BINARY"), ..Manifest::default() }
 }
 
 /// Records a cleanly stopped node that has rotated a database password, restored a backup and used three master keys.
-async fn stopped(launcher: &[String], release: &Path, recipient: &str) -> Filled {
+async fn stopped(release: &Path, recipient: &str) -> Filled {
     let mut manifest = manifest(&[(RECIPIENTS, recipient)]);
     let first = [("VAULT_LOCAL_MASTER_KEY", FIRST_KEY), ("VAULT_ROTATION_ENABLED", "true")];
-    let mut vault = manifest.vault(&first).launched_by(launcher.to_vec());
+    let mut vault = manifest.vault(&first);
     // The first versions get their recovery copies from the backfill.
     vault.unset(RECIPIENTS);
     vault.resume();
@@ -162,7 +165,7 @@ async fn stopped(launcher: &[String], release: &Path, recipient: &str) -> Filled
     assert_eq!(vault.terminate().code(), Some(0));
     pack(release, "stopped", &vault);
 
-    let opened = open(launcher, release, "stopped", &mut manifest, &filled).await;
+    let opened = open(release, "stopped", &mut manifest, &filled).await;
     let metrics = opened.admin(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap();
     let series: Vec<_> = series(&metrics).into_iter().collect();
     fs::write(release.join("metrics.txt"), series.join("\n") + "\n").unwrap();
@@ -183,14 +186,8 @@ async fn rotate_with_a_database(vault: &Vault) {
 }
 
 /// Opens the archived files with the release's binary and records its responses.
-async fn open(
-    launcher: &[String],
-    release: &Path,
-    name: &str,
-    manifest: &mut Manifest,
-    filled: &Filled,
-) -> Vault {
-    let mut vault = manifest.vault(&[]).launched_by(launcher.to_vec());
+async fn open(release: &Path, name: &str, manifest: &mut Manifest, filled: &Filled) -> Vault {
+    let mut vault = manifest.vault(&[]);
     unpack(release, name, &vault);
     vault.resume();
     ready(&vault).await;
@@ -228,9 +225,9 @@ fn time_in(delay: &str) -> String {
 }
 
 /// Records a node killed during writes, and its state after restoring a backup.
-async fn killed(launcher: &[String], release: &Path, backed_up: &Filled) {
+async fn killed(release: &Path, backed_up: &Filled) {
     let mut manifest = manifest(&[]);
-    let mut vault = manifest.vault(&[("VAULT_ROTATION_ENABLED", "true")]).launched_by(launcher.to_vec());
+    let mut vault = manifest.vault(&[("VAULT_ROTATION_ENABLED", "true")]);
     vault.resume();
     ready(&vault).await;
     manifest.tokens = content::fill(&vault).await;
@@ -241,7 +238,7 @@ async fn killed(launcher: &[String], release: &Path, backed_up: &Filled) {
     let acknowledged = write_until_killed(&mut vault).await;
     pack(release, "killed", &vault);
 
-    let opened = open(launcher, release, "killed", &mut manifest, &filled).await;
+    let opened = open(release, "killed", &mut manifest, &filled).await;
     for name in acknowledged {
         let path = format!("/v1/secrets/{name}");
         let has_secret = |exchange: &Exchange| exchange.path == path && exchange.response["value"] == name;
@@ -293,13 +290,13 @@ async fn write_until_killed(vault: &mut Vault) -> Vec<String> {
 }
 
 /// Records a three-node cluster with branch keys, whose third node lags so far that it needs a snapshot.
-async fn cluster(launcher: &[String], release: &Path, recipient: &str) {
+async fn cluster(release: &Path, recipient: &str) {
     let mut manifest = manifest(&Nodes::settings());
     manifest.settings.insert(RECIPIENTS.to_owned(), recipient.to_owned());
     manifest.settings.insert(branch_keys::SETTING.to_owned(), "true".to_owned());
     // These changes produce more audit records than the fixture needs.
     manifest.settings.insert("VAULT_AUDIT_SEGMENTS_MAX".to_owned(), "2".to_owned());
-    let mut nodes = Nodes::prepare(&manifest, launcher);
+    let mut nodes = Nodes::prepare(&manifest);
     nodes.all_mut().iter_mut().for_each(|node| node.set("VAULT_ROTATION_ENABLED", "true"));
     nodes.start().await;
     branch_keys::wait_for_key_after(nodes.node(0), &Value::Null).await;
@@ -317,7 +314,7 @@ async fn cluster(launcher: &[String], release: &Path, recipient: &str) {
     // Release the addresses.
     drop(nodes);
 
-    let mut opened = Nodes::prepare(&manifest, launcher);
+    let mut opened = Nodes::prepare(&manifest);
     opened.unpack(release);
     opened.start().await;
     record_manifest(release, "cluster", &mut manifest, opened.node(0), &filled).await;

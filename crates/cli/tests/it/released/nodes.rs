@@ -1,11 +1,9 @@
 //! A three-node cluster on fixed addresses, which must match the stored membership.
 
-use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::path::Path;
-use std::thread::sleep;
-use std::time::Duration;
 
+use super::fixed_address;
 use super::stored::{Manifest, pack, ready, unpack};
 use crate::vault::Vault;
 
@@ -13,7 +11,6 @@ const NODES: usize = 3;
 const PEERS: &str = "1=127.19.0.1:8300,2=127.19.0.2:8300,3=127.19.0.3:8300";
 
 const LOCK_ADDRESS: &str = "127.19.0.1:8299";
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Nodes {
     nodes: Vec<Vault>,
@@ -27,20 +24,12 @@ impl Nodes {
         [("VAULT_PEERS", PEERS), ("VAULT_CLUSTER_SECRET", "the cluster secret of tests alone")]
     }
 
-    /// Waits until the addresses are free and prepares the nodes. See [`Vault::launched_by`] for `launcher`.
-    #[expect(clippy::disallowed_methods, reason = "waits for another test to release the addresses")]
-    pub(super) fn prepare(manifest: &Manifest, launcher: &[String]) -> Nodes {
-        let addresses = loop {
-            match TcpListener::bind(LOCK_ADDRESS) {
-                Ok(listener) => break listener,
-                Err(error) if error.kind() == ErrorKind::AddrInUse => sleep(POLL_INTERVAL),
-                Err(error) => panic!("{LOCK_ADDRESS}: {error}"),
-            }
-        };
+    /// Waits until the addresses are free and prepares the nodes.
+    pub(super) fn prepare(manifest: &Manifest) -> Nodes {
+        let addresses = fixed_address::claim(LOCK_ADDRESS);
         let node = |id: usize| {
             let (id, listen) = (id.to_string(), format!("127.19.0.{id}:8200"));
-            let vault = manifest.vault(&[("NODE_ID", &id), ("VAULT_API_LISTEN", &listen)]);
-            vault.launched_by(launcher.to_vec())
+            manifest.vault(&[("NODE_ID", &id), ("VAULT_API_LISTEN", &listen)])
         };
         Nodes { nodes: (1..=NODES).map(node).collect(), _addresses: addresses }
     }

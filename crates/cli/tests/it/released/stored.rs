@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::database::Accounts;
 use super::exchange::{Exchange, ReplayClient};
 use super::issued::Issued;
+use super::team::Team;
 use crate::vault::Vault;
 
 /// The age identity file that opens a release's backup.
@@ -42,6 +43,7 @@ pub(super) fn recordings(name: &str) -> Vec<(PathBuf, Manifest)> {
     let read = |release: &PathBuf| (release.clone(), Manifest::read(release, name));
     let mut recordings: Vec<_> =
         releases().iter().filter(|release| is_recorded(release, name)).map(read).collect();
+    assert!(!recordings.is_empty(), "no release has the recording {name}");
     recordings.sort_by_key(|(_, manifest)| manifest.clock.clone());
     if faketime::environment("+0").is_none() {
         prerequisite::skip("faketime");
@@ -50,9 +52,9 @@ pub(super) fn recordings(name: &str) -> Vec<(PathBuf, Manifest)> {
     recordings
 }
 
-/// Only `rewound` is missing in earlier releases.
+/// Earlier releases lack some of the recordings.
 fn is_recorded(release: &Path, name: &str) -> bool {
-    name != "rewound" || release.join("rewound.tar.gz").exists()
+    !["rewound", "team", "init"].contains(&name) || release.join(format!("{name}.tar.gz")).exists()
 }
 
 /// Describes a fixture. Stored as the first line of `<name>.jsonl`, followed by one exchange per line.
@@ -72,6 +74,15 @@ pub(super) struct Manifest {
     /// The serial numbers of leased certificates, and whether the revocation of each is queued.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) leased: BTreeMap<String, bool>,
+    /// Only in the recording `team`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) team: Option<Team>,
+    /// Only in the recording `init`: the directory that the absolute paths in its settings file begin with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) home: Option<String>,
+    /// While recording, the release's binary, unless that is the current one.
+    #[serde(skip)]
+    pub(super) binary: Option<String>,
     #[serde(skip)]
     pub(super) exchanges: Vec<Exchange>,
 }
@@ -95,6 +106,9 @@ impl Manifest {
     pub(super) fn vault(&self, extra: &[(&str, &str)]) -> Vault {
         let settings = self.settings.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let mut vault = Vault::prepare(&settings.chain(extra.iter().copied()).collect::<Vec<_>>());
+        if let Some(binary) = &self.binary {
+            vault.program.clone_from(binary);
+        }
         if let Some(clock) = &self.clock {
             set_clock(&mut vault, clock);
         }

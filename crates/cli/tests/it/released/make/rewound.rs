@@ -15,9 +15,9 @@ use crate::released::rewound::{BACKUP, assert_continues};
 use crate::released::stored::{Manifest, pack, ready, set_clock, unpack};
 use crate::vault::{ADMIN, Vault};
 
-pub(super) async fn record(launcher: &[String], release: &Path) {
+pub(super) async fn record(release: &Path) {
     let mut manifest = manifest(&[(branch_keys::SETTING, "true")]);
-    let mut vault = manifest.vault(&[("VAULT_ROTATION_ENABLED", "true")]).launched_by(launcher.to_vec());
+    let mut vault = manifest.vault(&[("VAULT_ROTATION_ENABLED", "true")]);
     vault.resume();
     ready(&vault).await;
     fill(&vault, &mut manifest).await;
@@ -33,7 +33,8 @@ pub(super) async fn record(launcher: &[String], release: &Path) {
     lease(&vault, &mut manifest, true).await;
 
     vault.set("VAULT_ROTATION_ENABLED", "false");
-    restart(&mut vault, "now").await;
+    // Rounded up, or the first leases could be dated in the future too.
+    restart(&mut vault, "1 second").await;
     assert_eq!(
         vault.expect(Method::POST, "/v1/admin/cluster/time/rewind", Value::Null, 200).await["leases"],
         1
@@ -42,8 +43,8 @@ pub(super) async fn record(launcher: &[String], release: &Path) {
     vault.kill();
     pack(release, "rewound", &vault);
 
-    manifest.clock = Some(time_in("1 second"));
-    let mut opened = manifest.vault(&[]).launched_by(launcher.to_vec());
+    manifest.clock = Some(time_in("2 seconds"));
+    let mut opened = manifest.vault(&[]);
     unpack(release, "rewound", &opened);
     opened.resume();
     ready(&opened).await;

@@ -1,0 +1,145 @@
+//! A node that a release's `server init` set up still starts, its join file adds a node, and its kit rebuilds the vault.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use hyperion_vault_fixtures::faketime;
+use serde_json::Value;
+
+use super::fixed_address;
+use super::stored::{Manifest, recordings, unpack};
+use crate::engines::wait_until;
+use crate::terminal::expect_code;
+use crate::vault::Vault;
+
+pub(super) const JOIN_FILE: &str = "init-join.txt";
+pub(super) const KIT: &str = "init-kit.txt";
+pub(super) const BACKUP: &str = "init-backup.jsonl";
+pub(super) const FIRST_HOST: &str = "127.19.2.1";
+pub(super) const SECOND_HOST: &str = "127.19.2.2";
+/// Only the test that listens here may use the two hosts.
+pub(super) const LOCK_ADDRESS: &str = "127.19.2.1:8299";
+/// The value of the secret `greeting`.
+pub(super) const VALUE: &str = "stored by the release";
+
+/// A home directory in which `server init --dir data` runs. Requests go through the CLI, because the certificates are
+/// valid only by the machine's clock.
+pub(super) struct Machine {
+    pub(super) server: Vault,
+    token: String,
+    host: &'static str,
+    clock: Vec<(&'static str, String)>,
+}
+
+impl Machine {
+    /// `offset` is the difference between its clock and the real one, in libfaketime's format.
+    pub(super) fn new(manifest: &Manifest, host: &'static str, offset: &str) -> Machine {
+        let mut server = manifest.vault(&[]);
+        for name in ["VAULT_KMS_MODE", "VAULT_LOCAL_MASTER_KEY", "VAULT_BOOTSTRAP_TOKEN", "VAULT_ALLOWED_IPS"]
+        {
+            server.unset(name);
+        }
+        let clock = Vec::from(faketime::environment(offset).unwrap());
+        for (name, value) in &clock {
+            server.set(name, value);
+        }
+        let settings = server.data_dir().join("vault.env");
+        let launcher = ["sh", "-c", r#"set -a; . "$0"; exec "$@""#, settings.to_str().unwrap()];
+        let server = server.launched_by(launcher.map(str::to_owned).to_vec());
+        Machine { server, token: manifest.tokens["admin"].clone(), host, clock }
+    }
+
+    fn cli(&self, line: &str) -> Command {
+        let mut command = Command::new(&self.server.program);
+        command.args(line.split(' ')).current_dir(self.server.home()).stdin(Stdio::null());
+        command.env_clear().envs(self.clock.clone()).env("HOME", self.server.home());
+        command.env("PATH", "/usr/bin:/bin").env("AWS_EC2_METADATA_DISABLED", "true");
+        command.env("VAULT_ADDR", format!("https://{}:8200", self.host));
+        command.env("VAULT_CACERT", "data/ca.crt").env("VAULT_TOKEN", &self.token);
+        command
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    #[track_caller]
+    pub(super) fn run(&self, line: &str) -> String {
+        let output = self.cli(line).output().unwrap();
+        expect_code(&output, 0, "");
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    }
+
+    #[track_caller]
+    pub(super) fn init(&self, options: &str) {
+        self.run(&format!("server init --yes --dir data --listen {}:8200 {options}", self.host));
+    }
+
+    pub(super) async fn start(&mut self) {
+        self.server.resume();
+        let is_ready = async || self.cli("role list").output().unwrap().status.success();
+        wait_until("the node accepts the token", is_ready).await;
+    }
+
+    fn copy_from(&self, release: &Path, name: &str) {
+        fs::copy(release.join(name), self.server.home().join(name)).unwrap();
+    }
+
+    fn ca(&self) -> String {
+        fs::read_to_string(self.server.data_dir().join("ca.crt")).unwrap()
+    }
+}
+
+/// Can take over 5 s, because it runs `server init` twice and starts three servers.
+#[tokio::test]
+async fn join_file_adds_a_node_and_kit_rebuilds_the_vault() {
+    for (release, manifest) in recordings("init") {
+        assert_joins_and_rebuilds(&release, &manifest).await;
+    }
+}
+
+pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifest) {
+    let _addresses = fixed_address::claim(LOCK_ADDRESS);
+    // With one offset, processes agree on the time however late they start.
+    let offset = format!("{:+}", unix_secs(manifest.clock.as_ref().unwrap()) - unix_secs("now"));
+    let mut first = Machine::new(manifest, FIRST_HOST, &offset);
+    unpack(release, "init", &first.server);
+    move_home(&first.server, manifest.home.as_ref().unwrap());
+    first.start().await;
+    // Writing a new kit reads the release's `init.json`.
+    first.copy_from(release, KIT);
+    first.run(&format!("server init --dir data --identity {KIT} --save-kit new-kit.txt"));
+    assert_joins(release, &first, Machine::new(manifest, SECOND_HOST, &offset)).await;
+    first.server.kill();
+
+    let mut rebuilt = Machine::new(manifest, FIRST_HOST, &offset);
+    rebuilt.copy_from(release, KIT);
+    rebuilt.copy_from(release, BACKUP);
+    rebuilt.init(&format!("--kit {KIT} --backup {BACKUP}"));
+    rebuilt.start().await;
+    assert_eq!(rebuilt.run("secret get greeting"), VALUE);
+    assert_eq!(rebuilt.ca(), first.ca());
+}
+
+async fn assert_joins(release: &Path, first: &Machine, mut second: Machine) {
+    second.copy_from(release, JOIN_FILE);
+    second.init(&format!("--join {JOIN_FILE}"));
+    second.start().await;
+    wait_until("the second node votes", async || {
+        let status: Value = serde_json::from_str(&first.run("cluster status --json")).unwrap();
+        status["nodes"][1]["voter"] == true
+    })
+    .await;
+    assert_eq!(second.run("secret get greeting"), VALUE);
+    assert_eq!(second.ca(), first.ca());
+}
+
+/// Updates the absolute paths in the settings file.
+fn move_home(server: &Vault, recorded_home: &str) {
+    let path = server.data_dir().join("vault.env");
+    let settings = fs::read_to_string(&path).unwrap();
+    fs::write(path, settings.replace(recorded_home, server.home().to_str().unwrap())).unwrap();
+}
+
+fn unix_secs(time: &str) -> i64 {
+    let date = Command::new("date").args(["--utc", "--date", time, "+%s"]).output().unwrap();
+    String::from_utf8(date.stdout).unwrap().trim().parse().unwrap()
+}
