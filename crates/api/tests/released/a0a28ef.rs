@@ -25,6 +25,7 @@ use hyperion_vault_api::projects::{
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::uses::UseReport;
 use serde_json::{Value, json};
+use tokio::net::TcpSocket;
 use zeroize::Zeroizing;
 
 /// The name of the program's project, group, auth method, MFA method and destination.
@@ -51,10 +52,13 @@ fn read_dev() -> BTreeMap<String, String> {
     BTreeMap::from([("dev".to_owned(), "read".to_owned())])
 }
 
-/// Connects to a closed port.
+/// Connects to a port that is reserved, but on which nothing listens.
 #[allow(dead_code, reason = "tests that have a server call `run`")]
 pub(crate) async fn expect_unreachable() {
-    let client = connect("http://127.0.0.1:1", None).reaching_within(Duration::ZERO);
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = format!("http://{}", socket.local_addr().unwrap());
+    let client = connect(&address, None).reaching_within(Duration::ZERO);
     let error = client.problems().await.unwrap_err();
     assert!(matches!(error, ClientError::Unreachable(_)));
     assert_eq!(error.code(), None);

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hkdf::Hkdf;
 use hyperion_vault_audit::ClosedSegment;
 use hyperion_vault_fixtures::iam::IamServer;
+use hyperion_vault_fixtures::prerequisite;
 use hyperion_vault_fixtures::webhook::Receiver;
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
@@ -252,7 +252,7 @@ async fn assert_archive_continues(vault: &Vault) {
 
     // The server does not search its archive, so the manual recommends zgrep.
     let files = files_under(&vault.data_dir().join("backups/audit"));
-    let found = Command::new("zgrep").args(["-h", "userpass/alan"]).args(files).output().unwrap();
+    let found = prerequisite::command("zgrep").args(["-h", "userpass/alan"]).args(files).output().unwrap();
     let mut records =
         serde_json::Deserializer::from_slice(&found.stdout).into_iter::<Value>().map(Result::unwrap);
     assert!(
