@@ -12,6 +12,7 @@ use hyperion_vault_core::policy::Denied;
 use hyperion_vault_core::state::{EncodeError, Refusal, StateFault};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token_limits::LimitError;
+use hyperion_vault_core::usage::UsageError;
 use hyperion_vault_kms::KmsError;
 
 use crate::ports::{MembershipError, ProposeError};
@@ -168,7 +169,7 @@ impl AppError {
     }
 
     /// Returns whether the leader's disk had no room for the change. A smaller one may fit.
-    pub(crate) fn is_disk_full(&self) -> bool {
+    pub fn is_disk_full(&self) -> bool {
         self.is_caused_by(Unavailability::DiskFull)
     }
 
@@ -196,7 +197,7 @@ impl AppError {
     }
 
     /// Returns the [detail](AppError::detail), or the message of an error that has none.
-    pub(crate) fn cause(&self) -> String {
+    pub fn cause(&self) -> String {
         self.detail().map_or_else(|| self.to_string(), str::to_owned)
     }
 }
@@ -236,6 +237,12 @@ impl From<PermissionsError> for AppError {
 
 impl From<LimitError> for AppError {
     fn from(error: LimitError) -> AppError {
+        AppError::Invalid(error.to_string())
+    }
+}
+
+impl From<UsageError> for AppError {
+    fn from(error: UsageError) -> AppError {
         AppError::Invalid(error.to_string())
     }
 }

@@ -2,7 +2,7 @@
 
 /// Blocks forever if this is a debug build and the environment selects this step.
 #[expect(clippy::disallowed_methods, reason = "debug-only failpoint, not a setting")]
-pub(crate) async fn reached(operation: &str, step: &str) {
+pub async fn reached(operation: &str, step: &str) {
     if !cfg!(debug_assertions) {
         return;
     }

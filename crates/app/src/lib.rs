@@ -1,19 +1,21 @@
-//! The vault's use cases, shared by all frontends: authorization, encryption, state changes and background workers.
+//! The base and serving layers of the vault's use cases, which all frontends share. `app-governance` and `app-operations`
+//! are the layers above them.
 //!
 //! Start with `secrets.rs`, then read `state/replica.rs`, which handles every state change, and
 //! `access/authentication.rs`.
 
 pub mod access;
+pub mod cluster_settings;
 pub mod engines;
 pub mod error;
-mod failpoint;
+pub mod failpoint;
+pub mod jobs;
 pub mod keys;
 pub mod limits;
-pub mod notifications;
-pub mod operations;
+pub mod mounts;
 pub mod ports;
-pub mod problems;
-pub mod projects;
+pub mod problem;
+pub mod progress;
+pub mod reused_names;
 pub mod secrets;
 pub mod state;
-pub mod worker;

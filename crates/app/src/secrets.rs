@@ -1,8 +1,8 @@
-//! Reading and changing secrets, the mounts that hold them, and passing values on through shares and watches.
+//! Reading and changing secrets, and passing values on through shares and watches.
 
 mod change;
 mod deletion;
-pub(crate) mod digests;
+pub mod digests;
 pub mod expiring;
 mod expiry_dates;
 mod import;
@@ -10,18 +10,19 @@ mod input;
 mod key_history;
 mod key_timeout;
 mod map;
-pub mod mounts;
 mod move_copy;
 mod next_payload;
-pub(crate) mod one_time;
+pub mod one_time;
+pub mod purge;
 mod read;
 mod replay;
 mod reservation;
 mod rotate;
 mod scan;
 pub mod shares;
-pub(crate) mod steps;
+pub mod steps;
 mod tag;
+pub mod version_expiry;
 mod versioned;
 mod visible;
 pub mod watch;
@@ -46,8 +47,8 @@ pub use map::{KeyChanges, SecretMap};
 pub use move_copy::MoveCopyPermits;
 pub use read::{DescribedSecret, ListQuery, ListedVersion, Page, VerifyOutcome, batch_too_large};
 pub use rotate::{
-    AttemptError, FailedAttempt, LoginTest, ManagedAccounts, RotationDependencies, TargetTester,
-    authorize_target,
+    AttemptError, FailedAttempt, LoginTest, ManagedAccounts, Rotation, RotationAttempts,
+    RotationDependencies, TargetTester, authorize_target,
 };
 pub(crate) use rotate::{rotated_accounts, stored_username};
 pub use tag::{ExpectedVersion, VersionTag};

@@ -2,13 +2,13 @@
 //!
 //! Start with `state/replica.rs`: every read and change by a use case goes through it.
 
-pub(crate) mod batch;
-pub mod bootstrap;
+pub mod batch;
 pub(crate) mod derived;
 pub mod grants;
-pub(crate) mod holders;
+pub mod holders;
 mod outages;
+pub mod pause;
 pub mod replica;
 pub mod revision;
-pub(crate) mod scan;
+pub mod scan;
 pub(crate) mod weak_view;

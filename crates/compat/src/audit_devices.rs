@@ -1,6 +1,6 @@
 //! `sys/audit`: the audit devices.
 
-use hyperion_vault_app::access::cluster_settings::auth_name;
+use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::audit_device::DeviceRequest;
 use hyperion_vault_core::policy::call::{DisableAuditDevice, EnableAuditDevice, ListAuditDevices};

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::access::auth_mounts::{NamedMount, TOKEN_MOUNT};
-use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::access::logins::LOGIN_TTL_DEFAULT;
+use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::MountChange;
+use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_core::auth::{AuthMount, InertFields, KvMount, SecretsMount, TokenType};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, FixedMount, MountId};

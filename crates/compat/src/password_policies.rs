@@ -1,6 +1,6 @@
 //! `sys/policies/password`.
 
-use hyperion_vault_app::access::cluster_settings::auth_name;
+use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_core::policy::call::{
     DeletePasswordPolicy, GeneratePassword, ListPasswordPolicies, ReadPasswordPolicy, WritePasswordPolicy,
 };

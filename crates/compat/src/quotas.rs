@@ -1,7 +1,7 @@
 //! `sys/quotas/…`: rate limit quotas and their configuration. A write resets the fields that it omits.
 
-use hyperion_vault_app::access::cluster_settings::auth_name;
-use hyperion_vault_app::operations::rate_limits::{ActiveLimit, RateLimitInput};
+use hyperion_vault_app::cluster_settings::auth_name;
+use hyperion_vault_app::limits::rate_limits::{ActiveLimit, RateLimitInput};
 use hyperion_vault_core::auth::{Allowance, QuotaConfig, QuotaPath, Rate};
 use hyperion_vault_core::policy::call::{
     DeleteQuota, ListQuotas, ReadQuota, ReadQuotaConfig, WriteQuota, WriteQuotaConfig,

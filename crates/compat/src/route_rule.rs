@@ -1,13 +1,13 @@
 //! Tells access reviews how the routing table authorizes a path.
 
-use hyperion_vault_app::access::review::RouteRule;
+use hyperion_vault_app_governance::review::RouteRule;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::policy::{Capability, Operation as OnSecret, Requirement};
 
 use crate::operation::Operation as O;
 use crate::route::{Access, Endpoint, Mounted, Verb, method_of, resolve};
 
-/// Implements [`FixedRoutes`](hyperion_vault_app::access::review::FixedRoutes).
+/// Implements [`FixedRoutes`](hyperion_vault_app_governance::review::FixedRoutes).
 #[must_use]
 pub fn route_rule(verb: Verb, path: &str, mount: Option<&Mount>) -> Option<RouteRule> {
     let mounted = mount.cloned().map_or(Mounted::Nowhere, Mounted::Kv);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::secrets::mounts::{Disabled, KvMountChange, NewKvMount};
+use hyperion_vault_app::mounts::{Disabled, KvMountChange, NewKvMount};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId, MountPath};
 use hyperion_vault_core::policy::call::{

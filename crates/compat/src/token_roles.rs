@@ -1,7 +1,7 @@
 //! `auth/token/roles/…`: token roles, which constrain the tokens created with them.
 
 use hyperion_vault_app::access::auth_mounts::TOKEN_MOUNT;
-use hyperion_vault_app::access::cluster_settings::auth_name;
+use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthName, SettingName, TokenRole, TokenSettings, TokenType};
 use hyperion_vault_core::permissions::parse_roles;

@@ -4,10 +4,10 @@ use axum::http::StatusCode;
 use hyperion_vault_api::access::{
     AccessAnswer, AccessFinding, AccessReason, AccessReport, SubjectInfo, SubjectList,
 };
-use hyperion_vault_app::access::review::{
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::review::{
     AccessReview, Directory, Finding, Grant, Scope, Subject, SubjectKind,
 };
-use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_pipeline::{Call, respond};

@@ -6,10 +6,10 @@ use hyperion_vault_api::audit::{
     LostAuditLog, NodeAuditHeads, NodeAuditStatus,
 };
 use hyperion_vault_api::time::{parse_rfc3339, rfc3339};
-use hyperion_vault_app::access::people::People;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::audit_heads::AuditHeads as AnchoredHeads;
-use hyperion_vault_app::operations::audit_trails::{AuditTrails, Cursor, FoundRecords};
+use hyperion_vault_app_governance::people::People;
+use hyperion_vault_app_operations::audit::heads::AuditHeads as AnchoredHeads;
+use hyperion_vault_app_operations::audit::trails::{AuditTrails, Cursor, FoundRecords};
 use hyperion_vault_audit::{AuditLog, PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX, Query, Reach, Record};
 use hyperion_vault_core::state::table::audit_heads::AnchoredHead;
 use hyperion_vault_core::time::Timestamp;

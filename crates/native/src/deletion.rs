@@ -6,7 +6,7 @@ use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::history::{DeletedSecret, UndeleteRequest};
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{DeletedCursor, DeletedQuery, Secrets};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::limits::PAGE_ITEMS_MAX;

@@ -3,7 +3,7 @@
 use axum::http::HeaderValue;
 use axum::response::Response;
 use hyperion_vault_api::secrets::LOOKALIKE_HEADER;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::Call;

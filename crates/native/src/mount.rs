@@ -1,7 +1,7 @@
 //! The `?mount=` parameter, which selects the KV mount of a request.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_pipeline::{Call, RequestError};
 

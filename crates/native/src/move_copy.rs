@@ -2,7 +2,7 @@
 
 use hyperion_vault_api::history::RelocateRequest;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{MoveCopyPermits, Secrets};
 use hyperion_vault_pipeline::Call;
 

@@ -6,8 +6,8 @@ use hyperion_vault_api::notifications::{
 };
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::notifications::{DestinationStatus, NewDestination, Notifications};
-use hyperion_vault_app::problems::Problems;
+use hyperion_vault_app_operations::notifications::{DestinationStatus, NewDestination, Notifications};
+use hyperion_vault_app_operations::problems::Problems;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::{Call, respond};
 

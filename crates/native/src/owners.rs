@@ -9,14 +9,14 @@ use hyperion_vault_api::owners::{
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_api::tokens::IssuedToken;
-use hyperion_vault_app::access::owners::{
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::owners::{
     Grantee, ListedCredential, Member, NewCredential, Owners, ProjectToken,
 };
-use hyperion_vault_app::access::people::People;
-use hyperion_vault_app::access::setup::{Provider, SetupResult};
-use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::audit_trails::AuditTrails;
-use hyperion_vault_app::problems::Problems;
+use hyperion_vault_app_governance::people::People;
+use hyperion_vault_app_governance::setup::{Provider, SetupResult};
+use hyperion_vault_app_operations::audit::trails::AuditTrails;
+use hyperion_vault_app_operations::problems::Problems;
 use hyperion_vault_audit::{PAGE_RECORDS_DEFAULT, PAGE_RECORDS_MAX};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::time::Seconds;

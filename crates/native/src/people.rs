@@ -8,11 +8,11 @@ use hyperion_vault_api::offboarding::{
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::access::logins::Logins;
-use hyperion_vault_app::access::people::{
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::people::{
     CleanUp, CleanedUp, Exposure, Item, Offboarded, People, Place, State,
 };
-use hyperion_vault_app::access::review::{AccessReview, Scope, Subject, SubjectKind};
-use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::review::{AccessReview, Scope, Subject, SubjectKind};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
 use zeroize::Zeroizing;

@@ -6,7 +6,8 @@ use hyperion_vault_api::problems::{
 };
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::problems::{Code, NewSilence, Problem, Problems, Silence};
+use hyperion_vault_app::problem::{Code, Problem};
+use hyperion_vault_app_operations::problems::{NewSilence, Problems, Silence};
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_pipeline::{Call, respond};
 

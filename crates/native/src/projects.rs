@@ -7,7 +7,7 @@ use hyperion_vault_api::projects::{
     DeleteProjectRequest, EnvironmentInfo, ProjectChange, ProjectInfo, ProjectOwner, ProjectOwnersRequest,
     PutProjectRequest, RenameProjectRequest,
 };
-use hyperion_vault_app::projects::{
+use hyperion_vault_app_governance::projects::{
     Change, NewEnvironment, OwnersChange, ProjectSummary, Projects, PutProject,
 };
 use hyperion_vault_core::identity::IdentityKind;

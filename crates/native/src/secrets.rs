@@ -11,7 +11,7 @@ use hyperion_vault_api::history::RollbackBody;
 use hyperion_vault_api::material::{ChangeSecretBody, CreateSecretBody, MERGE_PATCH_MEDIA_TYPE};
 use hyperion_vault_api::secrets::{BatchReadRequest, VerifyAnswer, VerifyRequest};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{SecretChange, Secrets, VerifyOutcome};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::policy::{Action, Operation, SecretPermit};

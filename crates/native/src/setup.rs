@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_api::access::{SetupReport, SetupRequest};
-use hyperion_vault_app::access::setup::{Answers, Provider, Setup, SetupResult};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::setup::{Answers, Provider, Setup, SetupResult};
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;

@@ -9,7 +9,7 @@ use axum::response::Response;
 use futures::{StreamExt, stream};
 use hyperion_vault_api::watch::{EVENT_STREAM_MEDIA_TYPE, JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::watch::{Notice, Watch, WatchQuery, Watches};
 use hyperion_vault_core::watch::Cursor;
 use hyperion_vault_pipeline::Call;

@@ -11,7 +11,7 @@ use axum::http::{Extensions, HeaderMap, Method, Version};
 use hyperion_vault_api::json;
 use hyperion_vault_app::access::authentication::UsedToken;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::memory::RequestMemory;
+use hyperion_vault_app::limits::memory::RequestMemory;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::Mount;

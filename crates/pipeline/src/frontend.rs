@@ -4,7 +4,7 @@ use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::rate_limits::meter::Target;
+use hyperion_vault_app::limits::rate_limits::meter::Target;
 
 use crate::call::Call;
 use crate::error::RequestError;

@@ -8,7 +8,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::StreamExt;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::memory::{
+use hyperion_vault_app::limits::memory::{
     INLINE_BYTES_MAX, RequestMemory, SMALL_BYTES_MAX, WAIT_MAX, exhausted, working_bytes,
 };
 use hyperion_vault_audit::Action;

@@ -1,7 +1,7 @@
 //! The mount that a request addresses. The request's principal authorizes only secrets of that mount.
 
 use hyperion_vault_app::error::{AppError, TokenProblem};
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount};
 
 use crate::call::Call;

@@ -13,7 +13,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use hyperion_vault_api::progress::{Event, PROGRESS_HEADER, PROGRESS_MEDIA_TYPE, Progress};
-use hyperion_vault_app::operations::progress::{self, Step};
+use hyperion_vault_app::progress::{self, Step};
 use hyperion_vault_http::early::EarlyResponder;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};

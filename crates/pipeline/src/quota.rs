@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::Response;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::rate_limits::meter::{self, Meter, Target, secret_path};
+use hyperion_vault_app::limits::rate_limits::meter::{self, Meter, Target, secret_path};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::mount::Mount;
 

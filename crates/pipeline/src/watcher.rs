@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyperion_vault_app::access::authentication::Reader;
 use hyperion_vault_app::error::{AppError, TokenProblem};
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::watch::Authenticate;
 use hyperion_vault_core::policy::{Principal, Watcher};
 

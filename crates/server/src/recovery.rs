@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use hyperion_vault_app::operations::admin_recovery::{AdminRecoveryError, write_admin_recovery};
-use hyperion_vault_app::operations::backup::{OfflineError, back_up_offline};
+use hyperion_vault_app_operations::admin_recovery::{AdminRecoveryError, write_admin_recovery};
+use hyperion_vault_app_operations::backup::{OfflineError, back_up_offline};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::StateFault;

@@ -10,11 +10,11 @@ use hyperion_vault_core::time::Timestamp;
 use crate::error::AppError;
 use crate::state::scan::scan_table;
 
-pub(crate) struct AppRolePaths(BTreeMap<AppRoleId, String>);
+pub struct AppRolePaths(BTreeMap<AppRoleId, String>);
 
 impl AppRolePaths {
     /// Scans all cluster settings.
-    pub(crate) fn read(rows: &dyn Rows) -> Result<AppRolePaths, AppError> {
+    pub fn read(rows: &dyn Rows) -> Result<AppRolePaths, AppError> {
         let mut paths = BTreeMap::new();
         for stored in scan_table::<StoredSetting>(rows) {
             let stored = stored?;
@@ -26,7 +26,7 @@ impl AppRolePaths {
     }
 
     /// Returns `METHOD/ROLE`, or `None` if nobody can log in with the secret ID.
-    pub(crate) fn of_usable(&self, id: &AppRoleSecretId, now: Timestamp) -> Option<&str> {
+    pub fn of_usable(&self, id: &AppRoleSecretId, now: Timestamp) -> Option<&str> {
         self.0.get(&id.grant.role).filter(|_| id.is_live(now)).map(String::as_str)
     }
 }

@@ -15,10 +15,10 @@ use hyperion_vault_core::state::Effect;
 use hyperion_vault_core::state::command::DeleteAuthMount;
 use hyperion_vault_core::state::table::meta;
 
-use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::identity::Identities;
+use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
-use crate::secrets::mounts::MountChange;
+use crate::mounts::MountChange;
 use crate::state::replica::Replica;
 
 /// The built-in token auth mount, which cannot be disabled.
@@ -186,11 +186,7 @@ impl AuthMounts {
     }
 
     /// Stops the adoption of an entity's credentials from a migration's source.
-    pub(crate) async fn end_fallbacks(
-        &self,
-        entity: &Identity,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
+    pub async fn end_fallbacks(&self, entity: &Identity, audit: &mut AuditContext) -> Result<(), AppError> {
         for NamedMount { name, mount } in self.logins()? {
             if let Some(alias) = entity.alias_at(&mount.api_accessor()) {
                 self.settings.end_fallback_of_alias(&auth_name(&name)?, alias.name.as_str(), audit).await?;

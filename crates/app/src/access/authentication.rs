@@ -25,13 +25,13 @@ use hyperion_vault_core::token::TokenRefusal;
 pub use allowlist::Reader;
 pub use lockouts::LockoutGuard;
 pub use presented_token::PresentedToken;
+pub use service_acls::ServiceAcls;
+pub use templated_acls::variants::{Unknowns, Variant};
 pub use token_uses::TokenUses;
 pub use used_token::UsedToken;
 
 pub(crate) use allowlist::check_reader;
-pub(crate) use service_acls::ServiceAcls;
 pub(crate) use templated_acls::placeholder_value;
-pub(crate) use templated_acls::variants::{Unknowns, Variant};
 
 use hyperion_vault_audit::AuditContext;
 use verification::{VERIFIED_BYTES_MAX, Verified};

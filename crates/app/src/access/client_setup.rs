@@ -30,7 +30,7 @@ impl ClientSetup {
     }
 
     /// Hosted runners connect from addresses all over a public cloud.
-    pub(crate) fn admits_hosted_runners(&self) -> bool {
+    pub fn admits_hosted_runners(&self) -> bool {
         Allowlist::parse("0.0.0.0/0").is_ok_and(|everyone| self.readers.covers(&everyone))
     }
 }

@@ -38,14 +38,15 @@ use hyperion_vault_core::state::{Command, Refusal};
 use hyperion_vault_core::time::Timestamp;
 
 pub use aliases::{AliasInput, WrittenAlias};
+pub use assignments::{Assignee, Assignments, Revised, RoleChange};
 pub use listing::{IdentityDetails, IdentitySummary, Listing, OwnedAlias, Page};
+pub use reader::{IdentityReader, ResolveError};
+pub use rights::{Login, RightsReader, SsoUser};
 pub use write::{IdentityInput, WrittenIdentity};
 
 pub(crate) use accounts::{AccountLink, Holder, displaced_name};
-pub(crate) use assignments::{Assignee, Assignments, Revised, RoleChange};
 pub(crate) use login::{EntityLogin, LoginAlias, alias_name};
-pub(crate) use reader::{IdentityReader, ResolveError};
-pub(crate) use rights::{Admin, Login, RightsReader, SsoUser};
+pub(crate) use rights::Admin;
 
 use crate::access::logins::Logins;
 use crate::error::AppError;
@@ -233,7 +234,7 @@ impl Identities {
 }
 
 /// Returns the sorted policies of an entity and its groups.
-pub(crate) fn identity_policies(resolved: &ResolvedEntity) -> Vec<PolicyName> {
+pub fn identity_policies(resolved: &ResolvedEntity) -> Vec<PolicyName> {
     let all =
         [&resolved.entity].into_iter().chain(&resolved.groups).flat_map(|identity| identity.policies.iter());
     all.filter(|name| !name.is_root()).collect::<BTreeSet<_>>().into_iter().cloned().collect()

@@ -10,7 +10,7 @@ use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutPolicy;
 use hyperion_vault_core::state::table::{cluster_settings, policies};
 
-use crate::access::cluster_settings::ClusterSettings;
+use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::grants::GrantVerifier;
@@ -20,7 +20,7 @@ const BASE_POLICY: &str = "project-default";
 
 impl ClusterSettings {
     /// Returns the projects of all mounts. One whose row was altered has no owners, and is omitted.
-    pub(crate) fn projects(&self) -> Result<Vec<Project>, AppError> {
+    pub fn projects(&self) -> Result<Vec<Project>, AppError> {
         let view = self.replica().view();
         let mut projects = Vec::new();
         for row in
@@ -36,12 +36,12 @@ impl ClusterSettings {
 }
 
 /// Whether the project lists this entity or group, or one that was merged into it.
-pub(crate) fn is_owner(project: &Project, identity: &Identity) -> bool {
+pub fn is_owner(project: &Project, identity: &Identity) -> bool {
     identity.merged.iter().chain([&identity.id]).any(|id| project.owners.contains(&(identity.kind, *id)))
 }
 
 /// Returns the settings of a login that a project's owners create. Adds the command that creates its policy, if needed.
-pub(crate) fn confined_settings(
+pub fn confined_settings(
     view: &View,
     grants: &GrantVerifier,
     project: &Project,

@@ -11,10 +11,10 @@ use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::{meta, policies};
 use hyperion_vault_core::state::{Command, Effect, IDENTITY_SINCE, Refusal};
 
-use crate::access::reused_names::Name;
 use crate::access::tokenless_reads;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::reused_names::Name;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica, request};
 use crate::state::revision;

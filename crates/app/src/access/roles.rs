@@ -1,6 +1,6 @@
 //! Creates, updates and deletes roles.
 
-pub(crate) mod assignment;
+pub mod assignment;
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use hyperion_vault_core::state::command::{CreateRole, DeleteRole, SetRules};
 use hyperion_vault_core::state::table::{kv_mounts, roles};
 use hyperion_vault_core::state::{Command, Effect, Refusal};
 
-use crate::access::reused_names::Name;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::reused_names::Name;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica};
 use crate::state::revision;
@@ -57,7 +57,7 @@ impl Roles {
     }
 
     /// The caller must report who already names the role.
-    pub(crate) async fn create_unannounced(
+    pub async fn create_unannounced(
         &self,
         _: AdminPermit,
         new: NewRole,
@@ -195,7 +195,7 @@ impl Roles {
 }
 
 /// Returns the enabled mounts that the full paths of `rules` are in. A mount whose row was altered is omitted.
-pub(crate) fn mounts_of<'a>(
+pub fn mounts_of<'a>(
     rules: impl IntoIterator<Item = &'a Rule>,
     view: &View,
     grants: &GrantVerifier,

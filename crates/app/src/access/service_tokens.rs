@@ -29,11 +29,11 @@ use zeroize::Zeroizing;
 pub use chosen_id::ChosenId;
 pub(crate) use create::signed_issue;
 pub use create::{SESSION_PATH, TokenRequest};
-pub(crate) use permissions::role_offers;
+pub use permissions::role_offers;
 pub(crate) use renew::{latest_expiry, renewal_refused};
 
 use crate::access::auth_mounts::TOKEN_MOUNT;
-use crate::access::cluster_settings::{ClusterSettings, auth_name};
+use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
 use crate::state::grants::GrantVerifier;

@@ -17,7 +17,7 @@ use crate::state::scan::scan_table;
 
 /// Unexpired tokens that meet a condition, and their descendants.
 #[derive(Default)]
-pub(crate) struct TokenSelection {
+pub struct TokenSelection {
     pub accessors: Vec<Accessor>,
     /// The number of leases that end with them.
     pub leases: usize,
@@ -25,7 +25,7 @@ pub(crate) struct TokenSelection {
 
 impl TokenSelection {
     /// Scans all service tokens.
-    pub(crate) async fn find(
+    pub async fn find(
         replica: &Replica,
         is_selected: impl Fn(&TokenGrant) -> bool + Send + 'static,
     ) -> Result<TokenSelection, AppError> {
@@ -53,11 +53,7 @@ impl TokenSelection {
         tokio::task::spawn_blocking(find).await.map_err(AppError::internal)?
     }
 
-    pub(crate) async fn revoke(
-        &self,
-        replica: &Arc<Replica>,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
+    pub async fn revoke(&self, replica: &Arc<Replica>, audit: &mut AuditContext) -> Result<(), AppError> {
         let has_batches = meta::feature_level(&*replica.view())? >= OWNERS_SINCE;
         if has_batches {
             for batch in self.accessors.chunks(COMMAND_ITEMS_MAX) {

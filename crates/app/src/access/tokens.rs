@@ -132,11 +132,7 @@ impl Tokens {
     }
 
     /// Returns the command that issues a token, and the token.
-    pub(crate) fn prepare(
-        &self,
-        view: &View,
-        new: NewToken,
-    ) -> Result<(Command, Zeroizing<String>), AppError> {
+    pub fn prepare(&self, view: &View, new: NewToken) -> Result<(Command, Zeroizing<String>), AppError> {
         let now = self.replica.now(view)?;
         let marks = meta::feature_level(&**view)? >= KNOWN_TOKENS_SINCE;
         let random = self.envelopes.generate();
@@ -169,7 +165,7 @@ impl Tokens {
     }
 
     /// Removes a batch of expired or revoked tokens, oldest first.
-    pub(crate) async fn make_room(&self) -> Result<(), AppError> {
+    pub async fn make_room(&self) -> Result<(), AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let mut names = stale_for(&view, now, Seconds::ZERO)?;
@@ -247,7 +243,7 @@ pub(crate) fn marked_token(
 }
 
 /// Generates a token: the prefix followed by 32 random bytes in base64url.
-pub(crate) fn new_token(entropy: &dyn Entropy) -> Zeroizing<String> {
+pub fn new_token(entropy: &dyn Entropy) -> Zeroizing<String> {
     let mut random = Zeroizing::new([0; GENERATED_RANDOM_BYTES]);
     entropy.fill(random.as_mut_slice());
     prefixed(&generated_value(&random))

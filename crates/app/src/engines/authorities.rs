@@ -19,7 +19,7 @@ use super::mounts::EngineMounts;
 use super::{EngineMount, Engines};
 use crate::access::logins::RevokedCertificates;
 use crate::error::AppError;
-use crate::worker::{Job, RunsOn, report};
+use crate::jobs::{Job, RunsOn, report};
 
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 const ERROR_PAUSE: Duration = Duration::from_secs(5);
@@ -87,7 +87,7 @@ fn check_failed(error: EngineError) -> AppError {
 
 impl Engines {
     /// Returns the selected mounts whose engines issue certificates.
-    pub(crate) fn authorities(
+    pub fn authorities(
         &self,
         is_selected: impl Fn(&KvMount) -> bool,
     ) -> Result<Vec<(EngineMount, &dyn Authority)>, AppError> {

@@ -17,7 +17,7 @@ const ATTEMPTS_MAX: usize = 10;
 
 impl Engines {
     /// Returns the valid certificates of the selected requesters, with their row keys.
-    pub(crate) async fn certificates_of(
+    pub async fn certificates_of(
         &self,
         (mount, authority): (&EngineMount, &dyn Authority),
         is_selected: &(dyn Fn(&Requester) -> bool + Sync),
@@ -41,7 +41,7 @@ impl Engines {
     }
 
     /// Revokes one batch, and returns how many of its certificates were still valid.
-    pub(crate) async fn revoke_certificates(
+    pub async fn revoke_certificates(
         &self,
         (mount, authority): (&EngineMount, &dyn Authority),
         keys: &[String],
@@ -59,7 +59,7 @@ impl Engines {
 
     /// Revokes certificates and deletes their rows. One that stays valid keeps its row, so that it can still be revoked
     /// by its serial number. Returns the number of deleted rows.
-    pub(crate) async fn discard_certificates(
+    pub async fn discard_certificates(
         &self,
         rows: &[RowId],
         audit: &mut AuditContext,

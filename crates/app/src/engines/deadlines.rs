@@ -14,8 +14,8 @@ use tokio::sync::Mutex;
 use super::Engines;
 use super::host::MountHost;
 use crate::error::AppError;
+use crate::jobs::{Job, RunsOn, report};
 use crate::state::scan::Scan;
-use crate::worker::{Job, RunsOn, report};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const FAILURE_DELAY: Duration = Duration::from_secs(15);

@@ -16,7 +16,7 @@ use super::published::{Answer, is_kept};
 use super::{EngineMount, Engines, LeaseGrant, NO_SUCH_MOUNT};
 use crate::access::authentication::check_reader;
 use crate::error::AppError;
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 use crate::state::replica::request;
 
 /// Maximum runs of a handler whose transaction conflicts with others.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::Engines;
-use crate::worker::{Job, RunsOn};
+use crate::jobs::{Job, RunsOn};
 
 /// A key stays in memory for at most two intervals after its last use.
 const INTERVAL: Duration = Duration::from_secs(1);

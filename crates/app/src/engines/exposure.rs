@@ -10,12 +10,12 @@ use crate::error::AppError;
 
 impl Engines {
     /// Returns the enabled mount at exactly `path`.
-    pub(crate) fn mounted_at(&self, path: &str) -> Result<Option<EngineMount>, AppError> {
+    pub fn mounted_at(&self, path: &str) -> Result<Option<EngineMount>, AppError> {
         let found = self.secret_mounts.engine_containing(path)?.and_then(|record| self.describe(&record));
         Ok(found.filter(|mount| mount.path == path))
     }
 
-    pub(crate) async fn exposure(
+    pub async fn exposure(
         &self,
         mount: &EngineMount,
         (resource, name): (&Resource, &str),

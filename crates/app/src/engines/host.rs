@@ -27,10 +27,11 @@ use super::leases::BegunLease;
 use super::mounts::{EngineMounts, HostAudit};
 use super::published::sources;
 use super::store::{CommitError, LeaseStep, MountRows};
-use super::{EngineMount, Engines, NO_SUCH_MOUNT, Pause};
-use crate::access::password_policies;
+use super::{EngineMount, Engines, NO_SUCH_MOUNT};
+use crate::engines::password_policies;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::state::pause::Pause;
 use crate::state::replica::request::{self, Basis};
 
 const UNCONFIRMED_REJECTION: &str = "the request failed on this node's state, which may be stale because no leader \

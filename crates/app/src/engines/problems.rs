@@ -13,9 +13,10 @@ use parking_lot::Mutex;
 use super::host::MountHost;
 use super::overdue::{OVERDUE_AFTER, REPORTED_ROWS_MAX, scan_due};
 use super::store::LEASES;
-use super::{EngineMount, Engines, Pause};
+use super::{EngineMount, Engines};
 use crate::error::AppError;
-use crate::problems::{Code, Problem, Scope, Source, Subject};
+use crate::problem::{Code, Problem, Scope, Source, Subject};
+use crate::state::pause::Pause;
 
 const FAILURES_MAX: usize = 1_024;
 const HOUR_MS: u64 = 3_600_000;

@@ -21,13 +21,13 @@ use hyperion_vault_core::state::{Command, ENGINES_SINCE};
 use hyperion_vault_engine::{OnRestore, Table};
 
 pub use commit::{CommitError, LeaseChange, LeaseStep};
-pub(crate) use mount_key::{MountKey, MountPhase};
+pub use mount_key::{MountKey, MountPhase};
 pub use rows::{LeaseRow, MountRows};
 
-use crate::access::reused_names::Name;
 use crate::error::AppError;
 use crate::keys::envelope::Envelopes;
-use crate::secrets::mounts::{KvMountChange, SecretMounts};
+use crate::mounts::{KvMountChange, SecretMounts};
+use crate::reused_names::Name;
 use crate::state::replica::Replica;
 
 /// The leases of a mount, by lease ID.

@@ -29,8 +29,8 @@ use super::host::MountHost;
 use super::leases::PENDING_MAX;
 use super::store::LEASES;
 use crate::error::AppError;
+use crate::jobs::{Agenda, Deadlines, Job, RunsOn, report, report_readiness};
 use crate::ports::View;
-use crate::worker::{Agenda, Deadlines, Job, RunsOn, report, report_readiness};
 
 /// The pause between rounds while there is a backlog. Each refills the queue and starts the retries that are due.
 const BACKLOG_PAUSE: Duration = Duration::from_millis(200);

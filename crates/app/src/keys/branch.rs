@@ -42,11 +42,11 @@ impl BranchKeyProvider {
         BranchKeyProvider { replica, direct, of_branch_keys, pinned: Vec::new() }
     }
 
-    pub(crate) fn with_pinned(self, pinned: Vec<BranchKey>) -> BranchKeyProvider {
+    pub fn with_pinned(self, pinned: Vec<BranchKey>) -> BranchKeyProvider {
         BranchKeyProvider { pinned, ..self }
     }
 
-    pub(crate) async fn load(&self, key: &BranchKey) -> Result<DataKey, KmsError> {
+    pub async fn load(&self, key: &BranchKey) -> Result<DataKey, KmsError> {
         let StoredKey { wrapped, context, .. } = StoredKey::of_branch_key(key);
         self.of_branch_keys.unwrap_data_key(&wrapped, &context).await
     }

@@ -21,7 +21,7 @@ use crate::error::AppError;
 use crate::keys::branch::BranchKeyProvider;
 use crate::keys::master_move::KeyMove;
 use crate::keys::recovery::RecoveryKeys;
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 use crate::ports::View;
 
 /// Encrypts and decrypts secret versions, and generates random values.
@@ -112,7 +112,7 @@ impl Envelopes {
     ///
     /// # Errors
     /// [`AppError::Conflict`] if the version would lose a working recovery copy.
-    pub(crate) async fn reseal(
+    pub async fn reseal(
         &self,
         view: &View,
         secret: &Secret,
@@ -180,11 +180,7 @@ impl Envelopes {
     }
 
     /// Generates a branch key, and unwraps it once to test and cache it.
-    pub(crate) async fn generate_branch_key(
-        &self,
-        view: &View,
-        now: Timestamp,
-    ) -> Result<BranchKey, AppError> {
+    pub async fn generate_branch_key(&self, view: &View, now: Timestamp) -> Result<BranchKey, AppError> {
         let mut id = BranchKeyId([0; 16]);
         self.entropy.fill(&mut id.0);
         let context = EncryptionContext::for_branch_key(id);

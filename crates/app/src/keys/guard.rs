@@ -55,7 +55,7 @@ pub fn guarded(backend: Arc<dyn Backend>, replica: &Arc<Replica>) -> Arc<dyn Bac
 }
 
 /// Shows the guard's reason to an admin. Other callers only learn that key management is unavailable.
-pub(crate) fn explained(error: impl Into<AppError>) -> AppError {
+pub fn explained(error: impl Into<AppError>) -> AppError {
     match error.into() {
         AppError::Misconfigured { detail } if detail.contains(REFUSAL) => AppError::Conflict(detail),
         other => other,

@@ -21,12 +21,12 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::error::AppError;
+use crate::jobs::{Job, RunsOn, report, report_readiness};
 use crate::ports::{Peers, View};
 use crate::state::replica::Replica;
-use crate::worker::{Job, RunsOn, report, report_readiness};
 
 /// Allows for the peer's KMS call.
-pub(crate) const PEER_TIMEOUT: Duration = CALL_MAX.saturating_add(Duration::from_secs(1));
+pub const PEER_TIMEOUT: Duration = CALL_MAX.saturating_add(Duration::from_secs(1));
 /// Interval between tests while a member is unconfirmed.
 const WAITING_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between tests afterwards, which notice a member whose configuration was rolled back.
@@ -163,7 +163,7 @@ impl KeyMove {
     }
 
     /// Returns the members that hold back the move.
-    pub(crate) fn waiting_for(&self) -> Result<Vec<UnconfirmedNode>, StateFault> {
+    pub fn waiting_for(&self) -> Result<Vec<UnconfirmedNode>, StateFault> {
         let key_id = self.tests.lock().key_id.clone();
         let is_moving = self.source(&self.replica.view(), key_id.as_deref())?.is_some();
         Ok(if is_moving { self.unconfirmed(key_id.as_deref()) } else { Vec::new() })
@@ -173,7 +173,7 @@ impl KeyMove {
     ///
     /// # Errors
     /// [`AppError::Conflict`] if a member holds back the move.
-    pub(crate) async fn confirm(&self) -> Result<(), AppError> {
+    pub async fn confirm(&self) -> Result<(), AppError> {
         self.test_members().await?;
         self.check_confirmed()
     }
@@ -310,7 +310,7 @@ async fn test_unwrap(
 }
 
 #[async_trait]
-impl Job for Arc<KeyMove> {
+impl Job for KeyMove {
     fn name(&self) -> &'static str {
         "key move"
     }

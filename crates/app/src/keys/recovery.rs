@@ -41,7 +41,7 @@ impl RecoveryKeys {
     }
 
     /// Returns `None` until the integrity key is unwrapped.
-    pub(crate) fn id(&self) -> Option<RecipientsId> {
+    pub fn id(&self) -> Option<RecipientsId> {
         Some(self.id_under(&*self.grants.key().ok()?))
     }
 
@@ -51,16 +51,16 @@ impl RecoveryKeys {
     }
 
     /// Whether copies can be made and every member can store them.
-    pub(crate) fn is_usable(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+    pub fn is_usable(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
         Ok(self.grants.key().is_ok() && meta::feature_level(rows)? >= RECOVERY_SINCE)
     }
 
-    pub(crate) fn copy(&self, key: &DataKey, context: &EncryptionContext) -> Result<RecoveryCopy, AppError> {
+    pub fn copy(&self, key: &DataKey, context: &EncryptionContext) -> Result<RecoveryCopy, AppError> {
         self.copy_under(&*self.grants.key()?, key, context)
     }
 
     /// The copy of an integrity key authenticates itself, so that of a replaced key never counts as current.
-    pub(crate) fn copy_integrity_key(
+    pub fn copy_integrity_key(
         &self,
         key: &DataKey,
         context: &EncryptionContext,

@@ -22,20 +22,20 @@ const THROTTLED_CALLS_MAX: u32 = 30;
 
 /// What a wrapped key belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum KeyOwner {
+pub enum KeyOwner {
     IntegrityKey,
     BranchKey(BranchKeyId),
     Version(SecretName, VersionNumber),
 }
 
-pub(crate) struct StoredKey {
-    pub(crate) owner: KeyOwner,
-    pub(crate) wrapped: WrappedDataKey,
-    pub(crate) context: EncryptionContext,
+pub struct StoredKey {
+    pub owner: KeyOwner,
+    pub wrapped: WrappedDataKey,
+    pub context: EncryptionContext,
 }
 
 impl KeyOwner {
-    pub(crate) fn load(&self, rows: &dyn Rows) -> Result<Option<StoredKey>, StateFault> {
+    pub fn load(&self, rows: &dyn Rows) -> Result<Option<StoredKey>, StateFault> {
         Ok(match self {
             KeyOwner::IntegrityKey => {
                 let stored = meta::integrity_key(rows)?.zip(meta::cluster(rows)?);
@@ -49,7 +49,7 @@ impl KeyOwner {
 }
 
 /// Returns the owners of the keys that belong to the cluster and not to a version.
-pub(crate) fn cluster_keys(rows: &dyn Rows) -> Result<Vec<KeyOwner>, StateFault> {
+pub fn cluster_keys(rows: &dyn Rows) -> Result<Vec<KeyOwner>, StateFault> {
     let branch_keys = branch_keys::all(rows)?.into_iter().map(|key| KeyOwner::BranchKey(key.id));
     Ok(std::iter::once(KeyOwner::IntegrityKey).chain(branch_keys).collect())
 }
@@ -72,7 +72,7 @@ impl fmt::Display for KeyOwner {
 }
 
 impl StoredKey {
-    pub(crate) fn of_version(name: &SecretName, number: VersionNumber, sealed: &SealedVersion) -> StoredKey {
+    pub fn of_version(name: &SecretName, number: VersionNumber, sealed: &SealedVersion) -> StoredKey {
         StoredKey {
             owner: KeyOwner::Version(name.clone(), number),
             wrapped: WrappedDataKey {
@@ -83,7 +83,7 @@ impl StoredKey {
         }
     }
 
-    pub(crate) fn of_integrity_key(key: &WrappedIntegrityKey, cluster_id: &[u8; 16]) -> StoredKey {
+    pub fn of_integrity_key(key: &WrappedIntegrityKey, cluster_id: &[u8; 16]) -> StoredKey {
         StoredKey {
             owner: KeyOwner::IntegrityKey,
             wrapped: WrappedDataKey { key_id: key.kms_key_id.clone(), bytes: key.wrapped.clone() },
@@ -91,7 +91,7 @@ impl StoredKey {
         }
     }
 
-    pub(crate) fn of_branch_key(key: &BranchKey) -> StoredKey {
+    pub fn of_branch_key(key: &BranchKey) -> StoredKey {
         StoredKey {
             owner: KeyOwner::BranchKey(key.id),
             wrapped: WrappedDataKey { key_id: key.kms_key_id.clone(), bytes: key.wrapped.clone() },
@@ -100,7 +100,7 @@ impl StoredKey {
     }
 
     /// Returns the master key version that this key depends on, directly or through one of `branch_keys`.
-    pub(crate) fn master_key(&self, branch_keys: &[BranchKey]) -> KeyVersion {
+    pub fn master_key(&self, branch_keys: &[BranchKey]) -> KeyVersion {
         let id = BranchKeyId::parse(&self.wrapped.key_id);
         match branch_keys.iter().find(|key| Some(key.id) == id) {
             Some(branch_key) => key_version(&StoredKey::of_branch_key(branch_key).wrapped),
@@ -109,12 +109,12 @@ impl StoredKey {
     }
 
     /// Unwraps and discards the key, and waits while the KMS throttles. `keys` must not be cached.
-    pub(crate) async fn test(&self, keys: &dyn KeyProvider) -> Result<(), KmsError> {
+    pub async fn test(&self, keys: &dyn KeyProvider) -> Result<(), KmsError> {
         self.material(keys).await.map(drop)
     }
 
     /// Like [`StoredKey::test`], and returns the ID of the key material if the KMS reports one.
-    pub(crate) async fn material(&self, keys: &dyn KeyProvider) -> Result<Option<String>, KmsError> {
+    pub async fn material(&self, keys: &dyn KeyProvider) -> Result<Option<String>, KmsError> {
         let mut calls = 1;
         loop {
             match keys.key_material(&self.wrapped, &self.context).await {
@@ -130,19 +130,19 @@ impl StoredKey {
     }
 }
 
-pub(crate) fn key_version(wrapped: &WrappedDataKey) -> KeyVersion {
+pub fn key_version(wrapped: &WrappedDataKey) -> KeyVersion {
     KeyVersion { key_id: wrapped.key_id.clone(), version: wrapped.key_version() }
 }
 
 /// Reads all stored keys of one view, a page at a time.
 #[derive(Default)]
-pub(crate) struct KeyPages {
+pub struct KeyPages {
     last: Option<Wrap>,
     is_done: bool,
 }
 
 impl KeyPages {
-    pub(crate) fn next(&mut self, rows: &dyn Rows) -> Result<Option<Vec<StoredKey>>, StateFault> {
+    pub fn next(&mut self, rows: &dyn Rows) -> Result<Option<Vec<StoredKey>>, StateFault> {
         if self.is_done {
             return Ok(None);
         }
@@ -156,6 +156,6 @@ impl KeyPages {
 
 /// Tells an operator whose master key no longer opens the stored keys what can still be saved.
 /// `/readyz` shows it to anyone, so it must not reveal whether there is a recovery key.
-pub(crate) const RESCUE_ADVICE: &str = "Nothing is lost if you bring back the original key or version, or if another node \
+pub const RESCUE_ADVICE: &str = "Nothing is lost if you bring back the original key or version, or if another node \
     still has it. Otherwise, if you have a recovery key, stop a node and run `hyperion-vault backup recover --data-dir`. \
     Without one, only values in the key cache of a running node can be saved: read them now, before any restart";

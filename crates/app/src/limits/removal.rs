@@ -6,14 +6,14 @@ use hyperion_vault_core::state::held::Item;
 use hyperion_vault_core::state::{Command, Effect};
 
 use crate::error::AppError;
-use crate::operations::progress;
+use crate::progress;
 use crate::state::replica::Replica;
 
 /// The size of a batch of removals on a disk that has no room for a whole one.
-pub(crate) const SMALL_BATCH_ITEMS: u8 = 16;
+pub const SMALL_BATCH_ITEMS: u8 = 16;
 
 /// Revokes or deletes the items, and returns how many of them existed.
-pub(crate) async fn remove(
+pub async fn remove(
     replica: &Replica,
     mut items: &[Item],
     audit: &mut AuditContext,

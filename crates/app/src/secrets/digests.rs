@@ -17,12 +17,12 @@ use crate::error::AppError;
 
 /// The hash of each value, after its top-level key in a map. A weak value can be guessed from its hash, so these must
 /// not leave the request.
-pub(crate) type Digests = BTreeSet<(Option<String>, [u8; 32])>;
+pub type Digests = BTreeSet<(Option<String>, [u8; 32])>;
 
 impl Secrets {
     /// Returns `None` if the version is no longer stored. A soft-deleted one still is. `name` is that of the permit, or
     /// the hidden name of a deleted secret that had it.
-    pub(crate) async fn digests(
+    pub async fn digests(
         &self,
         permit: &SecretPermit,
         name: &SecretName,

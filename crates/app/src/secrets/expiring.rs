@@ -18,7 +18,7 @@ use hyperion_vault_core::vendor_expiry::{dates, join, parse_date};
 use parking_lot::Mutex;
 
 use crate::error::AppError;
-use crate::problems::{Code, Problem, Scope, Source, Subject};
+use crate::problem::{Code, Problem, Scope, Source, Subject};
 use crate::state::replica::Replica;
 use crate::state::scan::SMALL_PAGE_ROWS;
 

@@ -22,8 +22,8 @@ use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
 use super::move_copy::{CHUNK_VERSIONS_MAX, RESEAL_TIMEOUT, STAGING_TTL};
 use super::{SecretMap, Secrets};
 use crate::error::AppError;
-use crate::operations::progress;
 use crate::ports::View;
+use crate::progress;
 use crate::state::replica::ChangeError;
 
 /// The largest integer that every JSON parser represents exactly. It leaves room for later writes.

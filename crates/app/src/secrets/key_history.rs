@@ -18,7 +18,7 @@ use super::Secrets;
 use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
 use super::map::Entries;
 use crate::error::AppError;
-use crate::operations::memory;
+use crate::limits::memory;
 use crate::ports::View;
 use crate::state::replica::request;
 

@@ -23,7 +23,7 @@ use crate::error::AppError;
 use crate::state::replica::{ChangeError, Replica};
 
 /// The creation path that marks a row as a share.
-pub(crate) const SHARE_PATH: &str = "v1/shares";
+pub const SHARE_PATH: &str = "v1/shares";
 
 /// The code of one kind never retrieves a value of the other.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -223,7 +223,7 @@ impl OneTimeStore {
 }
 
 /// Turns the refusal for a missing value into `None`.
-pub(crate) fn none_if_missing<T>(result: Result<T, ChangeError>) -> Result<Option<T>, AppError> {
+pub fn none_if_missing<T>(result: Result<T, ChangeError>) -> Result<Option<T>, AppError> {
     match result {
         Err(ChangeError::Refused(Refusal::OneTimeGone)) => Ok(None),
         other => Ok(Some(other?)),

@@ -15,7 +15,7 @@ use super::key_timeout::{CONCURRENT_UNWRAPS, KeyTimeout};
 use super::reservation::{BatchEntry, load_reserved};
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
-use crate::operations::memory;
+use crate::limits::memory;
 use crate::ports::View;
 use crate::state::scan::Scan;
 

@@ -8,7 +8,7 @@ use hyperion_vault_core::state::table::{secrets, versions};
 
 use super::Secrets;
 use crate::error::AppError;
-use crate::operations::memory::{Checkpoint, reserve_values, try_reserve_values, yield_before};
+use crate::limits::memory::{Checkpoint, reserve_values, try_reserve_values, yield_before};
 use crate::ports::View;
 
 /// Measuring a batch loads its values. Beyond this, the remaining ones are assumed to have the maximum size.

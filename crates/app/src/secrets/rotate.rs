@@ -5,6 +5,7 @@ mod attempt;
 mod login_test;
 mod target;
 mod verification;
+mod worker;
 
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, SecretPermit};
@@ -20,6 +21,7 @@ pub use accounts::ManagedAccounts;
 pub(crate) use accounts::{rotated_accounts, stored_username};
 pub use attempt::{AttemptError, FailedAttempt, RotationDependencies};
 pub use login_test::{LoginTest, TargetTester, authorize_target};
+pub use worker::{Rotation, RotationAttempts};
 
 use attempt::next_username;
 use hyperion_vault_audit::AuditContext;

@@ -19,7 +19,7 @@ use crate::error::AppError;
 use crate::state::batch::too_large;
 
 #[derive(PartialEq, Eq)]
-pub(crate) enum SecretStep<'a> {
+pub enum SecretStep<'a> {
     Create(SecretName, Content<'a>),
     /// Fails unless the existing map has this content.
     Expect(SecretName, Content<'a>),
@@ -32,7 +32,7 @@ pub(crate) enum SecretStep<'a> {
 }
 
 #[derive(PartialEq, Eq)]
-pub(crate) enum Content<'a> {
+pub enum Content<'a> {
     Empty,
     /// The text of a JSON object.
     Supplied(&'a str),
@@ -43,7 +43,7 @@ pub(crate) enum Content<'a> {
 
 impl SecretStep<'_> {
     /// Returns the records that the step would have as a request of its own. The access record follows these.
-    pub(crate) fn records(&self, mount: &Mount, request: &AuditContext) -> Vec<AuditContext> {
+    pub fn records(&self, mount: &Mount, request: &AuditContext) -> Vec<AuditContext> {
         let record = |action, name: &SecretName| {
             let mut step = request.for_step(action);
             step.set_mount(mount.additional_path());
@@ -77,7 +77,7 @@ impl SecretStep<'_> {
 impl Secrets {
     /// Checks the steps, and unless this is a dry run, encrypts and stages what they write. Nothing is visible until the
     /// returned commands are applied.
-    pub(crate) async fn prepare_steps(
+    pub async fn prepare_steps(
         &self,
         steps: &[SecretStep<'_>],
         mount: &Mount,

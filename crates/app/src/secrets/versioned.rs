@@ -15,7 +15,7 @@ use hyperion_vault_crypto::SecretPayload;
 
 use super::{OpenedSecret, Secrets};
 use crate::error::AppError;
-use crate::operations::memory;
+use crate::limits::memory;
 use crate::ports::View;
 use crate::state::replica::ChangeError;
 

@@ -4,6 +4,7 @@
 //! delay a write. One task per node, in `feed.rs`, follows the log and wakes the watches.
 
 mod feed;
+pub mod keep;
 mod stream;
 
 use std::sync::Arc;

@@ -20,7 +20,7 @@ const BATCH_BYTES_MAX: usize = COMMAND_BYTES_MAX - 32 * 1024;
 impl Replica {
     /// Applies all of the commands that `plan` returns, or none. If a role, identity or setting changes first, it plans
     /// again. The caller must not hold [`Replica::lock_grants`].
-    pub(crate) async fn change_all<T>(
+    pub async fn change_all<T>(
         &self,
         plan: impl Fn(&View) -> Result<(Vec<Command>, T), AppError>,
         audit: &mut AuditContext,
@@ -29,7 +29,7 @@ impl Replica {
     }
 
     /// Like [`Replica::change_all`], for a caller that tells refusals apart.
-    pub(crate) async fn try_change_all<T>(
+    pub async fn try_change_all<T>(
         &self,
         plan: impl Fn(&View) -> Result<(Vec<Command>, T), ChangeError>,
         audit: &mut AuditContext,
@@ -56,7 +56,7 @@ impl Replica {
     }
 }
 
-pub(crate) fn batch(steps: Vec<Command>) -> Result<Command, AppError> {
+pub fn batch(steps: Vec<Command>) -> Result<Command, AppError> {
     let batch = Batch::new(steps).ok_or_else(|| AppError::internal("a command cannot be part of a batch"))?;
     let proposal = Proposal { stamp: Timestamp::EPOCH, command: Command::Batch(batch), origin: None };
     if proposal.encode()?.len() > BATCH_BYTES_MAX {

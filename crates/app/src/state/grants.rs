@@ -6,7 +6,6 @@
 //!
 //! This does not detect a deleted row, or a rollback to an older row that was once valid.
 
-mod adopt;
 mod follow;
 mod key;
 mod key_set;
@@ -23,8 +22,8 @@ use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 use parking_lot::{Mutex, RwLock};
 
-pub(crate) use key::{generate_integrity_key, unwrap_integrity_key};
-pub(crate) use key_set::{KeySet, Phase};
+pub use key::{generate_integrity_key, unwrap_integrity_key};
+pub use key_set::{KeySet, Phase};
 pub(crate) use mark::TOKEN_BYTES;
 pub(crate) use signed_row::SignedRow;
 
@@ -128,13 +127,13 @@ impl GrantVerifier {
     }
 
     /// Starts accepting tokens.
-    pub(crate) fn mark_ready(&self) {
+    pub fn mark_ready(&self) {
         *self.fault.lock() = None;
         self.ready.store(true, Ordering::Release);
     }
 
     /// Records why tokens cannot be verified yet.
-    pub(crate) fn record_fault(&self, reason: String) {
+    pub fn record_fault(&self, reason: String) {
         *self.fault.lock() = Some(reason);
     }
 
@@ -151,7 +150,7 @@ impl GrantVerifier {
     }
 
     /// Fails with [`AppError::Unavailable`] until this node accepts tokens.
-    pub(crate) fn ensure_ready(&self) -> Result<(), AppError> {
+    pub fn ensure_ready(&self) -> Result<(), AppError> {
         if self.accepts_tokens() { Ok(()) } else { Err(self.not_ready()) }
     }
 
@@ -186,7 +185,7 @@ impl GrantVerifier {
     ///
     /// # Errors
     /// [`AppError::Unavailable`] before the integrity key is open.
-    pub(crate) fn is_authentic(&self, row: &impl SignedRow) -> Result<bool, AppError> {
+    pub fn is_authentic(&self, row: &impl SignedRow) -> Result<bool, AppError> {
         let is_authentic = row.is_authentic(&*self.keys()?);
         if !is_authentic {
             self.check_current()?;
@@ -195,7 +194,7 @@ impl GrantVerifier {
         Ok(is_authentic)
     }
 
-    pub(crate) fn is_authentic_bearer(&self, bearer: &Bearer) -> Result<bool, AppError> {
+    pub fn is_authentic_bearer(&self, bearer: &Bearer) -> Result<bool, AppError> {
         match bearer {
             Bearer::Named(token) => self.is_authentic(&**token),
             Bearer::Service(token) => self.is_authentic(&**token),
@@ -203,12 +202,12 @@ impl GrantVerifier {
     }
 
     /// Returns the row, or `None` if it was altered.
-    pub(crate) fn authentic<R: SignedRow>(&self, row: R) -> Result<Option<R>, AppError> {
+    pub fn authentic<R: SignedRow>(&self, row: R) -> Result<Option<R>, AppError> {
         Ok(self.is_authentic(&row)?.then_some(row))
     }
 
     /// Verifies the result of a lookup, for callers that must not mistake an altered row for a missing one.
-    pub(crate) fn verified<R: SignedRow>(&self, found: Option<R>) -> Result<Option<R>, AppError> {
+    pub fn verified<R: SignedRow>(&self, found: Option<R>) -> Result<Option<R>, AppError> {
         match found {
             Some(row) if !self.is_authentic(&row)? => Err(AppError::internal(row.label().detail())),
             found => Ok(found),
@@ -217,7 +216,7 @@ impl GrantVerifier {
 
     /// Scans all signed rows and returns those that fail verification, followed by the altered `engine_rows`. Blocks
     /// the calling thread. A failed scan is counted as one altered row.
-    pub(crate) fn find_altered(
+    pub fn find_altered(
         &self,
         view: &View,
         engine_rows: Vec<AlteredRow>,
@@ -246,7 +245,7 @@ impl GrantVerifier {
         Ok(Arc::clone(&keys.current))
     }
 
-    pub(crate) fn keys(&self) -> Result<Arc<KeySet>, AppError> {
+    pub fn keys(&self) -> Result<Arc<KeySet>, AppError> {
         self.installed().ok_or_else(|| self.not_ready())
     }
 

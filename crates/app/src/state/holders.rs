@@ -10,7 +10,7 @@ use super::scan::{Extent, Scan, TableRow};
 use crate::error::AppError;
 use crate::ports::View;
 
-pub(crate) enum Holder<'a> {
+pub enum Holder<'a> {
     Identity(&'a Identity),
     Setting(&'a StoredSetting),
     Token(&'a Token),
@@ -19,12 +19,12 @@ pub(crate) enum Holder<'a> {
 
 /// Decides which holders a message names, if it has room for only a few. Tokens always come last.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Order {
+pub enum Order {
     IdentitiesFirst,
     SettingsFirst,
 }
 
-pub(crate) async fn visit_all(
+pub async fn visit_all(
     view: &View,
     now: Timestamp,
     order: Order,

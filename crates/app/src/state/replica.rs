@@ -277,7 +277,7 @@ impl Replica {
     }
 
     /// Evaluates a precondition. A failure is rechecked after a read barrier, because the local state may be stale.
-    pub(crate) async fn check_state<T>(
+    pub async fn check_state<T>(
         &self,
         check: impl Fn(&View) -> Result<T, ChangeError>,
     ) -> Result<T, ChangeError> {
@@ -303,7 +303,7 @@ impl Replica {
     }
 
     /// Serializes this node's changes to roles, tokens, policies and cluster settings.
-    pub(crate) async fn lock_grants(&self) -> MutexGuard<'_, ()> {
+    pub async fn lock_grants(&self) -> MutexGuard<'_, ()> {
         self.lock(&self.grants_lock).await
     }
 
@@ -349,7 +349,7 @@ impl Replica {
 
     /// Waits briefly for a feature level, which a new cluster is about to reach. A timeout is not an error: the later
     /// proposal is rejected instead.
-    pub(crate) async fn wait_for_level(&self, needed: u32) -> Result<(), AppError> {
+    pub async fn wait_for_level(&self, needed: u32) -> Result<(), AppError> {
         if self.has_level(needed)? {
             return Ok(());
         }
@@ -361,7 +361,7 @@ impl Replica {
     }
 
     /// Fails with [`AppError::Conflict`] unless the cluster reaches the feature level. Use it before expensive work.
-    pub(crate) async fn require_level(&self, needed: u32) -> Result<(), AppError> {
+    pub async fn require_level(&self, needed: u32) -> Result<(), AppError> {
         self.wait_for_level(needed).await?;
         let level = meta::feature_level(&*self.view())?;
         if level >= needed {
@@ -407,43 +407,43 @@ impl Replica {
     }
 
     /// See [`Consensus::report_kms`].
-    pub(crate) fn report_kms(&self, finding: KmsFinding) {
+    pub fn report_kms(&self, finding: KmsFinding) {
         self.consensus.report_kms(finding);
     }
 
     /// Records an attempt at the leader's `work` on an outside system. After lasting failures, another node gets to try.
-    pub(crate) fn report_outside_work(&self, work: &str, has_failed: bool) {
+    pub fn report_outside_work(&self, work: &str, has_failed: bool) {
         if let Some(lasted) = self.outages.record(work, has_failed) {
             self.consensus.report_outage(lasted);
         }
     }
 
-    pub(crate) fn set_refused_by_kms(&self, is_refused: bool) {
+    pub fn set_refused_by_kms(&self, is_refused: bool) {
         self.is_refused_by_kms.store(is_refused, Ordering::Relaxed);
     }
 
     /// Whether the KMS has refused this node's probe, and has not passed one since.
-    pub(crate) fn is_refused_by_kms(&self) -> bool {
+    pub fn is_refused_by_kms(&self) -> bool {
         self.is_refused_by_kms.load(Ordering::Relaxed)
     }
 
     /// See [`Consensus::can_use_kms`].
-    pub(crate) fn can_use_kms(&self) -> bool {
+    pub fn can_use_kms(&self) -> bool {
         self.consensus.can_use_kms()
     }
 
     /// See [`Consensus::is_any_node_without_kms`].
-    pub(crate) fn is_any_node_without_kms(&self) -> bool {
+    pub fn is_any_node_without_kms(&self) -> bool {
         self.consensus.is_any_node_without_kms()
     }
 
     /// Checks that startup initialization can run.
-    pub(crate) fn check_can_initialize(&self) -> Result<(), String> {
+    pub fn check_can_initialize(&self) -> Result<(), String> {
         self.consensus.check_ready()
     }
 
     /// Marks the cluster as initialized, so that this node accepts requests.
-    pub(crate) fn mark_initialized(&self) {
+    pub fn mark_initialized(&self) {
         self.prepared.get_or_init(|| ());
     }
 }

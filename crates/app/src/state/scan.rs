@@ -13,7 +13,7 @@ use hyperion_vault_core::token::Token;
 
 use crate::error::AppError;
 
-pub(crate) const PAGE_ROWS: usize = 256;
+pub const PAGE_ROWS: usize = 256;
 /// For rows that are large, or slow to process.
 pub(crate) const SMALL_PAGE_ROWS: usize = 128;
 
@@ -22,53 +22,53 @@ pub(crate) type Page<T> = Result<Vec<T>, StateFault>;
 /// How much of its table a bounded scan has visited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use = "a truncated scan must not be treated as complete"]
-pub(crate) enum Extent {
+pub enum Extent {
     Complete,
     Truncated,
 }
 
 impl Extent {
-    pub(crate) fn is_complete(self) -> bool {
+    pub fn is_complete(self) -> bool {
         self == Extent::Complete
     }
 }
 
 /// An iterator over rows. It ends after the first error.
 #[must_use]
-pub(crate) struct Scan<T, F> {
+pub struct Scan<T, F> {
     read: F,
     cursor: Cursor<T>,
 }
 
 /// Scans a whole table. The result is not `Send`, so use [`Scan::new`] to hold a scan across an `await`.
-pub(crate) fn scan_table<T: TableRow>(rows: &dyn Rows) -> Scan<T, impl Fn(Option<&T>, usize) -> Page<T>> {
+pub fn scan_table<T: TableRow>(rows: &dyn Rows) -> Scan<T, impl Fn(Option<&T>, usize) -> Page<T>> {
     Scan::new(move |last: Option<&T>, limit| T::page(rows, last, limit))
 }
 
 impl<T: Clone, F: Fn(Option<&T>, usize) -> Page<T>> Scan<T, F> {
     /// `read(last, limit)` returns the `limit` rows after `last`. Returning fewer ends the scan, so it must not skip
     /// rows or use a lower limit. It may keep one view, or take a new one for each page.
-    pub(crate) fn new(read: F) -> Self {
+    pub fn new(read: F) -> Self {
         let cursor =
             Cursor { page: Vec::new().into_iter(), page_rows: PAGE_ROWS, last: None, has_more: true };
         Scan { read, cursor }
     }
 
     /// Reads [`SMALL_PAGE_ROWS`] at a time.
-    pub(crate) fn small_pages(mut self) -> Self {
+    pub fn small_pages(mut self) -> Self {
         self.cursor.page_rows = SMALL_PAGE_ROWS;
         self
     }
 
     /// Returns the next row, and lets other tasks run between pages.
-    pub(crate) async fn next_yielding(&mut self) -> Result<Option<T>, StateFault> {
+    pub async fn next_yielding(&mut self) -> Result<Option<T>, StateFault> {
         if self.cursor.is_between_pages() {
             tokio::task::yield_now().await;
         }
         self.next().transpose()
     }
 
-    pub(crate) fn visit_up_to(
+    pub fn visit_up_to(
         self,
         rows_max: usize,
         mut visit: impl FnMut(T) -> Result<(), AppError>,
@@ -138,7 +138,7 @@ impl<T: Clone> Cursor<T> {
 }
 
 /// A row whose type identifies its table.
-pub(crate) trait TableRow: Clone {
+pub trait TableRow: Clone {
     /// Reads up to `limit` rows after `last`.
     fn page(rows: &dyn Rows, last: Option<&Self>, limit: usize) -> Page<Self>;
 }

@@ -1,4 +1,4 @@
 //! Logins and their tokens.
 
 mod logins;
-mod record;
+mod stale_tokens;

@@ -1,4 +1,4 @@
-//! Integration tests for the use cases and workers, using in-memory consensus.
+//! Integration tests for all layers of the use cases, which share one in-memory consensus.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -7,10 +7,9 @@ mod audit_fixture;
 
 mod access;
 mod fixtures;
+mod governance;
+mod jobs;
 mod keys;
-mod notifications;
 mod operations;
-mod problems;
 mod secrets;
 mod state;
-mod worker;

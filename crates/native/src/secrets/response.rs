@@ -13,7 +13,7 @@ use hyperion_vault_api::secrets::{MaterialText, SecretMetadata, SecretValue, Ver
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::memory::INLINE_BYTES_MAX;
+use hyperion_vault_app::limits::memory::INLINE_BYTES_MAX;
 use hyperion_vault_app::secrets::{
     ChangedKeys, DescribedSecret, ListedVersion, OpenedSecret, Page, VersionTag, batch_too_large,
 };

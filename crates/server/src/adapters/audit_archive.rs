@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hyperion_vault_app::operations::backup::{BackupDirectory, BackupStore, StoreError};
+use hyperion_vault_app_operations::backup::{BackupDirectory, BackupStore, StoreError};
 
 use super::s3::{S3Backups, S3Location};
 use crate::config::Settings;

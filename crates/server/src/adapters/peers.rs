@@ -4,13 +4,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::access::record::AccessRecord;
 use hyperion_vault_app::keys::master_move;
-use hyperion_vault_app::keys::replacement::BranchKeyPeer;
-use hyperion_vault_app::keys::verification::KeyVerifier;
-use hyperion_vault_app::operations::audit_trails::LocalAuditTrail;
 use hyperion_vault_app::ports::Peers;
-use hyperion_vault_app::problems::Problems;
+use hyperion_vault_app_governance::record::AccessRecord;
+use hyperion_vault_app_operations::audit::trails::LocalAuditTrail;
+use hyperion_vault_app_operations::keys::replacement::BranchKeyPeer;
+use hyperion_vault_app_operations::keys::verification::KeyVerifier;
+use hyperion_vault_app_operations::problems::Problems;
 use hyperion_vault_kms::KeyProvider;
 use hyperion_vault_raft::{Node, PeerRequestHandler};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::problems::{Code, Problem, Scope, Source, Subject};
+use hyperion_vault_app::problem::{Code, Problem, Scope, Source, Subject};
 use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::{Seconds, Timestamp};

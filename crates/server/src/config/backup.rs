@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use hyperion_vault_app::operations::backup::Schedule;
+use hyperion_vault_app_operations::backup::Schedule;
 use hyperion_vault_core::time::Seconds;
 
 use super::environment::Environment;

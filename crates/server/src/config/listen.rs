@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use hyperion_vault_app::operations::cluster::HostPort;
+use hyperion_vault_app_operations::cluster::HostPort;
 use hyperion_vault_http::listen::Listen;
 
 use super::environment::Environment;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hyperion_vault_app::operations::cluster::HostPort;
+use hyperion_vault_app_operations::cluster::HostPort;
 use hyperion_vault_pipeline::Consistency;
 
 use super::environment::Environment;

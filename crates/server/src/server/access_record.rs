@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyperion_vault_app::access::record::{AccessRecord, RecordDependencies};
-use hyperion_vault_app::worker::{AccessRecordCleanup, AccessRecording, Supervisor};
+use hyperion_vault_app::jobs::Supervisor;
+use hyperion_vault_app_governance::record::worker::{AccessRecordCleanup, AccessRecording};
+use hyperion_vault_app_governance::record::{AccessRecord, RecordDependencies};
 use tokio_util::sync::CancellationToken;
 
 use super::Components;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::operations::backup::{
-    BackupDependencies, BackupDirectory, BackupStore, Backups, StoreError,
-};
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::backup::{
+    BackupDependencies, BackupDirectory, BackupStore, Backups, StoreError,
+};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_engine::Engine;
 use hyperion_vault_kms::KeyRing;

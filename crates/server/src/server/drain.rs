@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hyperion_vault_app::access::record::AccessRecord;
-use hyperion_vault_app::operations::readiness::Readiness;
 use hyperion_vault_app::secrets::watch::Watches;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_governance::record::AccessRecord;
+use hyperion_vault_app_operations::readiness::Readiness;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_raft::{Host, Node, Standing};
 use parking_lot::Mutex;

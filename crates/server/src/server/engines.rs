@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::access::cluster_settings::ClusterSettings;
+use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::engines::EngineDependencies;
 use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::keys::envelope::Envelopes;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditLog;

@@ -12,11 +12,11 @@ use hyperion_vault_app::keys::error_log::LoggingKeyProvider;
 use hyperion_vault_app::keys::guard::guarded;
 use hyperion_vault_app::keys::master_move::KeyMove;
 use hyperion_vault_app::keys::recovery::RecoveryKeys;
-use hyperion_vault_app::keys::sample::KeySample;
-use hyperion_vault_app::keys::verification::{KeyVerifier, VerifierDependencies};
 use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::keys::sample::KeySample;
+use hyperion_vault_app_operations::keys::verification::{KeyVerifier, VerifierDependencies};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_dns::repeat_after_slow_lookup;
 use hyperion_vault_kms::{

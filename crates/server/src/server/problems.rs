@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use hyperion_vault_app::access::authentication::ReadAuth;
 use hyperion_vault_app::access::logins::{LoginProblems, Logins, RiskyLoginRoles};
-use hyperion_vault_app::operations::audit_devices::DeviceProblems;
-use hyperion_vault_app::operations::audit_trails::AuditRetention;
-use hyperion_vault_app::problems::{
-    AccessProblems, BackupProblems, Code, KeyProblems, Machine, MemberProblems, NodeProblems, Problems,
-    QuotaProblems, RotationProblems, SharedSettings, Source, TokenlessReads, Traffic, TrafficProblems,
-};
+use hyperion_vault_app::problem::{Code, Source};
 use hyperion_vault_app::secrets::expiring::ExpiringSecrets;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::audit::devices::DeviceProblems;
+use hyperion_vault_app_operations::audit::trails::AuditRetention;
+use hyperion_vault_app_operations::problems::{
+    AccessProblems, BackupProblems, KeyProblems, Machine, MemberProblems, NodeProblems, Problems,
+    QuotaProblems, RotationProblems, SharedSettings, TokenlessReads, Traffic, TrafficProblems,
+};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_http::tls::ReloadableTls;
 use hyperion_vault_raft::Node;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::projects::Projects;
+use hyperion_vault_app_governance::projects::Projects;
 
 use super::Components;
 

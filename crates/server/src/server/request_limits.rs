@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::operations::memory::{LIMIT_BYTES_DEFAULT, MemoryBudget, MemoryStats};
+use hyperion_vault_app::limits::memory::{LIMIT_BYTES_DEFAULT, MemoryBudget, MemoryStats};
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_telemetry::metrics::{MetricValue, ObservedMetric};
 

@@ -3,20 +3,34 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_app::access::stale_tokens::StaleTokens;
+use hyperion_vault_app::access::sweep::AccessSweep;
+use hyperion_vault_app::access::token_use::TokenUsage;
+use hyperion_vault_app::engines::mount_purge::MountPurge;
 use hyperion_vault_app::engines::{
     AuthorityUpkeep, DeadlineCorrection, EngineWorker, KeyEviction, Publisher,
 };
-use hyperion_vault_app::keys::replacement::{KeyReplacement, KeyUpkeep};
-use hyperion_vault_app::operations::audit_archive::AuditArchive;
-use hyperion_vault_app::operations::backup::DownloadRecorder;
-use hyperion_vault_app::problems::ProblemMonitor;
-use hyperion_vault_app::secrets::RotationDependencies;
-use hyperion_vault_app::worker::{
-    AccessSweep, AuditAnchor, AuditArchiver, BackfillTimer, BackupTimer, BranchKeyLoader, ConversionTimer,
-    Expiry, GrantCheck, KeyConversion, KmsProbe, MountPurge, Purge, QuotaUpkeep, RecoveryBackfill,
-    RestoreCleanup, Rewrap, RewrapTimers, Rotation, RotationAttempts, ScheduledBackup, SettleTime,
-    StaleTokens, Supervisor, TokenUsage, WatchKeep,
-};
+use hyperion_vault_app::jobs::Supervisor;
+use hyperion_vault_app::secrets::purge::Purge;
+use hyperion_vault_app::secrets::version_expiry::Expiry;
+use hyperion_vault_app::secrets::watch::keep::WatchKeep;
+use hyperion_vault_app::secrets::{Rotation, RotationAttempts, RotationDependencies};
+use hyperion_vault_app_operations::audit::anchor::AuditAnchor;
+use hyperion_vault_app_operations::audit::archive::AuditArchive;
+use hyperion_vault_app_operations::audit::archiver::AuditArchiver;
+use hyperion_vault_app_operations::backup::DownloadRecorder;
+use hyperion_vault_app_operations::backup::cleanup::RestoreCleanup;
+use hyperion_vault_app_operations::backup::worker::{BackupTimer, ScheduledBackup};
+use hyperion_vault_app_operations::cluster_time::settle::SettleTime;
+use hyperion_vault_app_operations::grant_check::GrantCheck;
+use hyperion_vault_app_operations::keys::branch_loader::BranchKeyLoader;
+use hyperion_vault_app_operations::keys::conversion::{ConversionTimer, KeyConversion};
+use hyperion_vault_app_operations::keys::kms_probe::KmsProbe;
+use hyperion_vault_app_operations::keys::recovery_backfill::{BackfillTimer, RecoveryBackfill};
+use hyperion_vault_app_operations::keys::replacement::{KeyReplacement, KeyUpkeep};
+use hyperion_vault_app_operations::keys::rewrap::worker::{Rewrap, RewrapTimers};
+use hyperion_vault_app_operations::problems::ProblemMonitor;
+use hyperion_vault_app_operations::quotas::upkeep::QuotaUpkeep;
 use tokio::sync::RwLock;
 use tokio_util::sync::CancellationToken;
 
@@ -113,7 +127,7 @@ impl Components {
                 .expected(),
             );
         }
-        workers.run(Arc::clone(audit_anchor));
+        workers.run_shared(Arc::clone(audit_anchor) as _);
         workers.run(self.audit_devices());
         workers.run(Purge {
             replica: Arc::clone(&self.replica),
@@ -182,7 +196,7 @@ impl Components {
             timers: RewrapTimers::new(&settings.rewrap),
             stop: stop.clone(),
         });
-        workers.run(Arc::clone(&self.keys.sample));
+        workers.run_shared(Arc::clone(&self.keys.sample) as _);
         workers.run(KeyConversion {
             replica: Arc::clone(&self.replica),
             envelopes: self.keys.envelopes(&self.keys.for_scans, &self.entropy),
@@ -197,7 +211,7 @@ impl Components {
             workers.run(BranchKeyLoader::new(Arc::clone(&self.replica), keys, self.keys.cache_ttl));
         }
         if let Some(key_move) = &self.keys.key_move {
-            workers.run(Arc::clone(key_move));
+            workers.run_shared(Arc::clone(key_move) as _);
         }
         if let Some(recovery) = &self.keys.recovery {
             workers.run(RecoveryBackfill {

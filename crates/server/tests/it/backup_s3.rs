@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream;
-use hyperion_vault_app::operations::backup::{BackupStore, SpooledBackup};
+use hyperion_vault_app_operations::backup::{BackupStore, SpooledBackup};
 use hyperion_vault_fixtures::s3_store::{Faults, S3Store, WrongRegion};
 use hyperion_vault_server::adapters::s3::{S3Backups, S3Location};
 use tokio::process::Command;

@@ -12,47 +12,47 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, ReadAuth};
-use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::identity::Identities;
 use hyperion_vault_app::access::logins::Logins;
-use hyperion_vault_app::access::owners::Owners;
-use hyperion_vault_app::access::password_policies::PasswordPolicies;
-use hyperion_vault_app::access::people::People;
 use hyperion_vault_app::access::policies::Policies;
-use hyperion_vault_app::access::record::{AccessRecord, RecordDependencies};
-use hyperion_vault_app::access::review::{AccessReview, Questions};
 use hyperion_vault_app::access::roles::Roles;
 use hyperion_vault_app::access::service_tokens::ServiceTokens;
-use hyperion_vault_app::access::setup::Setup;
 use hyperion_vault_app::access::tokens::Tokens;
+use hyperion_vault_app::cluster_settings::ClusterSettings;
+use hyperion_vault_app::engines::password_policies::PasswordPolicies;
 use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::engines::{EngineDependencies, Engines};
 use hyperion_vault_app::keys::envelope::Envelopes;
-use hyperion_vault_app::keys::replacement::{BranchKeyPeer, KeyReplacement};
-use hyperion_vault_app::keys::rewrap::RewrapPasses;
-use hyperion_vault_app::keys::sample::KeySample;
-use hyperion_vault_app::keys::status::KeyStatus;
-use hyperion_vault_app::keys::verification::{KeyVerifier, VerifierDependencies};
-use hyperion_vault_app::notifications::Notifications;
-use hyperion_vault_app::operations::audit_devices::AuditDevices;
-use hyperion_vault_app::operations::audit_heads::AuditHeads;
-use hyperion_vault_app::operations::audit_trails::{AuditTrails, LocalAuditTrail};
-use hyperion_vault_app::operations::backup::{BackupDependencies, Backups};
-use hyperion_vault_app::operations::cluster::Cluster;
-use hyperion_vault_app::operations::cluster_time::ClusterTime;
-use hyperion_vault_app::operations::memory::{LIMIT_BYTES_DEFAULT, MemoryBudget};
-use hyperion_vault_app::operations::quotas::QuotaUsage;
-use hyperion_vault_app::operations::rate_limits::RateLimits;
-use hyperion_vault_app::operations::readiness::Readiness;
+use hyperion_vault_app::limits::memory::{LIMIT_BYTES_DEFAULT, MemoryBudget};
+use hyperion_vault_app::limits::rate_limits::RateLimits;
+use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::ports::BlockingExecutor;
-use hyperion_vault_app::problems::Problems;
 use hyperion_vault_app::secrets::Secrets;
-use hyperion_vault_app::secrets::mounts::SecretMounts;
 use hyperion_vault_app::secrets::shares::Shares;
 use hyperion_vault_app::secrets::watch::{WatchLimits, Watches};
 use hyperion_vault_app::secrets::wrapping::Wrapping;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_governance::owners::Owners;
+use hyperion_vault_app_governance::people::People;
+use hyperion_vault_app_governance::record::{AccessRecord, RecordDependencies};
+use hyperion_vault_app_governance::review::{AccessReview, Questions};
+use hyperion_vault_app_governance::setup::Setup;
+use hyperion_vault_app_operations::audit::devices::AuditDevices;
+use hyperion_vault_app_operations::audit::heads::AuditHeads;
+use hyperion_vault_app_operations::audit::trails::{AuditTrails, LocalAuditTrail};
+use hyperion_vault_app_operations::backup::{BackupDependencies, Backups};
+use hyperion_vault_app_operations::cluster::Cluster;
+use hyperion_vault_app_operations::cluster_time::ClusterTime;
+use hyperion_vault_app_operations::keys::replacement::{BranchKeyPeer, KeyReplacement};
+use hyperion_vault_app_operations::keys::rewrap::RewrapPasses;
+use hyperion_vault_app_operations::keys::sample::KeySample;
+use hyperion_vault_app_operations::keys::status::KeyStatus;
+use hyperion_vault_app_operations::keys::verification::{KeyVerifier, VerifierDependencies};
+use hyperion_vault_app_operations::notifications::Notifications;
+use hyperion_vault_app_operations::problems::Problems;
+use hyperion_vault_app_operations::quotas::QuotaUsage;
+use hyperion_vault_app_operations::readiness::Readiness;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_auth_methods::ldap::LdapMethod;
 use hyperion_vault_auth_methods::{AppRoleMethod, AwsMethod};
@@ -272,7 +272,7 @@ impl Parts {
         };
         People {
             review: AccessReview::new(replica.clone(), grants.clone(), questions),
-            projects: hyperion_vault_app::projects::Projects {
+            projects: hyperion_vault_app_governance::projects::Projects {
                 replica: replica.clone(),
                 grants: grants.clone(),
                 secrets: secrets.clone(),

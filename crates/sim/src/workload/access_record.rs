@@ -1,6 +1,6 @@
 //! Reads a secret with a new token each time. The access record must list each reader, or admit a gap for that node.
 
-use hyperion_vault_app::access::record::{REPORT_WAIT, Reader};
+use hyperion_vault_app_governance::record::{REPORT_WAIT, Reader};
 use hyperion_vault_core::time::Timestamp;
 use parking_lot::Mutex;
 use serde_json::json;

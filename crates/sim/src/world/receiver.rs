@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use hyperion_vault_app::notifications::{Outgoing, Transport, Undelivered};
+use hyperion_vault_app_operations::notifications::{Outgoing, Transport, Undelivered};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 

@@ -7,7 +7,7 @@ mod tables;
 mod tokens;
 
 use axum::http::StatusCode;
-use hyperion_vault_app::access::review::{Scope, Subject, SubjectKind};
+use hyperion_vault_app_governance::review::{Scope, Subject, SubjectKind};
 use hyperion_vault_pipeline::Call;
 
 pub(crate) use tokens::revoke;

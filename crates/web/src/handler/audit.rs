@@ -7,8 +7,8 @@ use axum::body::Body;
 use axum::http::StatusCode;
 use futures::{StreamExt, stream};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::operations::audit_trails::{AuditTrails, Cursor, FoundRecords};
-use hyperion_vault_app::problems::{self, Code};
+use hyperion_vault_app::problem::{self, Code};
+use hyperion_vault_app_operations::audit::trails::{AuditTrails, Cursor, FoundRecords};
 use hyperion_vault_audit::{Action, Outcome, PAGE_RECORDS_MAX, Query, Reach, Record};
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, Mount};
@@ -46,7 +46,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let is_broken = ui.audit_log.stats().breaks > 0;
     let list = ui.problems.latest().unwrap_or_default();
     let listed = list.problems.iter().find_map(|problem| match (problem.code, &problem.subject) {
-        (Code::AuditBroken, problems::Subject::Node(node)) => Some(*node),
+        (Code::AuditBroken, problem::Subject::Node(node)) => Some(*node),
         _ => None,
     });
     let broken = is_broken.then_some(ui.node_id).or(listed).or(damaged.first().copied());

@@ -1,10 +1,10 @@
 //! Handlers for ACL policies. They require the same capabilities as the corresponding Vault API routes.
 
 use axum::http::StatusCode;
-use hyperion_vault_app::access::review::Grant;
 use hyperion_vault_app::access::tokenless_reads;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::revision;
+use hyperion_vault_app_governance::review::Grant;
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::mount::KvVersion;
 use hyperion_vault_core::name::SecretName;

@@ -1,9 +1,9 @@
 //! Handlers to view, create, edit and delete a role.
 
 use axum::http::StatusCode;
-use hyperion_vault_app::access::review::{Directory, Grant};
 use hyperion_vault_app::access::roles::{NewRole, revision_of};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::review::{Directory, Grant};
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{self, Action, FullPatternError, PathPattern};

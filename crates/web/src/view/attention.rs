@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use askama::Template;
-use hyperion_vault_app::problems::{Code, Problem, Severity, Silence, Subject};
+use hyperion_vault_app::problem::{Code, Problem, Severity, Subject};
+use hyperion_vault_app_operations::problems::Silence;
 use hyperion_vault_core::time::Timestamp;
 
 use super::Frame;

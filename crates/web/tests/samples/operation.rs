@@ -1,4 +1,4 @@
-use hyperion_vault_app::problems::{Code, Problem, Subject};
+use hyperion_vault_app::problem::{Code, Problem, Subject};
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_web::view::{
     Alert, Attention, Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Field, Findings, Health,

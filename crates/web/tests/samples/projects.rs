@@ -1,4 +1,4 @@
-use hyperion_vault_app::problems::{Code, Problem, Subject};
+use hyperion_vault_app::problem::{Code, Problem, Subject};
 use hyperion_vault_web::view::{AdminPage, Alert, Block, Link, LinkStyle, Preview, Row, Table};
 
 use super::admin::link;

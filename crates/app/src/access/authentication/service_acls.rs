@@ -19,8 +19,8 @@ use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
 use crate::access::identity::{IdentityReader, identity_policies};
 use crate::access::roles::mounts_of;
 use crate::error::AppError;
+use crate::mounts::served_version;
 use crate::ports::View;
-use crate::secrets::mounts::served_version;
 use crate::state::derived::{DerivedCache, Recording};
 use crate::state::grants::GrantVerifier;
 
@@ -29,7 +29,7 @@ const COMPILED_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// An allowance for the rules of the built-in `default` policy, which has no row.
 const COMPILED_OVERHEAD_BYTES: usize = 16 * 1024;
 
-pub(crate) struct ServiceAcls {
+pub struct ServiceAcls {
     compiled: DerivedCache<Names, Compiled>,
     templated: TemplatedAcls,
 }
@@ -96,7 +96,7 @@ struct Sources {
 impl ServiceAcls {
     /// Returns the token's ACL, or `None` if a source row was altered or cannot be parsed. Skipping that row could drop
     /// a `deny` rule.
-    pub(crate) fn of(
+    pub fn of(
         &self,
         (policies, roles): (&PolicyNames, &[RoleName]),
         entity: Option<&ResolvedEntity>,
@@ -112,7 +112,7 @@ impl ServiceAcls {
     }
 
     /// Like [`ServiceAcls::of`], for each relevant choice of the unknown values. Empty if there are no templates.
-    pub(crate) fn variants(
+    pub fn variants(
         &self,
         (policies, roles): (&PolicyNames, &[RoleName]),
         entity: Option<&ResolvedEntity>,
@@ -126,7 +126,7 @@ impl ServiceAcls {
     }
 
     /// Like [`ServiceAcls::of`]. A named token has the built-in text of `default`, unless it was given that policy.
-    pub(crate) fn of_named(
+    pub fn of_named(
         &self,
         token: &Token,
         view: &View,

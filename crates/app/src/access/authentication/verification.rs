@@ -22,11 +22,11 @@ use hyperion_vault_core::token::TokenFingerprint;
 use super::{
     Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, PresentedToken, REVOKED_OR_EXPIRED, TokenError, entities,
 };
-use crate::access::record::source;
 use crate::access::service_tokens::SESSION_PATH;
+use crate::access::token_source;
 use crate::access::tokens::was_issued;
 use crate::error::AppError;
-use crate::operations::memory::MemoryOwner;
+use crate::limits::memory::MemoryOwner;
 use crate::ports::View;
 use crate::state::derived::Recording;
 
@@ -199,7 +199,7 @@ impl Authenticator {
         let resolved = self.entity_of(view, &found, now)?;
         let entity = resolved.as_ref().map(|resolved| entities::caller_entity(&resolved.entity, &found));
         let identity = resolved.as_ref().map(|resolved| &resolved.entity);
-        let source = source::of_token(&**view, &self.grants, &found, identity)?.map(Arc::new);
+        let source = token_source::of_token(&**view, &self.grants, &found, identity)?.map(Arc::new);
         let token = TokenName::parse(&grant.accessor.to_string()).map_err(AppError::internal)?;
         let principal = |acl| Principal {
             token,

@@ -28,7 +28,7 @@ pub(crate) struct AccountLink<'a> {
 }
 
 /// An entity with its alias at the mount.
-pub(crate) struct Holder {
+pub struct Holder {
     pub stored: StoredIdentity,
     pub alias: Alias,
 }

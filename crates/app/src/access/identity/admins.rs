@@ -27,7 +27,7 @@ const POSSIBLE_ADMIN: AppError = AppError::denied(
 );
 
 impl Identities {
-    pub(crate) fn may_be_admin(&self, entity: &Identity) -> Result<bool, AppError> {
+    pub fn may_be_admin(&self, entity: &Identity) -> Result<bool, AppError> {
         let view = self.replica.view();
         Ok(RightsReader::new(IdentityReader::new(&view, &self.grants))?.admin(entity)? != Admin::No)
     }
@@ -86,13 +86,13 @@ impl RightsReader<'_> {
 }
 
 impl<'a> IdentityReader<'a> {
-    pub(crate) fn roles(&self) -> RoleReader<'a> {
+    pub fn roles(&self) -> RoleReader<'a> {
         RoleReader { rows: self.rows, grants: self.grants }
     }
 
     /// Returns the entity as it applies to a token. Only a login and its web UI sessions inherit admin roles. Otherwise,
     /// making someone an admin would do the same to every limited token that they have handed out.
-    pub(crate) fn for_token(
+    pub fn for_token(
         &self,
         mut resolved: ResolvedEntity,
         grant: &TokenGrant,
@@ -111,7 +111,7 @@ impl<'a> IdentityReader<'a> {
         Ok(resolved)
     }
 
-    pub(crate) fn acts_for_login(&self, grant: &TokenGrant) -> Result<bool, AppError> {
+    pub fn acts_for_login(&self, grant: &TokenGrant) -> Result<bool, AppError> {
         let is_own = |grant: &TokenGrant| grant.is_login || grant.path.as_str() == SESSION_PATH;
         let is_own_token = |bearer: &Bearer| matches!(bearer, Bearer::Service(token) if is_own(&token.grant));
         Ok(is_own(grant)

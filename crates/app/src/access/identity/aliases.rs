@@ -139,7 +139,7 @@ impl Identities {
     }
 
     /// Disables or enables the entity that has an alias, creating both if there is none.
-    pub(crate) async fn set_disabled(
+    pub async fn set_disabled(
         &self,
         admin: AdminPermit,
         (mount, name): (&AuthMount, &str),

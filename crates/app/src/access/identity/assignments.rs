@@ -17,7 +17,7 @@ use super::{IdentityReader, RightsReader, alias_name};
 use crate::error::AppError;
 
 #[derive(Default)]
-pub(crate) struct RoleChange {
+pub struct RoleChange {
     pub given: Vec<RoleName>,
     pub taken: Vec<RoleName>,
     /// Those of `taken` that no given role includes.
@@ -25,7 +25,7 @@ pub(crate) struct RoleChange {
 }
 
 impl RoleChange {
-    pub(crate) fn apply(&self, identity: &mut Identity) -> Result<(), AppError> {
+    pub fn apply(&self, identity: &mut Identity) -> Result<(), AppError> {
         let kept = identity.roles().iter().filter(|role| !self.taken.contains(role));
         let mut roles = Vec::from_iter(kept.chain(&self.given).cloned());
         roles.sort_unstable();
@@ -42,7 +42,7 @@ impl RoleChange {
 }
 
 /// A record as it is stored, if it is, and as it will be.
-pub(crate) struct Revised {
+pub struct Revised {
     pub old: Option<StoredIdentity>,
     pub new: Identity,
 }
@@ -54,7 +54,7 @@ impl From<StoredIdentity> for Revised {
 }
 
 /// A person or group that gets roles, and may have no record yet.
-pub(crate) struct Assignee<'a> {
+pub struct Assignee<'a> {
     pub kind: IdentityKind,
     pub id: Option<IdentityId>,
     /// The path of the auth method that knows them as `alias`.
@@ -64,14 +64,14 @@ pub(crate) struct Assignee<'a> {
     pub name: &'a str,
 }
 
-pub(crate) struct Assignments<'a> {
+pub struct Assignments<'a> {
     pub reader: IdentityReader<'a>,
     pub entropy: &'a dyn Entropy,
     pub now: Timestamp,
 }
 
 impl Assignments<'_> {
-    pub(crate) fn change_roles(
+    pub fn change_roles(
         &self,
         assignee: &Assignee<'_>,
         change: &RoleChange,
@@ -87,7 +87,7 @@ impl Assignments<'_> {
     }
 
     /// Returns the entity of a user, or a new one.
-    pub(crate) fn entity_at(&self, mount: &AuthMount, name: &str) -> Result<Revised, AppError> {
+    pub fn entity_at(&self, mount: &AuthMount, name: &str) -> Result<Revised, AppError> {
         let key = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name };
         match self.reader.find(IdentityKind::Entity, key)? {
             Some(old) => Ok(old.into()),
@@ -108,7 +108,7 @@ impl Assignments<'_> {
     }
 
     /// Returns `None` if nothing changes. A new group must come before its member.
-    pub(crate) fn command(
+    pub fn command(
         &self,
         records: impl IntoIterator<Item = Revised>,
         is_delegated: bool,

@@ -18,8 +18,8 @@ use hyperion_vault_core::state::table::meta;
 
 use super::draft::Draft;
 use super::{Holder, Identities, IdentityReader, RightsReader, displaced_name};
-use crate::access::reused_names::Name;
 use crate::error::AppError;
+use crate::reused_names::Name;
 use crate::state::replica::request;
 
 const STAYS_DISABLED: &str = "the logins of a disabled person stay refused under their earlier names, and disable any \
@@ -96,11 +96,7 @@ impl Draft<'_> {
 
 impl Identities {
     /// Records that a disabled person's tokens have ended, and that an admin got the list of what they know.
-    pub(crate) async fn mark_offboarded(
-        &self,
-        id: IdentityId,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
+    pub async fn mark_offboarded(&self, id: IdentityId, audit: &mut AuditContext) -> Result<(), AppError> {
         if meta::feature_level(&*self.replica.view())? < PEOPLE_SINCE {
             return Ok(());
         }

@@ -14,7 +14,7 @@ use crate::error::AppError;
 
 impl Identities {
     /// Merges `other` into `kept`. Unlike [`Identities::merge`], it drops no role or policy, since one may deny access.
-    pub(crate) async fn unite(
+    pub async fn unite(
         &self,
         admin: AdminPermit,
         (kept, other): (IdentityId, IdentityId),
@@ -29,7 +29,7 @@ impl Identities {
         .await
     }
 
-    pub(crate) async fn tell_apart(
+    pub async fn tell_apart(
         &self,
         admin: AdminPermit,
         (one, other): (IdentityId, IdentityId),

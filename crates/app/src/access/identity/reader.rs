@@ -13,7 +13,7 @@ use crate::ports::View;
 use crate::state::grants::GrantVerifier;
 
 #[derive(Clone, Copy)]
-pub(crate) struct IdentityReader<'a> {
+pub struct IdentityReader<'a> {
     pub(crate) view: &'a View,
     pub(crate) rows: &'a dyn Rows,
     pub(crate) grants: &'a GrantVerifier,
@@ -21,7 +21,7 @@ pub(crate) struct IdentityReader<'a> {
 }
 
 /// An entity's policies could not be determined. Using only some of them could drop a `deny` rule.
-pub(crate) enum ResolveError {
+pub enum ResolveError {
     Missing,
     /// Contains the audit `detail`.
     Unusable(&'static str),
@@ -41,17 +41,17 @@ impl From<StateFault> for ResolveError {
 }
 
 impl<'a> IdentityReader<'a> {
-    pub(crate) fn new(view: &'a View, grants: &'a GrantVerifier) -> IdentityReader<'a> {
+    pub fn new(view: &'a View, grants: &'a GrantVerifier) -> IdentityReader<'a> {
         IdentityReader { view, rows: &**view, grants, is_caching: false }
     }
 
     /// Caches the entities that it finds. Use it for the client of a request, and not for visiting many.
-    pub(crate) fn caching(view: &'a View, grants: &'a GrantVerifier) -> IdentityReader<'a> {
+    pub fn caching(view: &'a View, grants: &'a GrantVerifier) -> IdentityReader<'a> {
         IdentityReader { is_caching: true, ..IdentityReader::new(view, grants) }
     }
 
     /// Returns a token's entity with its groups. If the entity was merged into another, returns that one.
-    pub(crate) fn resolve(&self, id: IdentityId) -> Result<ResolvedEntity, ResolveError> {
+    pub fn resolve(&self, id: IdentityId) -> Result<ResolvedEntity, ResolveError> {
         let found = self.find_verified(IdentityKind::Entity, UniqueKey::Id(id), |found| {
             found.map(|found| self.authentic(found)).transpose()
         })?;
@@ -60,7 +60,7 @@ impl<'a> IdentityReader<'a> {
     }
 
     /// Returns the direct and inherited groups.
-    pub(crate) fn groups_of(&self, member: &Identity) -> Result<Vec<Identity>, ResolveError> {
+    pub fn groups_of(&self, member: &Identity) -> Result<Vec<Identity>, ResolveError> {
         let mut seen = BTreeSet::new();
         let mut groups = Vec::new();
         let mut pending = Vec::from_iter(member.groups.iter().copied());
@@ -97,7 +97,7 @@ impl<'a> IdentityReader<'a> {
     }
 
     /// Like the other lookups, fails with [`AppError::Internal`] if the row was altered.
-    pub(crate) fn get(&self, kind: IdentityKind, id: IdentityId) -> Result<Option<StoredIdentity>, AppError> {
+    pub fn get(&self, kind: IdentityKind, id: IdentityId) -> Result<Option<StoredIdentity>, AppError> {
         self.grants.verified(identities::get(self.rows, kind, id)?)
     }
 
@@ -106,11 +106,7 @@ impl<'a> IdentityReader<'a> {
         IdentityId::parse(id).map_or(Ok(None), |id| self.get(kind, id))
     }
 
-    pub(crate) fn find(
-        &self,
-        kind: IdentityKind,
-        key: UniqueKey<'_>,
-    ) -> Result<Option<StoredIdentity>, AppError> {
+    pub fn find(&self, kind: IdentityKind, key: UniqueKey<'_>) -> Result<Option<StoredIdentity>, AppError> {
         self.find_verified(kind, key, |found| self.grants.verified(found))
     }
 

@@ -23,7 +23,7 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::time::Timestamp;
 
 pub(crate) use admin::Admin;
-pub(crate) use sso_user::SsoUser;
+pub use sso_user::SsoUser;
 
 use super::login::alias_name;
 use super::{IdentityReader, ResolveError};
@@ -35,7 +35,7 @@ use crate::state::scan::Scan;
 const CONFIG_ROLE: &str = "config";
 
 /// What the next login through one alias gets, if it has the login role and groups of the last one.
-pub(crate) struct Login {
+pub struct Login {
     /// The path of the auth method.
     pub path: AuthName,
     pub mount: AuthMount,
@@ -54,7 +54,7 @@ pub(crate) struct Login {
 
 impl Login {
     /// Whether the login role is the configuration of a directory, with which all of its users log in.
-    pub(crate) fn is_directory(&self) -> bool {
+    pub fn is_directory(&self) -> bool {
         self.role.as_ref().is_some_and(|(name, role)| name.as_str() == CONFIG_ROLE && is_for_directory(role))
     }
 }
@@ -63,7 +63,7 @@ impl Login {
 type Settings = BTreeMap<AuthName, ClusterSetting>;
 
 /// Reads from one view of the state, and keeps the rows that logins share. A row that fails verification grants nothing.
-pub(crate) struct RightsReader<'a> {
+pub struct RightsReader<'a> {
     identities: IdentityReader<'a>,
     mounts: BTreeMap<AuthName, AuthMount>,
     settings: RefCell<BTreeMap<(AuthName, SettingKind), Rc<Settings>>>,
@@ -71,7 +71,7 @@ pub(crate) struct RightsReader<'a> {
 }
 
 impl<'a> RightsReader<'a> {
-    pub(crate) fn new(identities: IdentityReader<'a>) -> Result<RightsReader<'a>, AppError> {
+    pub fn new(identities: IdentityReader<'a>) -> Result<RightsReader<'a>, AppError> {
         let mut mounts = BTreeMap::new();
         let mut last = None;
         while let Some(first) = cluster_settings::first_of_next_mount(identities.rows, last.as_ref())? {
@@ -91,18 +91,18 @@ impl<'a> RightsReader<'a> {
     }
 
     /// The enabled auth methods, by path.
-    pub(crate) fn mounts(&self) -> &BTreeMap<AuthName, AuthMount> {
+    pub fn mounts(&self) -> &BTreeMap<AuthName, AuthMount> {
         &self.mounts
     }
 
     /// A method that this build lacks rules out no login.
-    pub(crate) fn declaration(&self, mount: &AuthMount) -> &'static Declaration {
+    pub fn declaration(&self, mount: &AuthMount) -> &'static Declaration {
         let mut all = self.identities.grants.methods.iter().copied();
         all.find(|declared| declared.method == mount.method).unwrap_or(&Declaration::EMPTY)
     }
 
     /// Returns what an entity gets at each auth method at which it has an alias. It need not be stored.
-    pub(crate) fn logins(&self, entity: &Identity) -> Result<Vec<Login>, AppError> {
+    pub fn logins(&self, entity: &Identity) -> Result<Vec<Login>, AppError> {
         let mut logins = Vec::new();
         for (path, mount) in &self.mounts {
             if let Some(alias) = entity.alias_at(&mount.api_accessor()) {
@@ -114,7 +114,7 @@ impl<'a> RightsReader<'a> {
     }
 
     /// Returns what a user or an `AppRole` gets, also before its first login. `None` for other settings.
-    pub(crate) fn login_with(
+    pub fn login_with(
         &self,
         path: &AuthName,
         name: &AuthName,
@@ -132,11 +132,7 @@ impl<'a> RightsReader<'a> {
     }
 
     /// Returns the token of a directory user who has this mapping, and no groups in the directory.
-    pub(crate) fn token_with(
-        &self,
-        path: &AuthName,
-        user: &UserMapping,
-    ) -> Result<Option<TokenSettings>, AppError> {
+    pub fn token_with(&self, path: &AuthName, user: &UserMapping) -> Result<Option<TokenSettings>, AppError> {
         let role = self.shared_role(path, SettingKind::MethodRole, CONFIG_ROLE)?;
         let token = role.and_then(|(_, role)| role.token_settings().cloned()).unwrap_or_default();
         let groups = Vec::from_iter(user.groups.iter().map(AuthName::as_str));
@@ -144,7 +140,7 @@ impl<'a> RightsReader<'a> {
     }
 
     /// Returns the entity with this alias, or one like a first login would create. That has revision 0.
-    pub(crate) fn entity_at(&self, mount: &AuthMount, name: &str) -> Result<Identity, AppError> {
+    pub fn entity_at(&self, mount: &AuthMount, name: &str) -> Result<Identity, AppError> {
         let accessor = TokenText::parse(&mount.api_accessor()).map_err(AppError::internal)?;
         let name = alias_name(name)?;
         let key = UniqueKey::AliasName { mount_accessor: accessor.as_str(), name: name.as_str() };

@@ -86,7 +86,7 @@ impl Identities {
     }
 
     /// Returns the other entities that still use a key which one of `operators` generated, and when that was.
-    pub(crate) async fn factors_generated_by(
+    pub async fn factors_generated_by(
         &self,
         operators: Vec<IdentityId>,
         tokens: Vec<String>,

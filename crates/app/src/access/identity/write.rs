@@ -13,9 +13,9 @@ use hyperion_vault_core::state::table::meta;
 use super::draft::Draft;
 use super::members::Members;
 use super::{Identities, IdentityReader, invalid};
-use crate::access::reused_names::Name;
 use crate::access::roles::assignment::check_constraints;
 use crate::error::AppError;
+use crate::reused_names::Name;
 use crate::state::replica::request;
 use crate::state::revision;
 

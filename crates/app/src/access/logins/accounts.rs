@@ -265,7 +265,7 @@ impl Logins {
     }
 
     /// Returns the possible usernames of the directory's account with this email address.
-    pub(crate) async fn usernames_for(
+    pub async fn usernames_for(
         &self,
         mounted: &MountedAuthMethod,
         address: &str,
@@ -326,7 +326,7 @@ impl Logins {
     }
 
     /// Returns the auth methods whose users are in a directory.
-    pub(crate) fn directories(&self) -> Result<Vec<MountedAuthMethod>, AppError> {
+    pub fn directories(&self) -> Result<Vec<MountedAuthMethod>, AppError> {
         let mut found = Vec::new();
         for row in self.settings.mounts()? {
             found.extend(self.mounted(row.mount.as_str())?);
@@ -350,7 +350,7 @@ impl Logins {
     }
 
     /// Ties the entity of an account to it, creating it if there is none.
-    pub(crate) async fn store_entity(
+    pub async fn store_entity(
         &self,
         mounted: &MountedAuthMethod,
         verified: &Verified,

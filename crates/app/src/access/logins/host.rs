@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 use super::Logins;
 use crate::access::identity::IdentityReader;
 use crate::error::{AppError, Unavailability};
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 
 /// Separates the keys that methods derive from all other uses of the integrity key.
 const SIGN_ON_LABEL: &[u8] = b"sign-on ";

@@ -36,11 +36,7 @@ impl Logins {
     }
 
     /// Ends a person's invitations, so that enabling them again does not revive a link.
-    pub(crate) async fn end_invitations(
-        &self,
-        entity: &Identity,
-        audit: &mut AuditContext,
-    ) -> Result<(), AppError> {
+    pub async fn end_invitations(&self, entity: &Identity, audit: &mut AuditContext) -> Result<(), AppError> {
         for mounted in self.password_methods()? {
             let Some(alias) = entity.alias_at(&mounted.mount().api_accessor()) else { continue };
             let Ok(name) = AuthName::parse(&alias.name.as_str().to_lowercase()) else { continue };
@@ -55,16 +51,12 @@ impl Logins {
     }
 
     /// Returns whether a user's invitation has yet to be withdrawn, or `None` unless they are waiting for a password.
-    pub(crate) fn is_invitation_open(
-        &self,
-        mount: &AuthName,
-        name: &AuthName,
-    ) -> Result<Option<bool>, AppError> {
+    pub fn is_invitation_open(&self, mount: &AuthName, name: &AuthName) -> Result<Option<bool>, AppError> {
         let user = self.settings.find::<User>(mount, name)?;
         Ok(user.filter(is_pending).map(|user| user.password_hash != ended_digest()))
     }
 
-    pub(crate) async fn end_invitation(
+    pub async fn end_invitation(
         &self,
         mount: &AuthName,
         name: &AuthName,

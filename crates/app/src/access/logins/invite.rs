@@ -18,23 +18,22 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_crypto::Plaintext;
 use serde_json::json;
 
-pub(crate) use inviter::Inviter;
-pub use inviter::{InviteeSettings, ParameterCheck};
+pub use inviter::{InviteeSettings, Inviter, ParameterCheck};
 
 use super::Logins;
 use super::supplied::NO_FINGERPRINT;
 use crate::access::auth_mounts::check_path;
-use crate::access::cluster_settings::auth_name;
 use crate::access::identity::{Assignments, IdentityReader, Revised, RightsReader};
-use crate::access::reused_names::Name;
 use crate::access::tokens::new_token;
+use crate::cluster_settings::auth_name;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::reused_names::Name;
 use crate::secrets::shares::{NewShare, Share, Shares};
 use crate::state::replica::request;
 
 /// The name of the group of all invited users, and of the enforcement that requires their second factor.
-pub(crate) const INVITED: &str = "invited-users";
+pub const INVITED: &str = "invited-users";
 const METHOD_DEFAULT: &str = "userpass";
 const LIFETIME_DEFAULT: Seconds = Seconds::new(3 * 86_400);
 
@@ -87,7 +86,7 @@ impl Logins {
     }
 
     /// `about` is what the audit record lists besides the user.
-    pub(crate) async fn invite_as(
+    pub async fn invite_as(
         &self,
         caller: &Principal,
         invitee: Invitee<'_>,

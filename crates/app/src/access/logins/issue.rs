@@ -25,8 +25,8 @@ use zeroize::Zeroizing;
 
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::access::identity::{EntityLogin, IdentityReader, LoginAlias, entity_disabled};
-use crate::access::record::source;
 use crate::access::service_tokens::{IssuedServiceToken, signed_issue};
+use crate::access::token_source;
 use crate::access::tokens::marked_token;
 use crate::error::AppError;
 use crate::state::replica::ChangeError;
@@ -139,8 +139,13 @@ impl Logins {
                 }
             }
             let grant = TokenGrant { entity: entity.as_ref().map(|entity| entity.id), ..grant.clone() };
-            audit.set_source(source::of_login(&*self.replica.view(), &self.grants, &grant, entity.as_ref())?);
-            audit.set_accounts(entity.as_ref().map(source::accounts_of).unwrap_or_default());
+            audit.set_source(token_source::of_login(
+                &*self.replica.view(),
+                &self.grants,
+                &grant,
+                entity.as_ref(),
+            )?);
+            audit.set_accounts(entity.as_ref().map(token_source::accounts_of).unwrap_or_default());
             let purpose = self.acls.login_purpose(&grant, entity, &self.replica.view(), &self.grants)?;
             let charge = TokenCharge {
                 ownership: owners::of_login(&grant, mounted.name(), mounted.method()),

@@ -13,7 +13,7 @@ use super::host::MountHost;
 use super::target::RouteTarget;
 use super::{Logins, MountedAuthMethod};
 use crate::error::AppError;
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 
 /// A row as a caller addresses it: by the pattern and parameter of its routes.
 #[derive(Clone, Copy)]
@@ -184,7 +184,7 @@ pub(super) fn kind_of(route: &Route) -> Option<SettingKind> {
 
 /// A rule such as `role/shop/*` is usually written to hand out secret IDs. It must not let a token read or change the
 /// role, or bypass a `deny` or a parameter constraint on the role's own path.
-pub(crate) fn check_field_rule(acl: &Acl, verb: Verb, path: &str) -> Result<(), AppError> {
+pub fn check_field_rule(acl: &Acl, verb: Verb, path: &str) -> Result<(), AppError> {
     let needed = if verb == Verb::Read { Capability::Read } else { Capability::Update };
     if path.rsplit_once('/').is_some_and(|(row, _)| acl.permits(row, needed)) || acl.names_last_segment(path)
     {

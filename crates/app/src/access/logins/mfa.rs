@@ -19,14 +19,12 @@ mod validate;
 use hyperion_vault_engine::EngineError;
 
 pub use challenge::{Challenge, Choice};
-pub use config::{Enforcement, MethodId, TotpMethod};
+pub use config::{Config, Enforcement, MethodId, TotpMethod};
 pub use enroll::FactorStatus;
+pub use factors::Factors;
 pub use key::Enrollment;
+pub use restore::LiveFactors;
 pub use validate::Passcode;
-
-pub(crate) use config::Config;
-pub(crate) use factors::Factors;
-pub(crate) use restore::LiveFactors;
 
 use super::Logins;
 use crate::access::identity::Identities;

@@ -23,7 +23,7 @@ const CURRENT: &str = "~new";
 
 /// An account as the directory has just described it, even if it is disabled there.
 #[derive(Clone)]
-pub(crate) struct Account {
+pub struct Account {
     pub verified: Arc<Verified>,
     /// The entity as a login would leave it.
     pub entity: Identity,
@@ -38,14 +38,14 @@ impl fmt::Debug for Account {
 
 /// Why a directory did not say who has a name.
 #[derive(Debug, Clone)]
-pub(crate) enum Doubt {
+pub enum Doubt {
     /// Only users themselves can search it.
     Unreadable,
     Failed(AppError),
 }
 
 /// The people whom one name can mean.
-pub(crate) struct Namesakes {
+pub struct Namesakes {
     /// The name without a suffix that selects one of them.
     pub name: String,
     /// Whose alias has the name, unless that is the owner of `current`.
@@ -57,7 +57,7 @@ pub(crate) struct Namesakes {
 
 impl Namesakes {
     /// Returns the names that select the stored and the current person, if the plain name does not.
-    pub(crate) fn exact_names(&self) -> Result<Option<(String, String)>, AppError> {
+    pub fn exact_names(&self) -> Result<Option<(String, String)>, AppError> {
         if !self.is_selected && (self.stored.is_none() || self.current.is_none()) {
             return Ok(None);
         }
@@ -77,7 +77,7 @@ impl Namesakes {
 
 impl Doubt {
     /// Says what an outage means for an answer.
-    pub(crate) fn warning(&self, path: &AuthName) -> Option<String> {
+    pub fn warning(&self, path: &AuthName) -> Option<String> {
         let Doubt::Failed(error) = self else { return None };
         Some(format!("{path} could not be asked who has this name now ({error})"))
     }
@@ -85,11 +85,7 @@ impl Doubt {
 
 impl Logins {
     /// `name` is a username or the name of an alias. A directory that fails leaves the stored person, and a doubt.
-    pub(crate) async fn namesakes(
-        &self,
-        mounted: &MountedAuthMethod,
-        name: &str,
-    ) -> Result<Namesakes, AppError> {
+    pub async fn namesakes(&self, mounted: &MountedAuthMethod, name: &str) -> Result<Namesakes, AppError> {
         let mut stored = self.stored_holder(mounted, name)?;
         let mut found =
             Namesakes { name: name.to_owned(), stored: None, current: None, doubt: None, is_selected: false };

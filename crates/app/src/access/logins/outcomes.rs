@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::{Logins, MountedAuthMethod};
 use crate::error::AppError;
-use crate::problems::{Code, Facts, Problem, Scope, Source, Subject};
+use crate::problem::{Code, Facts, Problem, Scope, Source, Subject};
 
 /// The latest conclusive outcome at each mount on this node.
 pub(super) type Outcomes = Mutex<BTreeMap<AuthName, Outcome>>;

@@ -15,9 +15,9 @@ use hyperion_vault_core::token_limits::MountLimits;
 use super::host::MountHost;
 use super::sessions::Standing;
 use super::{LoginError, Logins, MountedAuthMethod, PresentedCertificates};
-use crate::access::cluster_settings::ClusterSettings;
 use crate::access::identity::IdentityReader;
 use crate::access::service_tokens::renewal_refused;
+use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 
 impl Logins {

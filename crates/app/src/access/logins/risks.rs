@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::Logins;
 use super::host::MountHost;
 use crate::error::AppError;
-use crate::problems::{Code, Problem, Scope, Source, Subject};
+use crate::problem::{Code, Problem, Scope, Source, Subject};
 
 pub struct RiskyLoginRoles {
     logins: Arc<Logins>,

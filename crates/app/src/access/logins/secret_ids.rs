@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 use super::Logins;
 use super::transition::parse_accessor;
 use crate::error::AppError;
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 use crate::ports::View;
 use crate::state::replica::{ChangeError, request};
 use crate::state::scan::Scan;

@@ -27,7 +27,7 @@ impl MountedAuthMethod {
         self.mount.method
     }
 
-    pub(crate) fn mount(&self) -> &AuthMount {
+    pub fn mount(&self) -> &AuthMount {
         &self.mount
     }
 }

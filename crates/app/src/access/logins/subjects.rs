@@ -15,7 +15,7 @@ use crate::error::AppError;
 
 impl Logins {
     /// Returns the `user_claim` of each login role for single sign-on, with its auth method.
-    pub(crate) fn user_claims(&self) -> Result<Vec<(MountedAuthMethod, Vec<String>)>, AppError> {
+    pub fn user_claims(&self) -> Result<Vec<(MountedAuthMethod, Vec<String>)>, AppError> {
         let mut found = Vec::new();
         for row in self.settings.mounts()? {
             let mounted = self.mounted(row.mount.as_str())?;

@@ -26,17 +26,17 @@ const ROLE_ID: &str = "role/{}/role-id";
 /// bits of a MAC under that key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, minicbor::Encode, minicbor::Decode)]
 #[cbor(transparent)]
-pub(crate) struct Fingerprint(#[n(0)] pub(in crate::access) u64);
+pub struct Fingerprint(#[n(0)] pub u64);
 
 impl Fingerprint {
     /// `None` if the key was replaced in between.
-    pub(crate) fn is_same(self, other: Fingerprint) -> Option<bool> {
+    pub fn is_same(self, other: Fingerprint) -> Option<bool> {
         (self.0 >> VALUE_BITS == other.0 >> VALUE_BITS).then_some(self == other)
     }
 }
 
 /// A credential that a request sent or read.
-pub(crate) struct Handled {
+pub struct Handled {
     /// See [`Slot::path`].
     pub path: String,
     pub fingerprint: Option<Fingerprint>,
@@ -110,7 +110,7 @@ impl Logins {
     }
 
     /// Returns the credentials that the request of an audit record supplied, or the role ID that it read.
-    pub(crate) fn credentials_in(&self, record: &Record) -> Result<Vec<Handled>, AppError> {
+    pub fn credentials_in(&self, record: &Record) -> Result<Vec<Handled>, AppError> {
         if !matches!(record.action.access_class(), AccessClass::SettingRead | AccessClass::SettingWrite) {
             return Ok(Vec::new());
         }
@@ -143,7 +143,7 @@ impl Logins {
     }
 
     /// Names the credential at the path of a slot, such as `ldap bindpass`. `None` if there is none.
-    pub(crate) fn stored_credential(&self, path: &str) -> Result<Option<String>, AppError> {
+    pub fn stored_credential(&self, path: &str) -> Result<Option<String>, AppError> {
         // A name can contain `#` too.
         let further = path.rsplit_once('#').map(|(setting, field)| (setting, Some(field)));
         for (setting, field) in [(path, None)].into_iter().chain(further) {

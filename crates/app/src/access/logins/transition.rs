@@ -18,8 +18,8 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_engine::fields::Fields;
 use zeroize::Zeroizing;
 
-use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::logins::Logins;
+use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
 
 pub use adopt::UnknownSecretId;

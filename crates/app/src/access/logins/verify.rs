@@ -10,7 +10,7 @@ use super::host::MountHost;
 use super::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::access::service_tokens::IssuedServiceToken;
 use crate::error::AppError;
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 
 impl Logins {
     /// Exchanges a credential for a token. For a password, the caller must apply the lockout of

@@ -13,7 +13,7 @@ use crate::state::grants::GrantVerifier;
 
 /// Reads verified roles from one view of the state.
 #[derive(Clone, Copy)]
-pub(crate) struct RoleReader<'a> {
+pub struct RoleReader<'a> {
     pub rows: &'a dyn Rows,
     pub grants: &'a GrantVerifier,
 }
@@ -52,7 +52,7 @@ impl RoleReader<'_> {
     }
 
     /// Whether a token with these roles and policies is an admin, or would be without a policy that denies it.
-    pub(crate) fn grant_admin(self, roles: &[RoleName], names: &PolicyNames) -> Result<bool, AppError> {
+    pub fn grant_admin(self, roles: &[RoleName], names: &PolicyNames) -> Result<bool, AppError> {
         if names.contains_root() || self.any_admin(roles)? {
             return Ok(true);
         }
@@ -82,7 +82,7 @@ pub(crate) fn check_constraints(permit: &Permit<impl ApiCall>) -> Result<(), App
 }
 
 /// A restore keeps the caller's token and its roles, but not the policy or group that may have made it an admin.
-pub(crate) fn check_own_admin_role(rows: &dyn Rows, caller: &Principal) -> Result<(), AppError> {
+pub fn check_own_admin_role(rows: &dyn Rows, caller: &Principal) -> Result<(), AppError> {
     match find_bearer(rows, &caller.fingerprint)? {
         Some(token) if !owners::is_root(rows, &token)? => Err(AppError::denied(
             "permission denied: a restore needs a token that has an admin role itself, not through a group or a \

@@ -22,10 +22,10 @@ use hyperion_vault_core::token_limits::{
 use super::{ChosenId, IssuedServiceToken, ServiceTokens, capped_warning, entity_alias};
 use crate::access::auth_mounts::TOKEN_MOUNT;
 use crate::access::authentication::ServiceAcls;
-use crate::access::cluster_settings::auth_name;
 use crate::access::identity::IdentityReader;
 use crate::access::roles::assignment::{RoleReader, check_constraints};
 use crate::access::tokens::marked_token;
+use crate::cluster_settings::auth_name;
 use crate::error::AppError;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica};

@@ -129,7 +129,7 @@ pub(super) fn check_role_allows(
 }
 
 /// Whether the role lets a creator who lacks the policy add it to a token.
-pub(crate) fn role_offers(role: &TokenRole, name: &PolicyName) -> bool {
+pub fn role_offers(role: &TokenRole, name: &PolicyName) -> bool {
     matches(&role.allowed_policies, &role.allowed_policies_glob, name) && !is_disallowed(role, name)
 }
 

@@ -16,8 +16,8 @@ use hyperion_vault_core::token_limits::{
 use super::permissions::check_role_allows;
 use super::{ServiceTokens, TokenRef, capped_warning, token_mount_limits};
 use crate::access::auth_mounts::TOKEN_MOUNT;
-use crate::access::cluster_settings::{ClusterSettings, auth_name};
 use crate::access::logins::{LOGIN_TTL_DEFAULT, Logins, PresentedCertificates, current_login_limits};
+use crate::cluster_settings::{ClusterSettings, auth_name};
 use crate::error::AppError;
 use crate::state::replica::ChangeError;
 

@@ -16,7 +16,7 @@ const LATE_AFTER: Seconds = Seconds::new(5);
 impl Engines {
     /// Returns, for each mount, role and period, whether the revocation is late of any lease that the role issued in
     /// that period. The mount is given by the path that it had then.
-    pub(crate) async fn have_late_leases(
+    pub async fn have_late_leases(
         &self,
         issuers: &[(&str, &str, RangeInclusive<Timestamp>)],
     ) -> Result<Vec<bool>, AppError> {

@@ -5,8 +5,8 @@ use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_engine::duration::format_go;
 
-use crate::access::cluster_settings::ClusterSettings;
 use crate::access::service_tokens::latest_expiry;
+use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 
 /// When a token stops being valid, by its own expiry or that of an ancestor. `None` means never.

@@ -10,10 +10,7 @@ use crate::error::AppError;
 
 impl Engines {
     /// Returns each mount's leases that were issued or renewed under a wrong clock, and are not due yet.
-    pub(crate) async fn misdated_leases(
-        &self,
-        rewind: Rewind,
-    ) -> Result<Vec<([u8; 16], Vec<String>)>, AppError> {
+    pub async fn misdated_leases(&self, rewind: Rewind) -> Result<Vec<([u8; 16], Vec<String>)>, AppError> {
         let mut found = Vec::new();
         let mounts = leases::mounts(&*self.replica.view())?;
         for mount in mounts {

@@ -14,7 +14,7 @@ use super::{LeaseRef, Revocation, Revoked};
 use crate::access::token_selection::TokenSelection;
 use crate::engines::{EngineMount, Engines};
 use crate::error::AppError;
-use crate::operations::progress::{self, WaitLimit};
+use crate::progress::{self, WaitLimit};
 
 const BATCH_LEASES: usize = 64;
 /// After this time, a request leaves the remaining leases to the worker, unless its caller follows the progress.

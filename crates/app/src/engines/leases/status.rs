@@ -7,10 +7,11 @@ use hyperion_vault_core::policy::{Capability, Principal, Requirement};
 use hyperion_vault_core::state::table::leases;
 use hyperion_vault_core::time::Seconds;
 
+use crate::engines::Engines;
 use crate::engines::overdue::{OVERDUE_AFTER, REPORTED_ROWS_MAX, scan_due};
 use crate::engines::store::LEASES;
-use crate::engines::{Engines, Pause};
 use crate::error::AppError;
+use crate::state::pause::Pause;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LeaseStatus {

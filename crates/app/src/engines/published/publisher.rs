@@ -16,7 +16,7 @@ use super::sources::Sources;
 use crate::engines::host::MountHost;
 use crate::engines::{EngineMount, Engines};
 use crate::error::AppError;
-use crate::worker::{Job, RunsOn, report};
+use crate::jobs::{Job, RunsOn, report};
 
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 const ROUND_PAUSE_MAX: Duration = Duration::from_secs(30);

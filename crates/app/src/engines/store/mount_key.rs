@@ -29,17 +29,17 @@ const ANNOUNCED: u8 = 1;
 const REPLACING: u8 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MountPhase {
+pub enum MountPhase {
     Settled,
     /// Rows are written under the old key until every node has the new one.
     Announced,
     Replacing,
 }
 
-pub(crate) struct MountKey {
+pub struct MountKey {
     /// Has a new ID in each phase.
-    pub(crate) secret: Secret,
-    pub(crate) phase: MountPhase,
+    pub secret: Secret,
+    pub phase: MountPhase,
     /// Encrypts new rows.
     pub(super) current: RowKey,
     other: Option<RowKey>,
@@ -48,15 +48,11 @@ pub(crate) struct MountKey {
 
 impl MountKey {
     /// Tells from the secret that holds a key, without the KMS, whether it is being replaced.
-    pub(crate) fn is_being_replaced(secret: &Secret) -> bool {
+    pub fn is_being_replaced(secret: &Secret) -> bool {
         secret.description.is_some()
     }
 
-    pub(crate) async fn load(
-        view: View,
-        envelopes: &Envelopes,
-        mount: &[u8; 16],
-    ) -> Result<MountKey, AppError> {
+    pub async fn load(view: View, envelopes: &Envelopes, mount: &[u8; 16]) -> Result<MountKey, AppError> {
         let name = SecretName::engine_key(mount);
         let stored = secrets::get(&*view, &name)?.zip(versions::get(&*view, &name, VersionNumber::FIRST)?);
         let Some((secret, version)) = stored else {
@@ -68,7 +64,7 @@ impl MountKey {
     }
 
     /// Returns `None` if the value is not a mount key.
-    pub(crate) async fn open(
+    pub async fn open(
         envelopes: &Envelopes,
         secret: Secret,
         sealed: &SealedVersion,
@@ -89,7 +85,7 @@ impl MountKey {
     }
 
     /// Returns the stored form of the next phase. A settled key gets a random successor.
-    pub(crate) fn next_phase(&self, entropy: &dyn Entropy) -> Plaintext {
+    pub fn next_phase(&self, entropy: &dyn Entropy) -> Plaintext {
         let (old, rest) = self.stored.expose().split_at(KEY_BYTES);
         let new = rest.get(..KEY_BYTES).unwrap_or_default();
         match self.phase {
@@ -100,7 +96,7 @@ impl MountKey {
     }
 
     /// Returns the command that stores a key.
-    pub(crate) async fn create(
+    pub async fn create(
         view: &View,
         envelopes: &Envelopes,
         mount: &[u8; 16],
@@ -136,7 +132,7 @@ impl MountKey {
     }
 
     /// Moves a row from `source` to the current key. Returns `false` if it is there already, or was altered.
-    pub(crate) fn adopt(
+    pub fn adopt(
         &self,
         row: &mut EngineRow,
         source: &MountKey,

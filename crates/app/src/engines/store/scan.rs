@@ -15,7 +15,7 @@ const ALTERED_ROWS_MAX: usize = 1_000;
 
 impl EngineStore {
     /// Skips a mount whose key is unavailable, because that says nothing about its rows.
-    pub(crate) async fn find_altered(&self) -> Result<Vec<AlteredRow>, AppError> {
+    pub async fn find_altered(&self) -> Result<Vec<AlteredRow>, AppError> {
         let stored = kv_mounts::all(&*self.replica.view())?;
         let mut altered = Vec::new();
         for mount in stored.iter().filter_map(StoredSetting::engine_mount) {

@@ -24,11 +24,11 @@ use tokio::time::timeout;
 use super::target::pending_secret;
 use crate::error::{AppError, Unavailability};
 use crate::failpoint::reached;
+use crate::mounts::audit_secret;
 use crate::ports::View;
 use crate::secrets::Secrets;
 use crate::secrets::change::changed_secret;
 use crate::secrets::key_timeout::KeyTimeout;
-use crate::secrets::mounts::audit_secret;
 use crate::state::replica::ChangeError;
 use crate::state::replica::Replica;
 

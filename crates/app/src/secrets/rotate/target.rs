@@ -14,11 +14,11 @@ use hyperion_vault_core::state::{Command, Effect, Refusal};
 use tokio::time::Instant;
 
 use super::rotatable;
-use crate::engines::Pause;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::secrets::key_timeout::KeyTimeout;
 use crate::secrets::{CONFLICT_RETRY_TIMEOUT, ExpectedVersion, OpenedSecret, Secrets};
+use crate::state::pause::Pause;
 use crate::state::replica::ChangeError;
 
 /// Keeps the total response time below 30 seconds.

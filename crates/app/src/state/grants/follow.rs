@@ -19,7 +19,7 @@ const SEARCHED_PAGES_MAX: usize = 512;
 
 impl GrantVerifier {
     /// Installs an unwrapped key with the ring that was stored beside it.
-    pub(crate) fn open_ring(
+    pub fn open_ring(
         &self,
         key: IntegrityKey,
         ring: Option<&KeyRing>,
@@ -44,7 +44,7 @@ impl GrantVerifier {
     ///
     /// # Errors
     /// [`AppError::Unavailable`] if this node has not unwrapped that ring's key.
-    pub(crate) fn keys_for(&self, rows: &dyn Rows) -> Result<Arc<KeySet>, AppError> {
+    pub fn keys_for(&self, rows: &dyn Rows) -> Result<Arc<KeySet>, AppError> {
         let known = self.keys()?;
         let ring = meta::key_ring(rows)?;
         if ring.is_none() || ring == known.ring {
@@ -59,17 +59,13 @@ impl GrantVerifier {
     }
 
     /// Fails if the cluster uses a key that this node has not unwrapped.
-    pub(crate) fn check_current(&self) -> Result<(), AppError> {
+    pub fn check_current(&self) -> Result<(), AppError> {
         let Some(consensus) = self.consensus.get().and_then(std::sync::Weak::upgrade) else { return Ok(()) };
         self.keys_for(&*consensus.view()).map(drop)
     }
 
     /// Unwraps the current and the announced key, unless this node has them.
-    pub(crate) async fn follow(
-        &self,
-        replica: &Replica,
-        kms: &dyn KeyProvider,
-    ) -> Result<Arc<KeySet>, AppError> {
+    pub async fn follow(&self, replica: &Replica, kms: &dyn KeyProvider) -> Result<Arc<KeySet>, AppError> {
         let view = replica.view();
         let stored = meta::cluster(&*view)?.zip(meta::integrity_key(&*view)?);
         let is_known = self.keys_for(&*view).is_ok();

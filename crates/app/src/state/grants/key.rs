@@ -6,7 +6,7 @@ use hyperion_vault_crypto::{EncryptionContext, IntegrityKey};
 use hyperion_vault_kms::{KeyProvider, KmsError, WrappedDataKey};
 
 /// Generates a wrapped integrity key. `known` is the latest master key rotation recorded in the state.
-pub(crate) async fn generate_integrity_key(
+pub async fn generate_integrity_key(
     keys: &dyn KeyProvider,
     known: Option<WrapEpoch>,
     cluster_id: &[u8; 16],
@@ -23,7 +23,7 @@ pub(crate) async fn generate_integrity_key(
 }
 
 /// Unwraps the integrity key. Fails if it belongs to another cluster.
-pub(crate) async fn unwrap_integrity_key(
+pub async fn unwrap_integrity_key(
     keys: &dyn KeyProvider,
     stored: WrappedIntegrityKey,
     cluster_id: &[u8; 16],

@@ -18,7 +18,7 @@ const EARLIER_KEYS_MAX: usize = 16;
 
 /// Variant numbers are stored and must never be reused.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Phase {
+pub enum Phase {
     /// Rows from earlier versions may be unsealed.
     #[n(0)]
     Converting,
@@ -33,17 +33,17 @@ pub(crate) enum Phase {
 }
 
 #[derive(Clone)]
-pub(crate) struct KeySet {
-    pub(crate) current: Arc<IntegrityKey>,
+pub struct KeySet {
+    pub current: Arc<IntegrityKey>,
     /// The announced key, once this node has unwrapped it.
-    pub(crate) next: Option<Arc<IntegrityKey>>,
+    pub next: Option<Arc<IntegrityKey>>,
     /// Newest first.
     pub(crate) earlier: Vec<Arc<IntegrityKey>>,
-    pub(crate) phase: Phase,
+    pub phase: Phase,
     /// When the ring was written.
-    pub(crate) since: Timestamp,
+    pub since: Timestamp,
     /// `None` until the cluster seals rows.
-    pub(crate) ring: Option<KeyRing>,
+    pub ring: Option<KeyRing>,
 }
 
 impl KeySet {
@@ -59,7 +59,7 @@ impl KeySet {
     }
 
     /// Returns `None` if the ring was altered or belongs to another key.
-    pub(crate) fn open(current: Arc<IntegrityKey>, ring: Option<&KeyRing>) -> Option<KeySet> {
+    pub fn open(current: Arc<IntegrityKey>, ring: Option<&KeyRing>) -> Option<KeySet> {
         let Some(ring) = ring else { return Some(KeySet::without_ring(current)) };
         let plaintext = current.open_record(&context(ring), ring.sealed.as_bytes()).ok()?;
         let mut decoder = Decoder::new(&plaintext);
@@ -71,7 +71,7 @@ impl KeySet {
 
     /// Returns the ring that follows this one. A `successor` becomes the current key, and the one that it replaces may
     /// sign until the ring is written again.
-    pub(crate) fn next_ring(
+    pub fn next_ring(
         &self,
         phase: &Phase,
         successor: Option<&IntegrityKey>,
@@ -98,7 +98,7 @@ impl KeySet {
         self.ring.as_ref().map_or(0, |ring| ring.revision)
     }
 
-    pub(crate) fn generation(&self) -> u32 {
+    pub fn generation(&self) -> u32 {
         self.ring.as_ref().map_or(0, |ring| ring.generation)
     }
 
@@ -109,7 +109,7 @@ impl KeySet {
     }
 
     /// Also includes the retired keys.
-    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<IntegrityKey>> {
+    pub fn all(&self) -> impl Iterator<Item = &Arc<IntegrityKey>> {
         [&self.current].into_iter().chain(&self.next).chain(&self.earlier)
     }
 
@@ -118,7 +118,7 @@ impl KeySet {
     }
 
     /// Opens a record of the backup that has these keys.
-    pub(crate) fn open_record(&self, mut record: ContentRecord) -> ContentRecord {
+    pub fn open_record(&self, mut record: ContentRecord) -> ContentRecord {
         record.open(self);
         record
     }

@@ -15,7 +15,7 @@ use super::{AlteredRow, KeySet};
 use crate::state::scan::{TableRow, scan_table};
 
 /// A row that carries a MAC under the cluster's integrity key.
-pub(crate) trait SignedRow: TableRow {
+pub trait SignedRow: TableRow {
     /// A row that can't be encoded is not authentic.
     fn is_authentic(&self, key: &KeySet) -> bool;
     /// Identifies the row in alarms.

@@ -111,7 +111,7 @@ pub(crate) fn take_expected_revision() -> Option<String> {
 }
 
 /// Tells the caller about an effect of their change that they may not expect. Every frontend shows it.
-pub(crate) fn notify(notice: impl Into<String>) {
+pub fn notify(notice: impl Into<String>) {
     let notice = notice.into();
     with(|request| {
         if !request.notices.contains(&notice) {

@@ -26,7 +26,7 @@ impl Replica {
     }
 
     /// Whether sealed records can't be opened until the KMS has unwrapped the integrity key.
-    pub(crate) fn awaits_keys(&self) -> bool {
+    pub fn awaits_keys(&self) -> bool {
         self.grants.get().is_some_and(|grants| grants.check_current().is_err())
     }
 

@@ -54,7 +54,7 @@ impl Replica {
     }
 
     /// Returns the latest stored date that may come from clocks that were ahead.
-    pub(crate) fn misdated_until(&self) -> Result<Timestamp, StateFault> {
+    pub fn misdated_until(&self) -> Result<Timestamp, StateFault> {
         let view = self.view();
         if self.time_ahead_ms()? > 0 { meta::clock(&*view) } else { Ok(timeline::rewound(&*view)?.reached) }
     }
@@ -66,7 +66,7 @@ impl Replica {
     }
 
     /// Returns the settled time if the leader should store it.
-    pub(crate) fn settled_to_store(&self) -> Result<Option<Settled>, StateFault> {
+    pub fn settled_to_store(&self) -> Result<Option<Settled>, StateFault> {
         let (settled, is_due) = self.settled_at(self.present_time())?;
         Ok(is_due.then_some(settled))
     }

@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use hyperion_vault_app::access::auth_mounts::AuthMounts;
-use hyperion_vault_app::access::cluster_settings::ClusterSettings;
 use hyperion_vault_app::access::logins::{Entry, LoginError, Logins, Mode, MountedAuthMethod, Origin};
 use hyperion_vault_app::access::policies::Policies;
 use hyperion_vault_app::access::service_tokens::{IssuedServiceToken, ServiceTokens, TokenRef};
+use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::Consensus;
-use hyperion_vault_app::worker::Job;
 use hyperion_vault_audit::Actor;
 use hyperion_vault_auth::{Credential, Response, SecretIdInput, Verb};
 use hyperion_vault_auth_methods::{

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use hyperion_vault_app::operations::backup::{
+use hyperion_vault_app::jobs::Job;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::backup::worker::{BackupTimer, ScheduledBackup};
+use hyperion_vault_app_operations::backup::{
     BackupDependencies, BackupDirectory, BackupName, BackupStore, Backups, Schedule, SpooledBackup,
     StoreError, StoredFile,
 };
-use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_app::worker::{BackupTimer, Job, ScheduledBackup};
 use hyperion_vault_audit::AuditConfig;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::clock::{MockClock, START_MS};

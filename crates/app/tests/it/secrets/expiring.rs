@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_app::problems::{Code, LISTED_PER_CODE_MAX, ProblemList, Source};
+use hyperion_vault_app::problem::{Code, Source};
 use hyperion_vault_app::secrets::expiring::ExpiringSecrets;
 use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app_operations::problems::{LISTED_PER_CODE_MAX, ProblemList};
 use hyperion_vault_core::history::CustomMetadata;
 use hyperion_vault_core::state::command::{
     InitializeCluster, KeepChanges, MetadataChange, RaiseFeatureLevel, SetHistory,

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::ports::Consensus;
+use hyperion_vault_app::secrets::purge::Purge;
 use hyperion_vault_app::secrets::{MoveCopyPermits, NewSecret, NewSecretValue, Secrets};
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_app::worker::{Job, Purge};
 use hyperion_vault_audit::{Action as AuditAction, AuditConfig, AuditContext, AuditLog};
 use hyperion_vault_core::name::{SecretName, TokenName};
 use hyperion_vault_core::policy::{Action, Operation, Principal, Role, SecretPermit};

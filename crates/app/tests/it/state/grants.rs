@@ -10,8 +10,8 @@ use std::net::IpAddr;
 
 use hyperion_vault_app::access::authentication::PresentedToken;
 use hyperion_vault_app::error::{AppError, TokenProblem};
+use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::ports::Consensus;
-use hyperion_vault_app::worker::Job;
 use hyperion_vault_audit::{Action, Outcome as AuditOutcome};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::policy::{Action as Right, Role};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use hyperion_vault_app::access::authentication::{PresentedToken, Reader};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::ports::Consensus;
-use hyperion_vault_app::state::bootstrap::BootstrapError;
-use hyperion_vault_app::worker::Job;
+use hyperion_vault_app_operations::bootstrap::BootstrapError;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::state::command::InstallIntegrityKey;
 use hyperion_vault_core::state::table::meta::{self, WrappedIntegrityKey};

@@ -4,11 +4,11 @@ mod revocations;
 
 use std::sync::Arc;
 
+use hyperion_vault_app::jobs::Job;
 use hyperion_vault_app::keys::envelope::Envelopes;
-use hyperion_vault_app::keys::replacement::{KeyReplacement, KeyUpkeep};
 use hyperion_vault_app::state::replica::request::{self, Basis};
 use hyperion_vault_app::state::replica::{ChangeError, Replica};
-use hyperion_vault_app::worker::Job;
+use hyperion_vault_app_operations::keys::replacement::{KeyReplacement, KeyUpkeep};
 use hyperion_vault_core::auth::{AppRole, AppRoleId, AuthName, ClusterSetting, TokenSettings};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::name::SecretName;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::cluster::{ClusterReport, MemberAnswer};
-use hyperion_vault_app::operations::cluster::{EXPECTED_NODES_SINCE, HostPort};
+use hyperion_vault_app_operations::cluster::{EXPECTED_NODES_SINCE, HostPort};
 use hyperion_vault_backup_format::bundle::Bundle;
 use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::config::settings_table::{NODE_ID, PEERS, TLS_CA_CERT, TLS_NAMES};

@@ -10,8 +10,8 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::text::SecretText;
-use hyperion_vault_app::operations::backup::verify_recoverable;
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
+use hyperion_vault_app_operations::backup::verify_recoverable;
 use hyperion_vault_backup_format::bundle::{BUNDLE_BYTES_MAX, Bundle};
 use hyperion_vault_kms::{Identities, Recipients, generate_recovery_key};
 use hyperion_vault_server::config::settings_table::{

@@ -11,7 +11,7 @@ use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use hyperion_vault_api::client::{Client, ClientConfig};
 use hyperion_vault_app::access::authentication::BOOTSTRAP_TOKEN_BYTES_MAX;
-use hyperion_vault_app::operations::cluster::HostPort;
+use hyperion_vault_app_operations::cluster::HostPort;
 use hyperion_vault_platform::OsEntropy;
 use hyperion_vault_platform::environment::variable;
 use hyperion_vault_server::config::SecretText;

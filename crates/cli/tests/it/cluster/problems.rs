@@ -11,7 +11,7 @@ mod work;
 
 use std::collections::BTreeSet;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_fixtures::webhook::Receiver;
 use serde_json::Value;
 

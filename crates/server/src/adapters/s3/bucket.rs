@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use async_trait::async_trait;
-use hyperion_vault_app::operations::backup::StoreError;
+use hyperion_vault_app_operations::backup::StoreError;
 use hyperion_vault_aws::{Ambient, Environment, FETCH_MAX, REGION_DEFAULT, Service, Variant};
 use hyperion_vault_outbound::Client;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};

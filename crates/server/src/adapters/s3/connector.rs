@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use http::{HeaderMap, Method};
 use http_body_util::{BodyExt, Limited};
-use hyperion_vault_app::operations::backup::StoreError;
+use hyperion_vault_app_operations::backup::StoreError;
 use hyperion_vault_aws::Environment;
 use hyperion_vault_outbound::{Client, Route, Trusted, cause};
 use hyperion_vault_trust::parse_certificates;

@@ -6,17 +6,22 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join};
+use hyperion_vault_app::access::sweep::AccessSweep;
 use hyperion_vault_app::engines::{DeadlineCorrection, EngineWorker, Publisher};
-use hyperion_vault_app::keys::replacement::KeyUpkeep;
-use hyperion_vault_app::keys::sample::KeySample;
-use hyperion_vault_app::notifications::Notifier;
-use hyperion_vault_app::secrets::RotationDependencies;
-use hyperion_vault_app::state::bootstrap::ClusterBootstrap;
-use hyperion_vault_app::worker::{
-    AccessRecording, AccessSweep, BranchKeyLoader, ConversionTimer, Job, KeyConversion, KmsProbe,
-    QuotaUpkeep, RestoreCleanup, Rewrap, RewrapConfig, RewrapTimers, Rotation, RotationAttempts, RunsOn,
-    SettleTime,
-};
+use hyperion_vault_app::jobs::{Job, RunsOn};
+use hyperion_vault_app::secrets::{Rotation, RotationAttempts, RotationDependencies};
+use hyperion_vault_app_governance::record::worker::AccessRecording;
+use hyperion_vault_app_operations::backup::cleanup::RestoreCleanup;
+use hyperion_vault_app_operations::bootstrap::ClusterBootstrap;
+use hyperion_vault_app_operations::cluster_time::settle::SettleTime;
+use hyperion_vault_app_operations::keys::branch_loader::BranchKeyLoader;
+use hyperion_vault_app_operations::keys::conversion::{ConversionTimer, KeyConversion};
+use hyperion_vault_app_operations::keys::kms_probe::KmsProbe;
+use hyperion_vault_app_operations::keys::replacement::KeyUpkeep;
+use hyperion_vault_app_operations::keys::rewrap::worker::{Rewrap, RewrapConfig, RewrapTimers};
+use hyperion_vault_app_operations::keys::sample::KeySample;
+use hyperion_vault_app_operations::notifications::Notifier;
+use hyperion_vault_app_operations::quotas::upkeep::QuotaUpkeep;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token::TokenFingerprint;
 use hyperion_vault_core::usage::Quotas;
@@ -50,7 +55,7 @@ impl Parts {
             async move { cache.maintain().await }.boxed(),
             self.bootstrap().run_until_done().boxed(),
             self.watches.clone().follow().boxed(),
-            self.run(sample.clone()),
+            self.run_shared(sample.clone()),
             self.run(KmsProbe {
                 replica: replica.clone(),
                 keys: keys.ring.clone(),
@@ -68,7 +73,7 @@ impl Parts {
             self.run(SettleTime { replica: replica.clone() }),
             self.run(DeadlineCorrection::new(native.people.engines.clone())),
             self.run(QuotaUpkeep::new(replica.clone(), Quotas::default())),
-            self.run(keys.key_move.clone()),
+            self.run_shared(keys.key_move.clone()),
             self.run(self.conversion()),
             self.run(AccessRecording::new(native.people.record.clone(), replica.clone(), stop())),
             self.run(Notifier::new(native.notifications.clone(), native.problems.clone())),
@@ -84,6 +89,10 @@ impl Parts {
     }
 
     fn run(&self, job: impl Job) -> BoxFuture<'static, ()> {
+        self.run_shared(Arc::new(job))
+    }
+
+    fn run_shared(&self, job: Arc<dyn Job>) -> BoxFuture<'static, ()> {
         let replica = self.replica.clone();
         Box::pin(async move {
             let is_local = job.runs_on() == RunsOn::EveryNode;

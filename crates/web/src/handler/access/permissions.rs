@@ -1,6 +1,6 @@
 //! Tables of roles and policies, with a summary of their rules.
 
-use hyperion_vault_app::access::review::{Grant, Subject, SubjectKind};
+use hyperion_vault_app_governance::review::{Grant, Subject, SubjectKind};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Policy, Role};
 use hyperion_vault_core::policy_name::PolicyName;

@@ -1,8 +1,8 @@
 //! The lists of people, machines, groups, auth methods and mounts.
 
-use hyperion_vault_app::access::review::{Subject, SubjectKind};
-use hyperion_vault_app::access::setup::Provider;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::review::{Subject, SubjectKind};
+use hyperion_vault_app_governance::setup::Provider;
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::policy::call::ListDeletedMounts;
 

@@ -3,10 +3,10 @@
 
 mod secret_ids;
 
-use hyperion_vault_app::access::cluster_settings::auth_name;
 use hyperion_vault_app::access::logins::{Entry, Mode, MountedAuthMethod};
+use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::MountChange;
+use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::{Declaration, Purpose, Verb, form};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::access::identity::{AliasInput, IdentityDetails, IdentityInput};
-use hyperion_vault_app::access::review::{Scope, Subject, SubjectKind};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request;
 use hyperion_vault_app::state::revision;
+use hyperion_vault_app_governance::review::{Scope, Subject, SubjectKind};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};

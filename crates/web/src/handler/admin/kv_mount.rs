@@ -2,7 +2,7 @@
 //! restores or deletes a disabled one.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::mounts::{KvMountChange, MountChange, NewKvMount};
+use hyperion_vault_app::mounts::{KvMountChange, MountChange, NewKvMount};
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::mount::{KvVersion, Mount, MountPath};

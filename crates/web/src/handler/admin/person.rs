@@ -5,7 +5,7 @@ mod offboarding;
 mod relink;
 mod second_factors;
 
-use hyperion_vault_app::access::review::{Scope, Subject};
+use hyperion_vault_app_governance::review::{Scope, Subject};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_pipeline::Call;

@@ -9,7 +9,7 @@ mod members;
 mod overview;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::projects::ProjectSummary;
+use hyperion_vault_app_governance::projects::ProjectSummary;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::policy::ProjectPermit;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use hyperion_vault_app::projects::ProjectSummary;
+use hyperion_vault_app_governance::projects::ProjectSummary;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 

@@ -1,7 +1,8 @@
 //! Shows the server's list of problems, and accepts or silences its entries.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::problems::{Code, NewSilence};
+use hyperion_vault_app::problem::Code;
+use hyperion_vault_app_operations::problems::NewSilence;
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::policy::{Capability, Requirement};
 use hyperion_vault_core::time::Seconds;

@@ -15,14 +15,14 @@ use crate::state::grants::GrantVerifier;
 const OTHER_VALUE: &str = "(another value)";
 
 /// What a review leaves open.
-pub(crate) struct Unknowns<'a> {
+pub struct Unknowns<'a> {
     /// Whether a placeholder can have other values than the entity's.
     pub is_open: &'a dyn Fn(&Placeholder, Option<&str>) -> bool,
     /// Only values that make a rule match one of these are of interest.
     pub paths: &'a [String],
 }
 
-pub(crate) struct Variant {
+pub struct Variant {
     /// Placeholders and their values. The remaining open placeholders have values that match none of the paths.
     pub values: Vec<(String, String)>,
     pub acl: Arc<Acl>,

@@ -87,7 +87,7 @@ impl RightsReader<'_> {
     }
 
     /// Whether `test` holds for a login of anyone who is or may be an admin, even before their first. Scans all entities.
-    pub(crate) fn any_admin_login(&self, test: impl Fn(&Login) -> bool) -> Result<bool, AppError> {
+    pub fn any_admin_login(&self, test: impl Fn(&Login) -> bool) -> Result<bool, AppError> {
         let mut is_found = false;
         let mut visit = |entity: Identity| -> Result<(), AppError> {
             is_found =

@@ -17,7 +17,7 @@ use crate::error::AppError;
 const ALIAS_PREFIX: &str = "sso:";
 
 #[derive(Debug, Clone)]
-pub(crate) struct SsoUser {
+pub struct SsoUser {
     /// The path of the auth method.
     pub path: String,
     pub name: String,
@@ -27,13 +27,13 @@ pub(crate) struct SsoUser {
 
 impl SsoUser {
     /// Returns `None` if the method has no federation.
-    pub(crate) fn new(declared: &Declaration, path: &str, name: &str) -> Option<SsoUser> {
+    pub fn new(declared: &Declaration, path: &str, name: &str) -> Option<SsoUser> {
         let federation = declared.federation?;
         Some(SsoUser { path: path.to_owned(), name: name.to_owned(), method: declared.method, federation })
     }
 
     /// Parses `METHOD/SUBJECT`. Both parts can contain slashes.
-    pub(crate) fn of_login(declared: &Declaration, login: &str) -> Option<SsoUser> {
+    pub fn of_login(declared: &Declaration, login: &str) -> Option<SsoUser> {
         let username = declared.federation?.username;
         login
             .match_indices('/')
@@ -44,11 +44,11 @@ impl SsoUser {
         SsoUser::new(declared, path.as_str(), alias.name.as_str().strip_prefix(ALIAS_PREFIX)?)
     }
 
-    pub(crate) fn alias_name(&self) -> String {
+    pub fn alias_name(&self) -> String {
         format!("{ALIAS_PREFIX}{}", self.name)
     }
 
-    pub(crate) fn has_login(&self, login: &str) -> bool {
+    pub fn has_login(&self, login: &str) -> bool {
         let subject = login.strip_prefix(&self.path).and_then(|rest| rest.strip_prefix('/'));
         subject.and_then(self.federation.username).is_some_and(|name| name.eq_ignore_ascii_case(&self.name))
     }

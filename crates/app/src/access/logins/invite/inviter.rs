@@ -34,7 +34,7 @@ pub struct InviteeSettings {
     pub mfa_method: Option<String>,
 }
 
-pub(crate) enum Inviter {
+pub enum Inviter {
     /// An admin, or someone whose policies allow each change.
     Operator(InviteeSettings),
     Owner {

@@ -104,7 +104,7 @@ fn is_in_mapped_group(entity: &Identity, mapping: &str) -> bool {
 pub(crate) type Constraints = BTreeMap<String, Vec<TotpMethod>>;
 
 #[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Config {
+pub struct Config {
     #[n(0)]
     pub(super) methods: Vec<TotpMethod>,
     #[n(1)]
@@ -117,11 +117,11 @@ impl Config {
     }
 
     /// Fails if the row was altered, and so does every login.
-    pub(crate) fn load(view: &View, grants: &GrantVerifier) -> Result<Config, AppError> {
+    pub fn load(view: &View, grants: &GrantVerifier) -> Result<Config, AppError> {
         Config::from_row(grants.verified(Config::row(view)?)?.map(|found| found.setting))
     }
 
-    pub(crate) fn is_altered(view: &View, grants: &GrantVerifier) -> Result<bool, AppError> {
+    pub fn is_altered(view: &View, grants: &GrantVerifier) -> Result<bool, AppError> {
         Config::row(view)?.map_or(Ok(false), |row| Ok(!grants.is_authentic(&row)?))
     }
 
@@ -165,11 +165,7 @@ impl Config {
         Ok(self.applying(mount, Some((entity, &groups))))
     }
 
-    pub(crate) fn applying(
-        &self,
-        mount: &AuthMount,
-        member: Option<(&Identity, &[Identity])>,
-    ) -> Constraints {
+    pub fn applying(&self, mount: &AuthMount, member: Option<(&Identity, &[Identity])>) -> Constraints {
         let mut constraints = Constraints::new();
         for (name, rule) in &self.enforcements {
             if rule.covers_mount(mount)

@@ -19,7 +19,7 @@ const DELAY_SECONDS_MAX: u64 = 86_400;
 const FACTOR_BYTES: usize = 4_096;
 
 #[derive(Default, Encode, Decode)]
-pub(crate) struct Factors {
+pub struct Factors {
     /// `None` records a reset, so that a restore does not undo it.
     #[n(0)]
     pub(super) by_method: BTreeMap<MethodId, Option<Factor>>,
@@ -133,7 +133,7 @@ impl Factor {
 }
 
 impl Factors {
-    pub(crate) fn of(entity: &Identity) -> Result<Factors, AppError> {
+    pub fn of(entity: &Identity) -> Result<Factors, AppError> {
         let Some(encoded) = &entity.factors else { return Ok(Factors::default()) };
         minicbor::decode(encoded.as_bytes()).map_err(AppError::internal)
     }
@@ -158,7 +158,7 @@ impl Factors {
         self.by_method.get_mut(&method.id)?.as_mut()
     }
 
-    pub(crate) fn has_any(&self, methods: &[TotpMethod]) -> bool {
+    pub fn has_any(&self, methods: &[TotpMethod]) -> bool {
         methods.iter().any(|method| self.get(method).is_some())
     }
 

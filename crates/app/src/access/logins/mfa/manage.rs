@@ -17,8 +17,8 @@ use hyperion_vault_engine::fields::Fields;
 use parking_lot::Mutex;
 
 use super::{Config, Enforcement, MethodId, TotpMethod, invalid};
-use crate::access::cluster_settings::auth_name;
 use crate::access::logins::Logins;
+use crate::cluster_settings::auth_name;
 use crate::error::AppError;
 
 /// Leaves room for the framing of the row. An ID takes 17 bytes.

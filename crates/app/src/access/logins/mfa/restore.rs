@@ -20,7 +20,7 @@ use crate::state::scan::scan_table;
 
 /// Sees the records of a backup in their order, in which settings precede entities.
 #[derive(Default)]
-pub(crate) struct LiveFactors {
+pub struct LiveFactors {
     /// The backup's MFA settings, and the accessors of its auth methods.
     config: Config,
     accessors: BTreeSet<String>,
@@ -35,7 +35,7 @@ pub(crate) struct LiveFactors {
 impl LiveFactors {
     /// Gives an adopted entity the factors that it has in `live`. It keeps those for which `live` has no entry.
     /// A withdrawn invitation stays withdrawn.
-    pub(crate) fn keep(
+    pub fn keep(
         &mut self,
         record: &mut ContentRecord,
         live: &dyn Rows,
@@ -147,7 +147,7 @@ impl LiveFactors {
     }
 
     /// Returns entities for the enrolled logins that the backup lacks. Without them, a password alone could enroll again.
-    pub(crate) fn newer_entities(
+    pub fn newer_entities(
         &self,
         live: &dyn Rows,
         grants: &GrantVerifier,

@@ -23,7 +23,7 @@ use crate::access::logins::host::MountHost;
 use crate::access::logins::secret_ids::{CUSTOM_BYTES_MAX, CUSTOM_BYTES_MIN};
 use crate::access::logins::{LoginError, Logins, MountedAuthMethod, Origin};
 use crate::error::AppError;
-use crate::operations::rate_limits::meter;
+use crate::limits::rate_limits::meter;
 use crate::state::replica::ChangeError;
 
 const WRONG_PASSWORD: LoginError = LoginError::WrongCredentials("invalid username or password");

@@ -9,8 +9,8 @@ use hyperion_vault_core::state::table::{cluster_settings, meta, revocation_list}
 use hyperion_vault_core::token::TokenFingerprint;
 
 use super::parse_accessor;
-use crate::access::cluster_settings::ClusterSettings;
 use crate::access::logins::Logins;
+use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 
 impl ClusterSettings {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use serde_json::{Value, json};
 
 use super::stage::Stage;

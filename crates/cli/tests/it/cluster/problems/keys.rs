@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_core::auth::GuardedBytes;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{ChangeEngineRows, EngineCommand, RowChange, RowStep};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_fixtures::pebble::Pebble;
 use hyperion_vault_fixtures::prerequisite::{command, require};

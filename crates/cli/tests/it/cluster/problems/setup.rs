@@ -5,7 +5,7 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_api::time::rfc3339;
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_fixtures::age::AgeKey;

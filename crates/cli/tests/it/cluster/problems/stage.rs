@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_fixtures::faketime;
 use hyperion_vault_fixtures::prerequisite::require;
 use hyperion_vault_fixtures::webhook::Receiver;

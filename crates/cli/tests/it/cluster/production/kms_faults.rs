@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_fixtures::emulator::{ALL_OPERATIONS, Emulator, Failure};
 use reqwest::Method;
 use tokio::time::{Instant, sleep, sleep_until};

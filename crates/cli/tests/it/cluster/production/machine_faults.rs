@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use tokio::time::{Instant, sleep_until};
 
 use super::history::{Allowance, Cause, Operation};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hyperion_vault_app::problems::Code;
+use hyperion_vault_app::problem::Code;
 use hyperion_vault_fixtures::webhook::Receiver;
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! What a person still knows or holds, and the clean-up that revokes and rotates it.
 
-use hyperion_vault_app::access::people::{CleanUp, CleanedUp, Exposure, Item, Offboarded, Place, State};
-use hyperion_vault_app::access::review::Subject;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::people::{CleanUp, CleanedUp, Exposure, Item, Offboarded, Place, State};
+use hyperion_vault_app_governance::review::Subject;
 use hyperion_vault_pipeline::Call;
 
 use crate::display::pluralize;

@@ -1,7 +1,9 @@
 //! Changes to a project's record. Each has a form, then the server's preview, and only `save` writes.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::projects::{Change, ChangeReport, NewEnvironment, OwnersChange, PutProject};
+use hyperion_vault_app_governance::projects::{
+    Change, ChangeReport, NewEnvironment, OwnersChange, PutProject,
+};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::IdentityKind;

@@ -1,9 +1,9 @@
 //! A project's CI logins and tokens.
 
-use hyperion_vault_app::access::owners::{
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::owners::{
     LOGIN_PROVIDERS, ListedCredential, NewCredential, ProjectToken, login_questions,
 };
-use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::Action;
 use hyperion_vault_pipeline::Call;
 

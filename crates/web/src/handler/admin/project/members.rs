@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use hyperion_vault_app::access::owners::{Grantee, Member};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::owners::{Grantee, Member};
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_pipeline::Call;

@@ -1,6 +1,6 @@
 //! A project's first tab: its problems and environments.
 
-use hyperion_vault_app::projects::EnvironmentSummary;
+use hyperion_vault_app_governance::projects::EnvironmentSummary;
 
 use super::Request;
 use crate::response::secret_url;

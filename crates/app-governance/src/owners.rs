@@ -1,0 +1,120 @@
+//! The access that a project's owners give: to people and groups, to CI jobs, and to those whom they invite.
+//!
+//! An owner names only an environment and a level. The use cases choose every role, policy and stored name.
+
+mod credentials;
+mod logins;
+mod members;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyperion_vault_app::access::logins::{Invited, Invitee, Inviter, Logins};
+use hyperion_vault_app::access::tokens::Tokens;
+use hyperion_vault_app::cluster_settings::ClusterSettings;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::SettingKind;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::policy::{Principal, ProjectPermit};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::project::{AccessLevel, PROJECT_ENVIRONMENTS_MAX, Project};
+use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::time::Timestamp;
+
+pub use credentials::{ListedCredential, NewCredential, ProjectToken};
+pub use logins::{LOGIN_PROVIDERS, login_questions};
+pub use members::{Access, Grantee, Member};
+
+use crate::projects::Projects;
+use crate::review::AccessReview;
+
+pub struct Owners {
+    pub replica: Arc<Replica>,
+    pub settings: Arc<ClusterSettings>,
+    pub entropy: Arc<dyn Entropy>,
+    pub projects: Projects,
+    pub logins: Arc<Logins>,
+    pub tokens: Tokens,
+    pub review: AccessReview,
+}
+
+impl Owners {
+    /// Returns the permit for a project that exists.
+    pub fn authorize(&self, caller: &Principal, name: &str) -> Result<ProjectPermit, AppError> {
+        let permit = self.projects.authorize(caller, name)?;
+        self.projects.record(&self.replica.view(), &permit)?;
+        Ok(permit)
+    }
+
+    /// Returns when the project got its name. Earlier audit records may be those of another project, so only an admin
+    /// has no such bound.
+    pub fn visible_since(&self, permit: &ProjectPermit) -> Result<Option<Timestamp>, AppError> {
+        let name = Project::row_name(permit.folder()).ok_or(AppError::NO_SUCH_PROJECT)?;
+        let row =
+            cluster_settings::get(&*self.replica.view(), &Project::namespace(), SettingKind::Project, &name)?;
+        let created_at = row.ok_or(AppError::NO_SUCH_PROJECT)?.created_at;
+        Ok((!permit.is_admin()).then_some(created_at))
+    }
+
+    /// Invites a new person, who gets a level in each of the named environments and nothing else.
+    pub async fn invite(
+        &self,
+        permit: &ProjectPermit,
+        invitee: Invitee<'_>,
+        access: &BTreeMap<String, String>,
+        audit: &mut AuditContext,
+    ) -> Result<Invited, AppError> {
+        let inviter = |view: &View| {
+            let project = self.projects.record(view, permit)?;
+            if !project.owners_may_invite && !permit.is_admin() {
+                return Err(AppError::denied(
+                    "permission denied: an admin has not allowed the owners of this project to invite people",
+                ));
+            }
+            let mut roles = Vec::new();
+            for (environment, level) in access {
+                if let Some(level) = parse_level(level)? {
+                    roles.push(self.projects.confined_role(view, permit, &project, environment, level)?);
+                }
+            }
+            if roles.is_empty() {
+                return Err(AppError::Invalid("give access to at least one environment".to_owned()));
+            }
+            Ok(Inviter::Owner { project, roles })
+        };
+        let about = audited_levels(permit, access)?;
+        Box::pin(self.logins.invite_as(permit.caller(), invitee, &inviter, about, audit)).await
+    }
+}
+
+pub fn full_folder(permit: &ProjectPermit) -> FullPath {
+    FullPath::of(permit.caller().mount.path(), permit.folder().as_str())
+}
+
+fn parse_level(text: &str) -> Result<Option<AccessLevel>, AppError> {
+    match text {
+        "read" => Ok(Some(AccessLevel::Read)),
+        "write" => Ok(Some(AccessLevel::Write)),
+        "none" => Ok(None),
+        _ => Err(AppError::Invalid("the level must be read, write or none".to_owned())),
+    }
+}
+
+/// An audit record lists `/MOUNT/PROJECT/ENVIRONMENT#LEVEL`, so that a search for the project finds it.
+fn audited_level(permit: &ProjectPermit, environment: &str, level: &str) -> (String, Option<u64>) {
+    (format!("{}/{environment:.128}#{level:.5}", full_folder(permit)), None)
+}
+
+fn audited_levels(
+    permit: &ProjectPermit,
+    access: &BTreeMap<String, String>,
+) -> Result<Vec<(String, Option<u64>)>, AppError> {
+    let max = PROJECT_ENVIRONMENTS_MAX;
+    if access.is_empty() || access.len() > max {
+        return Err(AppError::Invalid(format!("access must name from 1 to {max} environments")));
+    }
+    Ok(access.iter().map(|(environment, level)| audited_level(permit, environment, level)).collect())
+}

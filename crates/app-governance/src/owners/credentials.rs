@@ -1,0 +1,212 @@
+//! Keeps the list of a project's CI logins and tokens, and issues the tokens.
+
+use hyperion_vault_app::access::tokens::NewToken;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::replica::ChangeError;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::name::{RoleName, TokenName};
+use hyperion_vault_core::permissions::Permissions;
+use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project_credential::{CredentialRow, PROJECT_CREDENTIALS_MAX, ProjectCredential};
+use hyperion_vault_core::state::Refusal;
+use hyperion_vault_core::state::table::{service_tokens, tokens};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::token_limits::LimitError;
+use zeroize::Zeroizing;
+
+use super::members::level_of;
+use super::{Owners, audited_level, parse_level};
+use crate::projects::credentials::revocation;
+use crate::review::{Subject, SubjectKind};
+
+const NAME_CHARS_MAX: usize = 48;
+
+#[derive(Clone, Copy)]
+pub struct NewCredential<'a> {
+    pub name: &'a str,
+    pub environment: &'a str,
+    pub level: &'a str,
+}
+
+pub struct ListedCredential {
+    pub kind: &'static str,
+    pub name: String,
+    pub full_name: String,
+    pub environment: String,
+    pub level: &'static str,
+    pub description: String,
+    pub created_by: String,
+    pub created_at: Timestamp,
+    pub expires_at: Option<Timestamp>,
+}
+
+pub struct ProjectToken {
+    pub name: String,
+    pub role: String,
+    pub token: Zeroizing<String>,
+}
+
+impl Owners {
+    /// Issues a named token, which has the role of one environment and no entity.
+    pub async fn issue_token(
+        &self,
+        permit: &ProjectPermit,
+        new: NewCredential<'_>,
+        lifetime: Option<Seconds>,
+        allowed_ips: Option<Vec<String>>,
+        audit: &mut AuditContext,
+    ) -> Result<ProjectToken, AppError> {
+        let name = self.stored_name(permit, new)?;
+        audit.set_name(name.as_str());
+        audit.set_supplied([audited_level(permit, new.environment, new.level)]);
+        let plan = |view: &View| {
+            let (project, role) = self.register(view, permit, new, CredentialRow::Token(name.clone()))?;
+            let permissions = Permissions { roles: vec![role.clone()], ..Permissions::default() };
+            let new = NewToken::parse(name.clone(), permissions, lifetime, allowed_ips.clone())?;
+            let (issue, token) = self.tokens.prepare(view, new)?;
+            let issued = ProjectToken { name: name.to_string(), role: role.to_string(), token };
+            Ok((vec![issue, self.projects.put_command(view, &project)?], issued))
+        };
+        let mut issued = self.replica.try_change_all(plan, audit).await;
+        if matches!(issued, Err(ChangeError::Refused(Refusal::TooManyTokens))) {
+            self.tokens.make_room().await?;
+            issued = self.replica.try_change_all(plan, audit).await;
+        }
+        Ok(issued?)
+    }
+
+    /// Revokes a token, or deletes a CI login, which ends the tokens of its jobs.
+    pub async fn revoke(
+        &self,
+        permit: &ProjectPermit,
+        name: &str,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let project = self.projects.record(&self.replica.view(), permit)?;
+        let credential =
+            project.credentials.iter().find(|own| own.name.as_str() == name || own.row.full_name() == name);
+        let credential =
+            credential.ok_or(AppError::NotFound("the project has no CI login or token of this name"))?;
+        let (environment, _) = level_of(&project, &credential.role).unwrap_or_default();
+        audit.set_name(&credential.row.full_name());
+        audit.set_supplied([audited_level(permit, &environment, "none")]);
+        let plan = |view: &View| {
+            let mut project = self.projects.record(view, permit)?;
+            project.credentials.retain(|own| own != credential);
+            let mut commands = Vec::from_iter(revocation(view, credential)?);
+            commands.push(self.projects.put_command(view, &project)?);
+            Ok((commands, ()))
+        };
+        self.replica.change_all(plan, audit).await
+    }
+
+    /// Returns `PROJECT.NAME.RANDOM`. An owner who chose the whole name could take one that other records refer to.
+    pub(super) fn stored_name(
+        &self,
+        permit: &ProjectPermit,
+        new: NewCredential<'_>,
+    ) -> Result<TokenName, AppError> {
+        let name = parse_name(new.name)?;
+        let folder = permit.folder().as_str().replace(|each: char| !each.is_ascii_alphanumeric(), "-");
+        let mut random = [0; 5];
+        self.entropy.fill(&mut random);
+        let text = format!("{folder:.NAME_CHARS_MAX$}.{name}.{}", hex::encode(random));
+        TokenName::parse(&text.trim_start_matches(['-', '.']).to_lowercase()).map_err(AppError::internal)
+    }
+
+    /// Returns the project with a new credential, and the role that it gets.
+    pub(super) fn register(
+        &self,
+        view: &View,
+        permit: &ProjectPermit,
+        new: NewCredential<'_>,
+        row: CredentialRow,
+    ) -> Result<(Project, RoleName), AppError> {
+        let caller = permit.caller();
+        // The row is already gone if this request was the token's last use.
+        if caller.named_roles.is_none()
+            && service_tokens::by_fingerprint(&**view, &caller.fingerprint)?
+                .is_none_or(|token| token.grant.uses_max.is_some())
+        {
+            return Err(LimitError::ParentHasUseLimit.into());
+        }
+        let mut project = self.projects.record(view, permit)?;
+        let Ok(Some(level)) = parse_level(new.level) else {
+            return Err(AppError::Invalid("the level must be read or write".to_owned()));
+        };
+        let role = self.projects.confined_role(view, permit, &project, new.environment, level)?;
+        let name = parse_name(new.name)?;
+        project.credentials = existing(view, &project)?;
+        if project.credentials.iter().any(|own| own.name == name) {
+            return Err(AppError::Conflict(format!(
+                "the project already has a CI login or token named {name}; revoke it, or choose another name"
+            )));
+        }
+        if project.credentials.len() >= PROJECT_CREDENTIALS_MAX {
+            return Err(AppError::Conflict(format!(
+                "a project can have at most {PROJECT_CREDENTIALS_MAX} CI logins and tokens; revoke one"
+            )));
+        }
+        let entity = caller.entity.as_deref();
+        project.credentials.push(ProjectCredential {
+            name,
+            row,
+            role: role.clone(),
+            created_by: entity.map_or(caller.token.as_str(), |entity| entity.login.as_str()).to_owned(),
+            creator: entity.map(|entity| entity.id),
+            created_at: self.replica.now(view)?,
+        });
+        Ok((project, role))
+    }
+
+    pub(super) fn list_credentials(
+        &self,
+        project: &Project,
+        subjects: &[Subject],
+    ) -> Result<Vec<ListedCredential>, AppError> {
+        let view = self.replica.view();
+        let mut listed = Vec::new();
+        for credential in existing(&view, project)? {
+            let full_name = credential.row.full_name();
+            let (kind, expires_at) = match &credential.row {
+                CredentialRow::Token(name) => {
+                    ("token", tokens::get(&*view, name)?.and_then(|token| token.expires_at))
+                }
+                CredentialRow::LoginRole { .. } => ("login", None),
+            };
+            let login =
+                subjects.iter().find(|each| each.kind == SubjectKind::LoginRole && each.name == full_name);
+            let (environment, level) = level_of(project, &credential.role)
+                .unwrap_or((format!("role {}", credential.role), "unknown"));
+            listed.push(ListedCredential {
+                kind,
+                name: credential.name.to_string(),
+                description: login.map(|login| login.description.clone()).unwrap_or_default(),
+                full_name,
+                environment,
+                level,
+                created_by: credential.created_by,
+                created_at: credential.created_at,
+                expires_at,
+            });
+        }
+        Ok(listed)
+    }
+}
+
+fn existing(view: &View, project: &Project) -> Result<Vec<ProjectCredential>, AppError> {
+    let mut found = Vec::new();
+    for credential in &project.credentials {
+        found.extend(revocation(view, credential)?.map(|_| credential.clone()));
+    }
+    Ok(found)
+}
+
+fn parse_name(text: &str) -> Result<TokenName, AppError> {
+    if text.len() > NAME_CHARS_MAX {
+        return Err(AppError::Invalid(format!("name must have at most {NAME_CHARS_MAX} characters")));
+    }
+    TokenName::parse(text).map_err(|error| AppError::Invalid(format!("name {error}")))
+}

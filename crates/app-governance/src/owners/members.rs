@@ -1,0 +1,285 @@
+//! Lists, gives and takes the access of people and groups.
+//!
+//! A role is given to an entity or identity group. That applies at once, and leaves every login as it is.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::access::identity::{Assignee, Assignments, IdentityReader, RoleChange};
+use hyperion_vault_app::access::logins::INVITED;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::replica::request;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::identity::IdentityKind;
+use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
+use hyperion_vault_core::project::{AccessLevel, Project};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+
+use super::{ListedCredential, Owners, audited_levels, parse_level};
+use crate::review::{Subject, SubjectKind};
+
+/// A project's share of the roles of a person or group, so that its owners leave room for other projects.
+const ENVIRONMENTS_GIVEN_MAX: usize = TOKEN_ROLES_MAX / 2;
+
+pub struct Access {
+    pub members: Vec<Member>,
+    pub credentials: Vec<ListedCredential>,
+}
+
+/// A direct holder of an environment's role.
+pub struct Member {
+    pub kind: &'static str,
+    pub name: String,
+    pub environment: String,
+    pub level: &'static str,
+    pub is_removable: bool,
+}
+
+/// The name of a person or group.
+pub struct Grantee {
+    kind: SubjectKind,
+    name: String,
+}
+
+impl Grantee {
+    pub fn parse(kind: &str, name: &str) -> Result<Grantee, AppError> {
+        let kind = [SubjectKind::Person, SubjectKind::Group].into_iter().find(|each| each.as_str() == kind);
+        let kind = kind.ok_or_else(|| AppError::Invalid("kind must be person or group".to_owned()))?;
+        Ok(Grantee { kind, name: name.trim().to_owned() })
+    }
+}
+
+impl Owners {
+    pub async fn access(&self, permit: &ProjectPermit) -> Result<Access, AppError> {
+        let project = self.projects.record(&self.replica.view(), permit)?;
+        let directory = self.review.for_project(permit).await?;
+        if directory.is_partial {
+            request::notify("the list may be incomplete, because there are too many entities to examine");
+        }
+        let credentials = self.list_credentials(&project, &directory.subjects)?;
+        let mut members = Vec::new();
+        for subject in &directory.subjects {
+            let is_removable = matches!(subject.kind, SubjectKind::Person | SubjectKind::Group);
+            let is_own = !is_removable && credentials.iter().any(|own| own.full_name == subject.name);
+            if is_own || subject.kind == SubjectKind::Role {
+                continue;
+            }
+            let levels = subject.direct_roles().into_iter().filter_map(|role| level_of(&project, role));
+            members.extend(levels.map(|(environment, level)| Member {
+                kind: subject.kind.as_str(),
+                name: subject.name.clone(),
+                environment,
+                level,
+                is_removable,
+            }));
+        }
+        Ok(Access { members, credentials })
+    }
+
+    /// Sets the level of a person or group in each of the named environments.
+    pub async fn set_access(
+        &self,
+        permit: &ProjectPermit,
+        grantee: &Grantee,
+        access: &BTreeMap<String, String>,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        audit.set_supplied(audited_levels(permit, access)?);
+        let subject = Box::pin(self.review.grantee(permit, grantee.kind, &grantee.name)).await?;
+        audit.set_name(&format!("{}:{}", subject.kind.as_str(), subject.name));
+        let plan = |view: &View| {
+            let project = self.projects.record(view, permit)?;
+            let change = self.role_change(view, permit, (&project, &subject), access)?;
+            let row = self.login_row(view, &subject)?;
+            if !change.given.is_empty() {
+                check_recipient(&project, grantee, &subject, row.as_ref())?;
+            }
+            let reader = IdentityReader::new(view, &self.settings.grants);
+            let assignments = Assignments { reader, entropy: &*self.entropy, now: self.replica.now(view)? };
+            let assigned = assignments.change_roles(&assignee(&subject), &change)?;
+            let removal = row.map(|row| self.without_roles(row, &change.taken)).transpose()?.flatten();
+            let has_tokens = removal.is_some();
+            Ok((Vec::from_iter(assigned.into_iter().chain(removal)), (change, has_tokens)))
+        };
+        let (change, has_tokens) = self.replica.change_all(plan, audit).await?;
+        announce(&subject, &change, has_tokens);
+        if !change.lost.is_empty()
+            && let Err(error) = Box::pin(self.announce_remaining(permit, grantee, access)).await
+        {
+            request::notify(format!(
+                "cannot check whether {} has access in another way: {error}",
+                subject.name
+            ));
+        }
+        Ok(())
+    }
+
+    /// Says where the ACL still allows more than the level that was set.
+    async fn announce_remaining(
+        &self,
+        permit: &ProjectPermit,
+        grantee: &Grantee,
+        access: &BTreeMap<String, String>,
+    ) -> Result<(), AppError> {
+        let subject = self.review.grantee(permit, grantee.kind, &grantee.name).await?;
+        let mount = &permit.caller().mount;
+        for (environment, level) in access {
+            let (operation, verb) = match parse_level(level)? {
+                None => (Operation::Read, "read"),
+                Some(AccessLevel::Read) => (Operation::Update, "change"),
+                Some(AccessLevel::Write) => continue,
+            };
+            let path = format!("{}/{environment}", permit.folder().as_str());
+            // The second name stands for any secret in the environment's folder.
+            for name in [mount.name(&path), mount.name(&format!("{path}/x"))].into_iter().flatten() {
+                if self
+                    .review
+                    .permits(&subject, &Attempt::Secret { mount: mount.clone(), operation, name })?
+                {
+                    request::notify(format!(
+                        "{} can still {verb} {path} through a group, or through a role or policy that only an admin \
+                         can remove",
+                        subject.name
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn role_change(
+        &self,
+        view: &View,
+        permit: &ProjectPermit,
+        (project, subject): (&Project, &Subject),
+        access: &BTreeMap<String, String>,
+    ) -> Result<RoleChange, AppError> {
+        let mut change = RoleChange::default();
+        for (name, wanted) in access {
+            let wanted = parse_level(wanted)?;
+            let environment = project.environment(name).ok_or(crate::projects::NO_SUCH_ENVIRONMENT)?;
+            for level in [AccessLevel::Read, AccessLevel::Write] {
+                let role = environment.role(level);
+                if wanted == Some(level) {
+                    change.given.push(self.projects.confined_role(view, permit, project, name, level)?);
+                    continue;
+                }
+                // A role that an admin has widened is not the owner's to take either.
+                if !permit.is_admin() && subject.direct_roles().contains(role) {
+                    self.projects.confined_role(view, permit, project, name, level).map_err(|error| {
+                        match error {
+                            AppError::Conflict(_) => AppError::Conflict(format!(
+                                "an admin has changed the role {role}; ask an admin to take it from {}",
+                                subject.name
+                            )),
+                            other => other,
+                        }
+                    })?;
+                }
+                change.taken.push(role.clone());
+                change.lost.extend((wanted < Some(level)).then(|| role.clone()));
+            }
+        }
+        let held = subject.direct_roles();
+        let before = project.roles().filter(|role| held.contains(role)).count();
+        let remains = |role: &&RoleName| {
+            change.given.contains(role) || (held.contains(role) && !change.taken.contains(role))
+        };
+        if !permit.is_admin() && project.roles().filter(remains).count() > before.max(ENVIRONMENTS_GIVEN_MAX)
+        {
+            return Err(AppError::Conflict(format!(
+                "owners can give one person or group at most {ENVIRONMENTS_GIVEN_MAX} environments; use another \
+                 group, or ask an admin"
+            )));
+        }
+        Ok(change)
+    }
+
+    /// Returns the subject's user or group mapping, in which an admin may have put a role.
+    fn login_row(&self, view: &View, subject: &Subject) -> Result<Option<StoredSetting>, AppError> {
+        let (mount, kind) = match (&subject.method, subject.kind) {
+            (Some((mount, _)), SubjectKind::Group) => (mount, SettingKind::Group),
+            (Some((mount, AuthMethod::UserPass)), _) => (mount, SettingKind::User),
+            _ => return Ok(None),
+        };
+        let name = AuthName::parse(subject.short_name()).map_err(AppError::internal)?;
+        let row = self.settings.grants.verified(cluster_settings::get(&**view, mount, kind, &name)?)?;
+        row.map(Some).ok_or(AppError::NotFound("no such person or group"))
+    }
+
+    fn without_roles(&self, row: StoredSetting, taken: &[RoleName]) -> Result<Option<Command>, AppError> {
+        let StoredSetting { mount, name, mut setting, mac, .. } = row;
+        let roles = match &mut setting {
+            ClusterSetting::User(user) => &mut user.token.roles,
+            ClusterSetting::Group(group) => &mut group.roles,
+            _ => return Ok(None),
+        };
+        if !roles.iter().any(|role| taken.contains(role)) {
+            return Ok(None);
+        }
+        roles.retain(|role| !taken.contains(role));
+        self.settings.put_command(&mount, &name, setting, Some(mac)).map(Some)
+    }
+}
+
+fn check_recipient(
+    project: &Project,
+    grantee: &Grantee,
+    subject: &Subject,
+    row: Option<&StoredSetting>,
+) -> Result<(), AppError> {
+    let name = &subject.name;
+    if subject.is_disabled() {
+        return Err(AppError::Conflict(format!("{name} is disabled; ask an admin to enable them")));
+    }
+    if subject.kind == SubjectKind::Group && name.eq_ignore_ascii_case(INVITED) {
+        return Err(AppError::Conflict(format!(
+            "the group {INVITED} has the invited people of all projects; give the access to each person"
+        )));
+    }
+    // Those owners could have chosen the name of a colleague who has no login yet.
+    let inviter = row.and_then(|row| row.setting.token_settings()?.project);
+    if inviter.is_some_and(|id| id != project.id) && !grantee.name.eq_ignore_ascii_case(name) {
+        return Err(AppError::Conflict(format!(
+            "the owners of another project invited {name}; if this is the person you mean, use that full name"
+        )));
+    }
+    Ok(())
+}
+
+/// Says where a change does not apply at once.
+fn announce(subject: &Subject, change: &RoleChange, has_tokens: bool) {
+    let name = &subject.name;
+    if has_tokens && !change.lost.is_empty() {
+        request::notify(format!(
+            "the role was part of the login of {name}, so existing tokens keep it until they expire or an admin \
+             revokes them"
+        ));
+    }
+    if subject.kind == SubjectKind::Group && subject.method.is_some() && !change.given.is_empty() {
+        request::notify(format!("the members of {name} may have to log in again to get this access"));
+    }
+}
+
+/// Returns the environment and the level that one of the project's roles stands for.
+pub(super) fn level_of(project: &Project, role: &RoleName) -> Option<(String, &'static str)> {
+    project.environments.iter().find_map(|environment| {
+        let levels = [(&environment.read_role, "read"), (&environment.write_role, "write")];
+        let (_, level) = levels.into_iter().find(|(own, _)| *own == role)?;
+        Some((environment.name.to_string(), level))
+    })
+}
+
+fn assignee(subject: &Subject) -> Assignee<'_> {
+    Assignee {
+        kind: if subject.kind == SubjectKind::Group { IdentityKind::Group } else { IdentityKind::Entity },
+        id: subject.id,
+        mount: subject.method.as_ref().map(|(path, _)| path),
+        alias: subject.short_name(),
+        name: &subject.name,
+    }
+}

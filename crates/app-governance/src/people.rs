@@ -1,0 +1,224 @@
+//! Disables, enables and offboards people, and reports who uses what.
+
+mod certificates;
+mod clean_up;
+mod credentials;
+mod derived_tokens;
+mod disclosures;
+mod engine_items;
+mod evidence;
+mod exposure;
+mod holdings;
+mod known_secrets;
+mod lineage;
+mod lookalikes;
+mod names;
+mod newcomers;
+mod projects;
+mod settings;
+mod uses;
+
+use std::sync::Arc;
+
+use hyperion_vault_app::access::auth_mounts::AuthMounts;
+use hyperion_vault_app::access::identity::Identities;
+use hyperion_vault_app::access::logins::Logins;
+use hyperion_vault_app::access::token_selection::TokenSelection;
+use hyperion_vault_app::engines::Engines;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::SecretMounts;
+use hyperion_vault_app::secrets::Secrets;
+use hyperion_vault_app::secrets::one_time::{SHARE_PATH, none_if_missing};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::identity::{Identity, IdentityId};
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::TakeOneTime;
+use hyperion_vault_core::state::table::one_time::{self, OneTimeResponse};
+
+pub use clean_up::{CleanUp, CleanedUp};
+pub use exposure::{Exposure, Item, Place, State};
+pub use lookalikes::Lookalikes;
+pub use uses::{SecretReader, UseQuery, UseState, UsedItem, Uses};
+
+use crate::projects::Projects;
+use crate::record::AccessRecord;
+use crate::review::{AccessReview, Subject};
+use names::Names;
+
+pub struct People {
+    pub replica: Arc<Replica>,
+    pub review: AccessReview,
+    pub logins: Arc<Logins>,
+    pub identities: Identities,
+    pub auth_methods: AuthMounts,
+    pub secret_mounts: Arc<SecretMounts>,
+    pub record: Arc<AccessRecord>,
+    pub projects: Projects,
+    pub secrets: Arc<Secrets>,
+    pub engines: Arc<Engines>,
+}
+
+/// The result of offboarding a person.
+#[derive(Debug, Clone)]
+pub struct Offboarded {
+    pub name: String,
+    pub revoked_tokens: u64,
+    pub revoked_certificates: u64,
+    /// The leases of those tokens, which the worker revokes.
+    pub queued_leases: u64,
+    pub ended_shares: u64,
+    pub ended_wrapped_responses: u64,
+    pub exposure: Exposure,
+}
+
+impl People {
+    /// Looks up a person by `METHOD/NAME`, or by a name that only one person has. Needs an admin.
+    ///
+    /// # Errors
+    /// [`AppError::NotFound`], or [`AppError::Invalid`] if the name is ambiguous.
+    pub async fn find(&self, caller: &Principal, name: &str) -> Result<Subject, AppError> {
+        let mut named = self.named(caller, name).await?;
+        if named.len() > 1 {
+            let names: Vec<_> = named.iter().map(Subject::choice).collect();
+            return Err(AppError::Invalid(format!("the name is ambiguous; use {}", names.join(" or "))));
+        }
+        named.pop().ok_or(AppError::NotFound("no such person"))
+    }
+
+    /// Refuses or accepts a person's logins and tokens, at every auth method of their entity. Returns that entity,
+    /// which is created if they have never logged in.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if callers try to disable themselves.
+    pub async fn set_disabled(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+        is_disabled: bool,
+        audit: &mut AuditContext,
+    ) -> Result<Identity, AppError> {
+        let permit = caller.authorize_admin()?;
+        audit.set_name(&person.name);
+        let sso_user = person.sso_user.as_ref();
+        let is_own = caller.entity.as_ref().is_some_and(|own| {
+            Some(own.id) == person.id || sso_user.is_some_and(|user| user.has_login(own.login.as_str()))
+        });
+        if is_disabled && is_own {
+            return Err(AppError::Invalid("you cannot disable yourself; ask another admin".to_owned()));
+        }
+        let mounted =
+            person.method.as_ref().map(|(path, _)| self.logins.mounted(path.as_str())).transpose()?;
+        let mounted = mounted.flatten().ok_or(AppError::NotFound("no such person"))?;
+        let mount = mounted.mount();
+        let mut name = sso_user.map_or_else(|| person.short_name().to_owned(), |user| user.alias_name());
+        // Without the permanent ID of their account, a rename in the directory would let them in again.
+        if let Some(account) = &person.account {
+            let entity = self.logins.store_entity(&mounted, &account.verified, audit).await?;
+            name = entity.alias_at(&mount.api_accessor()).map_or(name, |alias| alias.name.to_string());
+        }
+        for doubt in &person.doubts {
+            tracing::warn!(name = person.name, "went by the stored name, because {doubt}");
+        }
+        self.identities.set_disabled(permit, (mount, &name), is_disabled, audit).await
+    }
+
+    /// Returns the ID of a person's entity, creating it if they have never logged in.
+    pub async fn entity_id(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+        audit: &mut AuditContext,
+    ) -> Result<IdentityId, AppError> {
+        if person.sso_user.is_some() {
+            return Err(AppError::Invalid(format!(
+                "{} logs in with the entity of an AWS role; name that entity",
+                person.name
+            )));
+        }
+        match person.id {
+            Some(id) => Ok(id),
+            None => Ok(self.set_disabled(caller, person, false, audit).await?.id),
+        }
+    }
+
+    /// Disables a person, ends their tokens, shares and wrapped responses, and lists what they may still know or hold. It
+    /// can be repeated.
+    pub async fn offboard(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+        audit: &mut AuditContext,
+    ) -> Result<Offboarded, AppError> {
+        caller.authorize_admin()?;
+        // Without their auth method, there is no login to refuse.
+        let mut entity = None;
+        if person.method.is_some() {
+            let disabled = self.set_disabled(caller, person, true, audit).await?;
+            self.auth_methods.end_fallbacks(&disabled, audit).await?;
+            entity = Some(disabled);
+        }
+        let names = self.names_of(person, entity.as_ref())?;
+        let own = names.clone();
+        let tokens = TokenSelection::find(&self.replica, move |grant| own.holds(grant)).await?;
+        tokens.revoke(&self.replica, audit).await?;
+        if let Some(entity) = &entity {
+            self.logins.end_invitations(entity, audit).await?;
+        }
+        let (ended_shares, ended_wrapped_responses) = self.end_one_time_values(names.clone(), audit).await?;
+        let (revoked_certificates, failed_mounts) = self.revoke_certificates(&names, audit).await?;
+        let exposure = self.report(caller, (person, &names), &[], audit).await?;
+        if let Some(entity) = &entity {
+            self.identities.mark_offboarded(entity.id, audit).await?;
+        }
+        Ok(Offboarded {
+            name: person.exact_name().to_owned(),
+            revoked_tokens: tokens.accessors.len() as u64,
+            queued_leases: tokens.leases as u64,
+            ended_shares,
+            ended_wrapped_responses,
+            revoked_certificates,
+            exposure: Exposure { failed_mounts, ..exposure },
+        })
+    }
+
+    /// Lists what a person may still know or hold, and every reason to doubt the list.
+    async fn report(
+        &self,
+        caller: &Principal,
+        (person, names): (&Subject, &Names),
+        keep: &[String],
+        audit: &mut AuditContext,
+    ) -> Result<Exposure, AppError> {
+        let evidence = self.evidence(names).await?;
+        let mut exposure = self.exposure(caller, (person, names, &evidence), keep, audit).await?;
+        exposure.doubts.extend(person.doubts.iter().map(|doubt| format!("{doubt}; try again later")));
+        exposure.doubts.extend(self.other_logins(caller, person).await?);
+        Ok(exposure)
+    }
+
+    /// Returns the numbers of shares and of wrapped responses.
+    async fn end_one_time_values(
+        &self,
+        names: Names,
+        audit: &mut AuditContext,
+    ) -> Result<(u64, u64), AppError> {
+        let view = self.replica.view();
+        let now = self.replica.now(&view)?;
+        let select = move |row: &OneTimeResponse| {
+            (row.expires_at > now && names.created(row))
+                .then(|| (row.fingerprint, row.path.as_str() == SHARE_PATH))
+        };
+        let found = tokio::task::spawn_blocking(move || one_time::filter_map(&*view, select)).await;
+        let mut shares = 0;
+        let mut responses = 0;
+        for (fingerprint, is_share) in found.map_err(AppError::internal)?? {
+            audit.continue_change();
+            let taken = self.replica.change(Command::TakeOneTime(TakeOneTime { fingerprint }), audit).await;
+            let count = if is_share { &mut shares } else { &mut responses };
+            *count += u64::from(none_if_missing(taken)?.is_some());
+        }
+        Ok((shares, responses))
+    }
+}

@@ -1,0 +1,131 @@
+//! Sorts what was disclosed to a person by its kind, and turns it into items.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::Resolved;
+use hyperion_vault_app::secrets::one_time::SHARE_PATH;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::time::Timestamp;
+
+use super::People;
+use super::certificates::Unstored;
+use super::evidence::Evidence;
+use super::exposure::{Item, Place, State, Step};
+use crate::record::{Disclosed, Seen, Span, Stamp};
+
+const BACKUP: &str =
+    "Its values are encrypted. Make sure that they can use neither the master key nor a recovery key.";
+const WRAPPED: &str = "They unwrapped a response from this path. Replace any credential that it contained.";
+const SHARE: &str =
+    "They opened it. `audit search --name` with its ID shows the sender. Replace what it contained.";
+const DOUBTFUL: &str = "It was seen with a credential that they may have, such as a password that they set for someone. \
+    Replace it if in doubt.";
+
+/// All paths are full paths as of that time.
+#[derive(Default)]
+pub(super) struct Disclosures {
+    pub secrets: BTreeMap<(String, Seen), Span>,
+    /// By the mount, the action and the item.
+    pub engine_items: BTreeMap<(String, String, String), Span>,
+    /// When the last credential expires that the vault cannot revoke, for those of `engine_items` that have one.
+    pub expiries: BTreeMap<(String, String, String), Timestamp>,
+    /// By the mount and the serial number.
+    pub certificates: BTreeMap<(String, String), Unstored>,
+    wrapped: BTreeMap<String, Span>,
+    backup: Option<Stamp>,
+}
+
+impl Disclosures {
+    pub(super) fn note(&mut self, what: &Disclosed, seen: Seen, span: Span) {
+        match what.clone() {
+            Disclosed::Secret(path) => widen(&mut self.secrets, (path, seen), span),
+            Disclosed::EngineItem { mount, action, name } => {
+                let key = (mount, action, name);
+                if let Seen::ValidUntil(end) = seen {
+                    let latest = self.expiries.entry(key.clone()).or_insert(end);
+                    *latest = end.max(*latest);
+                }
+                widen(&mut self.engine_items, key, span);
+            }
+            Disclosed::Certificate { mount, action, serial, subject, expires_at } => {
+                self.certificates
+                    .insert((mount, serial), Unstored { at: span.last, action, subject, expires_at });
+            }
+            Disclosed::Backup => self.backup = self.backup.max(Some(span.last)),
+            Disclosed::Wrapped(path) => {
+                widen(&mut self.wrapped, format!("/{}", path.trim_start_matches('/')), span)
+            }
+        }
+    }
+}
+
+impl People {
+    pub(super) async fn disclosed_items(
+        &self,
+        caller: &Principal,
+        evidence: &Evidence,
+        audit: &mut AuditContext,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut items = self.items_of(caller, evidence, &evidence.certain, audit).await?;
+        let mut doubtful = self.items_of(caller, evidence, &evidence.doubtful, audit).await?;
+        doubtful.retain(|item| !matches!(item.step, Step::None));
+        items.extend(doubtful.into_iter().map(|item| Item {
+            state: item.state.max(State::Unverified),
+            step: Step::Manual,
+            advice: DOUBTFUL,
+            ..item
+        }));
+        Ok(items)
+    }
+
+    /// Counts an unwrapped response from a KV mount as a sighting of its secret.
+    pub(super) fn locate_wrapped(&self, seen: &mut Disclosures) -> Result<(), AppError> {
+        for (text, span) in seen.wrapped.clone().into_iter().filter(|(path, _)| !is_share(path)) {
+            let Ok(path) = FullPath::parse(&text) else { continue };
+            let Resolved::Kv { mount, name } = self.secret_mounts.resolve(&path)? else { continue };
+            let secret = FullPath::of(mount.path(), name.strip_prefix("data/").unwrap_or(name));
+            widen(&mut seen.secrets, (secret.to_string(), Seen::Unspecified), span);
+            seen.wrapped.remove(&text);
+        }
+        Ok(())
+    }
+
+    async fn items_of(
+        &self,
+        caller: &Principal,
+        evidence: &Evidence,
+        seen: &Disclosures,
+        audit: &mut AuditContext,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut items = self.known_secrets(caller, evidence, seen).await?;
+        items.extend(self.engine_items(caller, evidence, seen, audit).await?);
+        items.extend(self.unstored_certificates(evidence, seen)?);
+        items.extend(seen.wrapped.iter().map(|(path, span)| {
+            let (kind, advice) =
+                if is_share(path) { ("share", SHARE) } else { ("wrapped response", WRAPPED) };
+            let verdict = (State::Unverified, Step::Manual, advice);
+            Item::new(route(path), kind.to_owned(), span.last.time, verdict)
+        }));
+        items.extend(seen.backup.map(|at| {
+            Item::new(route("/admin/backup"), "backup".to_owned(), at.time, (State::Used, Step::None, BACKUP))
+        }));
+        Ok(items)
+    }
+}
+
+fn is_share(path: &str) -> bool {
+    path.trim_start_matches('/').rsplit_once('/').is_some_and(|(folder, _)| folder == SHARE_PATH)
+}
+
+fn route(path: &str) -> Place {
+    let path = path.trim_start_matches('/');
+    let (mount, route) = path.split_once('/').unwrap_or((path, ""));
+    Place::Engine { mount: mount.to_owned(), route: route.to_owned() }
+}
+
+fn widen<K: Ord>(spans: &mut BTreeMap<K, Span>, key: K, span: Span) {
+    spans.entry(key).and_modify(|known| *known = known.union(span)).or_insert(span);
+}

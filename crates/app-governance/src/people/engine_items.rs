@@ -1,0 +1,170 @@
+//! Finds what secrets engines disclosed to a person, from the declarations of their routes.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{Disclosure, Engine, Exposure, Field, Resource, Route, Verb};
+
+use super::People;
+use super::disclosures::Disclosures;
+use super::evidence::Evidence;
+use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
+
+const USED: &str = "They obtained results from it, but not its secret.";
+const MISSING: &str = "It is no longer in the vault. Make sure that its secret no longer works.";
+const UNREVOKED: &str = "Its lease has ended, but the vault has not removed it yet. It keeps trying, and \
+    `hyperion-vault status` has the cause.";
+const UNNAMED: &str = "The record may not name the item, so it can be any of its kind in this mount.";
+
+struct Sighting<'a> {
+    engine: &'a dyn Engine,
+    route: &'static Route,
+    mount: &'a str,
+    name: &'a str,
+    at: Timestamp,
+}
+
+impl People {
+    pub(super) async fn engine_items(
+        &self,
+        caller: &Principal,
+        evidence: &Evidence,
+        seen: &Disclosures,
+        audit: &mut AuditContext,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut latest = BTreeMap::new();
+        for (key @ (mount, action, name), span) in &seen.engine_items {
+            for at in [span.first, span.last] {
+                let path = evidence.current_path(mount, at);
+                let (time, valid_until) = latest.entry((path, action, name)).or_insert((at.time, None));
+                *time = at.time.max(*time);
+                *valid_until = seen.expiries.get(key).copied().max(*valid_until);
+            }
+        }
+        let mut items = self.unrevoked_accounts(evidence, seen).await?;
+        for ((mount, action, name), (at, valid_until)) in latest {
+            let Some((engine, route)) = self.disclosing_route(action) else { continue };
+            let sighting = Sighting { engine, route, mount: mount.trim_matches('/'), name, at };
+            items.extend(self.engine_item(caller, &sighting, audit).await?);
+            let valid_until = valid_until.filter(|end| *end > self.replica.present_time());
+            items.extend(valid_until.map(|end| sighting.expiring(end)));
+        }
+        Ok(items)
+    }
+
+    /// A lease does not record who asked for it, so this can include one that a colleague got in the same period.
+    async fn unrevoked_accounts(
+        &self,
+        evidence: &Evidence,
+        seen: &Disclosures,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut items = Vec::new();
+        let mut issuers = Vec::new();
+        for ((mount, action, name), span) in &seen.engine_items {
+            let found = self.disclosing_route(action);
+            let Some((engine, route)) =
+                found.filter(|(_, route)| route.disclosure == Some(Disclosure::Leased))
+            else {
+                continue;
+            };
+            let at = span.last.time;
+            let period = span.first.time.minus_ms(WRITE_DELAY_MAX.get() * 1_000)..=at.plus(WRITE_DELAY_MAX);
+            issuers.push((mount.as_str(), name.as_str(), period));
+            let mount = evidence.current_path(mount, span.last);
+            let sighting = Sighting { engine, route, mount: mount.trim_matches('/'), name, at };
+            let item = sighting.item(State::Current, Step::Manual, UNREVOKED);
+            items.push(Item { kind: format!("account from {}", item.kind), ..item });
+        }
+        let late = self.engines.have_late_leases(&issuers).await?;
+        Ok(items.into_iter().zip(late).filter_map(|(item, is_late)| is_late.then_some(item)).collect())
+    }
+
+    fn disclosing_route(&self, action: &str) -> Option<(&dyn Engine, &'static Route)> {
+        self.engines.all().iter().find_map(|engine| {
+            let routes =
+                engine.routes().iter().filter(|route| route.action == action && route.disclosure.is_some());
+            Some((&**engine, routes.max_by_key(|route| route.resource.is_some())?))
+        })
+    }
+
+    async fn engine_item(
+        &self,
+        caller: &Principal,
+        seen: &Sighting<'_>,
+        audit: &mut AuditContext,
+    ) -> Result<Option<Item>, AppError> {
+        let remedy = match seen.route.disclosure {
+            Some(Disclosure::Lasting(remedy) | Disclosure::Supplied(remedy)) => remedy,
+            Some(Disclosure::Transient) => return Ok(Some(seen.item(State::Used, Step::None, USED))),
+            // A lease ends with the person's token, and what outlasts that has a recorded expiry.
+            Some(Disclosure::Leased | Disclosure::Expiring) | None => return Ok(None),
+        };
+        let Some(mount) =
+            self.engines.mounted_at(seen.mount)?.filter(|mount| mount.kind == seen.engine.kind())
+        else {
+            return Ok(Some(seen.item(State::Missing, Step::Manual, MISSING)));
+        };
+        let Some(resource) = seen.route.resource.filter(|_| !seen.name.is_empty()) else {
+            return Ok(Some(seen.item(State::Unverified, Step::Manual, UNNAMED)));
+        };
+        // Earlier releases recorded the first path parameter, even if another one was the name.
+        let may_be_misnamed =
+            seen.route.path_fields().first().is_some_and(|field| field.name != Field::NAME.name);
+        Ok(Some(match self.engines.exposure(&mount, (resource, seen.name), seen.at, audit).await {
+            Ok(Exposure::Ended) => return Ok(None),
+            Ok(Exposure::Current) => {
+                let path = remedy
+                    .rotation_path(seen.name)
+                    .filter(|path| self.engines.allows(caller, &mount, Verb::Write, path));
+                seen.item(
+                    State::Current,
+                    path.map_or(Step::Manual, |path| Step::RotateInEngine(mount, path)),
+                    remedy.advice,
+                )
+            }
+            Ok(Exposure::Superseded) => seen.item(State::Superseded, Step::Manual, remedy.advice),
+            Ok(Exposure::Missing) if may_be_misnamed => seen.item(State::Unverified, Step::Manual, UNNAMED),
+            Ok(Exposure::Missing) => seen.item(State::Missing, Step::Manual, MISSING),
+            Err(error) => {
+                tracing::warn!(
+                    detail = error.detail(),
+                    "offboarding cannot examine an engine's item: {error}"
+                );
+                seen.item(State::Unverified, Step::Manual, remedy.advice)
+            }
+        }))
+    }
+}
+
+impl Sighting<'_> {
+    /// Describes credentials that the vault cannot revoke.
+    fn expiring(&self, end: Timestamp) -> Item {
+        let item = self.item(State::Current, Step::Manual, self.route.expiry_advice.unwrap_or_default());
+        Item { kind: format!("credentials from {}", item.kind), valid_until: Some(end), ..item }
+    }
+
+    /// Names the item by the route that reads its settings, whichever route disclosed it.
+    fn item(&self, state: State, step: Step, advice: &'static str) -> Item {
+        let resource = self.route.resource;
+        let route =
+            resource.and_then(|resource| describing_route(self.engine, resource)).unwrap_or(self.route);
+        let is_known = |field: &Field| field.name == Field::NAME.name && !self.name.is_empty();
+        let route = route.path(|field| if is_known(field) { self.name } else { "*" }.to_owned());
+        let kind =
+            format!("{} {}", self.engine.kind(), resource.map_or("item", |resource| resource.singular));
+        Item::new(Place::Engine { mount: self.mount.to_owned(), route }, kind, self.at, (state, step, advice))
+    }
+}
+
+/// Returns the route that reads the settings of an item.
+pub(super) fn describing_route(engine: &dyn Engine, resource: &Resource) -> Option<&'static Route> {
+    engine.routes().iter().find(|route| {
+        route.verb == Verb::Read
+            && route.resource == Some(resource)
+            && route.disclosure.is_none()
+            && route.path_fields().len() == 1
+    })
+}

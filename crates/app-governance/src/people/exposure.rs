@@ -1,0 +1,271 @@
+//! What a person may still know or hold, and what can be done about each item.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::engines::EngineMount;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::revision;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::AuthName;
+use hyperion_vault_core::policy::{Principal, SecretPermit};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::time::{Seconds, Timestamp};
+
+use super::evidence::Evidence;
+use super::{Names, People, certificates};
+use crate::record::Coverage;
+use crate::review::Subject;
+
+/// A change is audited before it is applied, and by another clock.
+pub(super) const WRITE_DELAY_MAX: Seconds = Seconds::new(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum State {
+    /// What they saw or created is still in use.
+    Current,
+    /// The vault cannot tell whether it is.
+    Unverified,
+    /// It has since been deleted, but may still be in use elsewhere.
+    Missing,
+    /// It was replaced, but is still accepted.
+    Superseded,
+    /// They obtained results from it, but not the secret itself.
+    Used,
+}
+
+impl State {
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            State::Current => "current",
+            State::Unverified => "unverified",
+            State::Missing => "missing",
+            State::Superseded => "superseded",
+            State::Used => "used",
+        }
+    }
+}
+
+/// What a clean-up does with an item.
+#[derive(Debug, Clone)]
+pub(super) enum Step {
+    Revoke(Box<Command>),
+    /// The auth method and the user.
+    EndInvitation(AuthName, AuthName),
+    RotateSecret(SecretPermit),
+    /// A write to this path below the mount.
+    RotateInEngine(EngineMount, String),
+    Manual,
+    Keep,
+    None,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Place {
+    Secret {
+        mount: String,
+        name: String,
+    },
+    /// `route` is the path below the mount. The settings of auth methods are below `auth`.
+    Engine {
+        mount: String,
+        route: String,
+    },
+    /// A name or an accessor.
+    Token(String),
+    SecretId(String),
+    /// The ID of its entity.
+    SecondFactor(String),
+    /// The full path of its folder.
+    Project(String),
+}
+
+impl Place {
+    #[must_use]
+    pub fn id(&self) -> String {
+        match self {
+            Place::Secret { mount, name } | Place::Engine { mount, route: name } => {
+                format!("/{mount}/{name}")
+            }
+            Place::SecondFactor(entity) => format!("mfa:{entity}"),
+            Place::Project(folder) => format!("project:{folder}"),
+            Place::Token(name) => format!("token:{name}"),
+            Place::SecretId(accessor) => format!("secret-id:{accessor}"),
+        }
+    }
+}
+
+/// The state of an item, its step and its advice.
+pub(super) type Verdict = (State, Step, &'static str);
+
+#[derive(Debug, Clone)]
+pub struct Item {
+    pub place: Place,
+    /// For people, such as `named token`.
+    pub kind: String,
+    /// The keys of a map that have, or may have, a value that the person saw.
+    pub keys: Vec<String>,
+    /// When they last read, wrote or created it.
+    pub at: Timestamp,
+    pub state: State,
+    pub(super) advice: &'static str,
+    /// When it stops working by itself.
+    pub valid_until: Option<Timestamp>,
+    pub(super) step: Step,
+    /// The IDs of a token's ancestors, and of the credential with which they logged in. It is kept if one of them is.
+    pub(super) sources: Vec<String>,
+}
+
+impl Item {
+    pub(super) fn new(place: Place, kind: String, at: Timestamp, (state, step, advice): Verdict) -> Item {
+        Item {
+            place,
+            kind,
+            keys: Vec::new(),
+            at,
+            state,
+            advice,
+            valid_until: None,
+            step,
+            sources: Vec::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn id(&self) -> String {
+        self.place.id()
+    }
+
+    #[must_use]
+    pub fn advice(&self) -> String {
+        match self.valid_until {
+            Some(end) => format!("They work until {}. {}", rfc3339(end), self.advice),
+            None => self.advice.to_owned(),
+        }
+    }
+
+    #[must_use]
+    pub fn step_name(&self) -> &'static str {
+        match self.step {
+            Step::Revoke(_) | Step::EndInvitation(..) => "revoke",
+            Step::RotateSecret(_) | Step::RotateInEngine(..) => "rotate",
+            Step::Manual => "manual",
+            Step::Keep => "keep",
+            Step::None => "none",
+        }
+    }
+
+    /// Whether a clean-up revokes or rotates it.
+    #[must_use]
+    pub fn is_planned(&self) -> bool {
+        !matches!(self.step, Step::Manual | Step::Keep | Step::None)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Exposure {
+    /// Sorted by place.
+    pub items: Vec<Item>,
+    /// The nodes whose latest requests are not in the access record yet.
+    pub unreachable: BTreeSet<u64>,
+    /// The mounts in which offboarding failed to find or revoke certificates.
+    pub failed_mounts: Vec<String>,
+    /// Further reasons why the list may be incomplete.
+    pub doubts: Vec<String>,
+}
+
+impl Exposure {
+    /// What the vault cannot know.
+    pub const CAVEAT: &str = "the list follows the person's logins and the credentials that they created; it omits reads \
+        without a token, and what others gave them, except for shares that they opened while logged in";
+
+    /// Identifies the planned steps, if there are any. It omits the tokens that are revoked along with their source,
+    /// because a running service gets new ones all the time.
+    #[must_use]
+    pub fn plan(&self) -> Option<String> {
+        let planned = || self.items.iter().filter(|item| item.is_planned());
+        let all: BTreeSet<_> = planned().map(Item::id).collect();
+        let own = planned().filter(|item| !item.sources.iter().any(|source| all.contains(source)));
+        let ids: Vec<_> = own.map(Item::id).collect();
+        (!ids.is_empty()).then(|| revision::of(ids.join("\n").as_bytes()))
+    }
+
+    /// Says why the list is incomplete.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<String> {
+        let mounts = self.failed_mounts.iter();
+        mounts
+            .map(|mount| format!("the certificates in /{mount} could not be read or revoked; try again"))
+            .chain(self.doubts.iter().cloned())
+            .collect()
+    }
+
+    /// Whether there is a gap besides the unreachable nodes. The oldest clients read only these two.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.gaps().len() > self.unreachable.len()
+    }
+}
+
+/// Says why the access record may miss something since a time, which is `None` if it is unknown.
+pub(super) fn coverage_gaps(coverage: &Coverage, since: Option<Timestamp>) -> Vec<String> {
+    let silent =
+        coverage.unreachable.iter().map(|node| format!("node {node} did not respond; try again later"));
+    let lost = coverage
+        .lost_nodes(since.unwrap_or_default())
+        .into_iter()
+        .map(|node| format!("node {node} was removed or lost its audit log; search your copy of that log"));
+    silent.chain(lost).chain(coverage.doubts(since)).collect()
+}
+
+impl People {
+    /// Compares the evidence with the current state. The items in `keep` get no step.
+    pub(super) async fn exposure(
+        &self,
+        caller: &Principal,
+        (person, names, evidence): (&Subject, &Names, &Evidence),
+        keep: &[String],
+        audit: &mut AuditContext,
+    ) -> Result<Exposure, AppError> {
+        let mut items = Box::pin(self.disclosed_items(caller, evidence, audit)).await?;
+        items.extend(self.valid_certificates(names, evidence, audit).await?);
+        items.extend(self.created_tokens(caller, &evidence.holdings)?);
+        items.extend(self.project_items(person, names)?);
+        items.extend(self.untraced_tokens(names, evidence)?);
+        items.extend(self.known_settings(names, &evidence.holdings)?);
+        items.extend(self.untraced_orphans(names, evidence).await?);
+        items.extend(self.created_secret_ids(names, evidence).await?);
+        items.extend(self.created_factors(names, &evidence.holdings).await?);
+        // An item that was disclosed in several ways is listed once, in its worst state.
+        items.sort_by(|one, other| {
+            (&one.place, one.state, other.at).cmp(&(&other.place, other.state, one.at))
+        });
+        items.dedup_by(|later, first| {
+            let is_same = later.place == first.place;
+            if is_same {
+                first.valid_until = first.valid_until.max(later.valid_until);
+            }
+            if is_same && !first.keys.is_empty() {
+                first.keys.append(&mut later.keys);
+                first.keys.sort_unstable();
+                first.keys.dedup();
+            }
+            is_same
+        });
+        let is_kept =
+            |item: &Item| keep.contains(&item.id()) || item.sources.iter().any(|id| keep.contains(id));
+        for item in items.iter_mut().filter(|item| is_kept(item)) {
+            item.step = Step::Keep;
+        }
+        Ok(Exposure {
+            items,
+            unreachable: evidence.recorded.coverage.unreachable.clone(),
+            failed_mounts: Vec::new(),
+            doubts: coverage_gaps(&evidence.recorded.coverage, evidence.since)
+                .into_iter()
+                .chain(certificates::gap(evidence))
+                .collect(),
+        })
+    }
+}

@@ -1,0 +1,292 @@
+//! The credentials that a person holds, directly or through other credentials, and since when.
+//!
+//! Events come from several nodes, so the order of two of them counts only where the clocks leave no doubt.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::access::logins::Fingerprint;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::token::Token;
+
+use super::exposure::WRITE_DELAY_MAX;
+use crate::record::{Credential, Recorded, Span, Stamp};
+
+/// Returns the [ID](super::Item::id) of a credential's item.
+pub(super) fn id_of(credential: &Credential) -> Option<String> {
+    match credential {
+        Credential::Token(name) => Some(format!("token:{name}")),
+        Credential::SecretId(accessor) => Some(format!("secret-id:{accessor}")),
+        Credential::Setting(path) => Some(path.clone()),
+        Credential::Login(_) | Credential::UnnamedSecretId(_) => None,
+    }
+}
+
+/// Returns the `METHOD/NAME` as which a credential logs in, unless the record has those logins under the credential.
+pub(super) fn login_of(credential: &Credential) -> Option<String> {
+    let path = match credential {
+        Credential::Setting(path) => path.strip_prefix("/auth/")?,
+        Credential::Login(name) | Credential::UnnamedSecretId(name) => return Some(name.clone()),
+        Credential::Token(_) | Credential::SecretId(_) => return None,
+    };
+    let (method, name) =
+        path.split_once("/users/").or_else(|| path.strip_suffix("/role-id")?.rsplit_once("/role/"))?;
+    Some(format!("{method}/{name}"))
+}
+
+/// One occasion on which they got a credential.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Holding {
+    pub at: Stamp,
+    /// False if it more likely is someone else's, or may have been replaced.
+    pub is_certain: bool,
+    pub fingerprint: Option<Fingerprint>,
+    /// For a login token, the credential of the login.
+    pub source: Option<Credential>,
+}
+
+#[derive(Default)]
+pub(super) struct Holdings {
+    held: BTreeMap<Credential, Vec<Holding>>,
+    /// When anyone issued each named token, or wrote each setting.
+    writes: BTreeMap<Credential, Vec<(Stamp, Option<Fingerprint>)>>,
+    /// The last time that each user changed their own password.
+    changes: BTreeMap<Credential, Stamp>,
+    restores: Vec<Stamp>,
+    /// The credentials with a holding whose uses have not been followed yet.
+    pending: BTreeSet<Credential>,
+}
+
+impl Holdings {
+    pub(super) fn new(restores: Vec<Stamp>) -> Holdings {
+        Holdings { restores, ..Holdings::default() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.held.is_empty()
+    }
+
+    pub(super) fn next_to_follow(&mut self) -> Option<Credential> {
+        self.pending.pop_first()
+    }
+
+    /// Reads who else wrote a credential.
+    pub(super) fn load_history(
+        &mut self,
+        credential: &Credential,
+        recorded: &Recorded,
+    ) -> Result<(), AppError> {
+        if self.writes.contains_key(credential) {
+            return Ok(());
+        }
+        let writes = recorded.credential(credential)?.writes;
+        self.writes
+            .insert(credential.clone(), writes.iter().map(|write| (write.at, write.fingerprint)).collect());
+        if let Some(login) = login_of(credential) {
+            let changed = recorded.credential(&Credential::Login(login))?.changed_by_user;
+            self.changes.extend(changed.map(|at| (credential.clone(), at)));
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_restored_between(&self, from: Timestamp, until: Timestamp) -> bool {
+        self.restores.iter().any(|restore| (from..=until).contains(&restore.time))
+    }
+
+    /// If they held a credential at one of its uses, returns whether that is certain. Only the first and the last use
+    /// are known to have happened.
+    pub(super) fn during(&self, credential: &Credential, uses: Span) -> Option<bool> {
+        let ends = [uses.first, uses.last].into_iter().filter_map(|at| self.at(credential, at));
+        ends.map(|holding| holding.is_certain).max().or_else(|| {
+            let mut starts = self.occasions(credential).chain(self.restores.iter().copied());
+            starts
+                .any(|at| (uses.first..uses.last).contains(&at) && self.at(credential, at).is_some())
+                .then_some(false)
+        })
+    }
+
+    /// Whether a password or role ID that they know was valid at some point between two times.
+    pub(super) fn could_log_in(&self, credential: &Credential, from: Timestamp, until: Timestamp) -> bool {
+        self.occasions(credential).filter(|held| held.time <= until.plus(WRITE_DELAY_MAX)).any(|held| {
+            let writes = self.writes.get(credential).into_iter().flatten();
+            let replaced = writes.filter(|(at, _)| held.precedes(*at)).map(|(at, _)| at.time).min();
+            // Such a holding stands for one login.
+            let replaced = replaced
+                .or(matches!(credential, Credential::Login(_)).then(|| held.time.plus(WRITE_DELAY_MAX)));
+            replaced.is_none_or(|at| at >= from || self.is_restored_between(at, until))
+        })
+    }
+
+    /// When they got a credential.
+    pub(super) fn occasions(&self, credential: &Credential) -> impl Iterator<Item = Stamp> {
+        self.held.get(credential).into_iter().flatten().map(|holding| holding.at)
+    }
+
+    /// Whether they certainly held a token of this name or accessor at some time.
+    pub(super) fn has_token(&self, name: &str) -> bool {
+        self.held
+            .get(&Credential::Token(name.to_owned()))
+            .is_some_and(|all| all.iter().any(|holding| holding.is_certain))
+    }
+
+    /// The names and accessors of all such tokens.
+    pub(super) fn tokens(&self) -> Vec<String> {
+        let names = self
+            .held
+            .keys()
+            .filter_map(|held| if let Credential::Token(name) = held { Some(name) } else { None });
+        names.filter(|name| self.has_token(name)).cloned().collect()
+    }
+
+    /// Iterates over the credentials that have not been replaced.
+    pub(super) fn current(&self) -> impl Iterator<Item = (&Credential, Holding)> {
+        self.held.keys().filter_map(|credential| Some((credential, self.now(credential)?)))
+    }
+
+    pub(super) fn now(&self, credential: &Credential) -> Option<Holding> {
+        self.at(credential, Stamp::NOW)
+    }
+
+    /// When a user last changed a password that the person had set. Whoever did that knew the earlier password, so it
+    /// does not count as a replacement.
+    pub(super) fn changed_by_user(&self, password: &Credential) -> Option<Timestamp> {
+        let last = self.changes.get(password)?;
+        self.occasions(password).all(|at| at < *last).then_some(last.time)
+    }
+
+    /// A restore can bring back someone else's token of the same name, so the write nearest to its creation decides.
+    pub(super) fn of_named(&self, token: &Token) -> Option<Holding> {
+        let credential = Credential::Token(token.name.to_string());
+        let holding = self.now(&credential)?;
+        let writes = self.writes.get(&credential).into_iter().flatten().map(|(at, _)| *at);
+        let is_theirs = write_near(writes, token.created_at)
+            .is_none_or(|write| self.occasions(&credential).any(|at| at == write));
+        Some(Holding { is_certain: holding.is_certain && is_theirs, ..holding })
+    }
+
+    pub(super) fn hold(&mut self, credential: Credential, new: Holding) {
+        let all = self.held.entry(credential.clone()).or_default();
+        if all.iter().any(|known| known.at == new.at && known.is_certain >= new.is_certain) {
+            return;
+        }
+        all.retain(|known| known.at != new.at);
+        all.push(new);
+        self.pending.insert(credential);
+    }
+
+    /// Returns how they held the value that a credential had at a time.
+    fn at(&self, credential: &Credential, time: Stamp) -> Option<Holding> {
+        let writes = self.writes.get(credential).into_iter().flatten();
+        let writes = writes.filter(|(at, _)| !time.precedes(*at));
+        let last = writes.clone().max_by_key(|(at, _)| *at);
+        let held = self.held.get(credential)?.iter().filter(|holding| !time.precedes(holding.at));
+        let judge = |holding: &Holding| {
+            let Some(&(written, fingerprint)) = last.filter(|(at, _)| *at > holding.at) else {
+                return Some(holding.clone());
+            };
+            let is_same = match (holding.fingerprint, fingerprint) {
+                (Some(own), Some(last)) => own.is_same(last),
+                // An older release recorded no fingerprint, so only a change between later writes shows a new value.
+                (None, Some(last)) => {
+                    let mut later =
+                        writes.clone().filter(|(at, _)| *at > holding.at).filter_map(|(_, value)| *value);
+                    later.any(|value| value.is_same(last) == Some(false)).then_some(false)
+                }
+                (_, None) => Some(false),
+            };
+            let is_undone =
+                self.restores.iter().any(|restore| !restore.precedes(written) && !time.precedes(*restore));
+            match is_same {
+                Some(true) => Some(holding.clone()),
+                Some(false) if holding.at.precedes(written) && written.precedes(time) && !is_undone => None,
+                Some(false) | None => Some(Holding { is_certain: false, ..holding.clone() }),
+            }
+        };
+        held.filter_map(judge).max_by_key(|holding| (holding.is_certain, holding.at))
+    }
+}
+
+/// Returns the write that created a credential at `time`, if one is near enough.
+pub(super) fn write_near(writes: impl Iterator<Item = Stamp>, time: Timestamp) -> Option<Stamp> {
+    let distance = |at: &Stamp| at.time.ms_since(time).max(time.ms_since(at.time));
+    writes.min_by_key(distance).filter(|at| distance(at) <= WRITE_DELAY_MAX.get() * 1_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use hyperion_vault_core::time::Seconds;
+
+    use super::*;
+
+    fn stamp(seconds: u64, node: u64) -> Stamp {
+        Stamp { time: Timestamp::EPOCH.plus(Seconds::new(seconds)), node, seq: seconds }
+    }
+
+    /// They issue the token at second 100 on node 1.
+    fn certainty(reissued: Option<Stamp>, restored: Option<Stamp>, used: Stamp) -> Option<bool> {
+        let token = Credential::Token("deploy".to_owned());
+        let holding = Holding { at: stamp(100, 1), is_certain: true, fingerprint: None, source: None };
+        let mut holdings = Holdings::default();
+        holdings.hold(token.clone(), holding.clone());
+        holdings
+            .writes
+            .insert(token.clone(), [holding.at].into_iter().chain(reissued).map(|at| (at, None)).collect());
+        holdings.restores.extend(restored);
+        holdings.at(&token, used).map(|holding| holding.is_certain)
+    }
+
+    #[test]
+    fn a_name_is_theirs_until_it_is_certainly_reused() {
+        for (reissued, restored, used, expected) in [
+            (None, None, stamp(99, 1), None),
+            // The clock of node 2 is behind.
+            (None, None, stamp(99, 2), Some(true)),
+            (Some(stamp(200, 1)), None, stamp(199, 1), Some(true)),
+            (Some(stamp(200, 1)), None, stamp(201, 1), None),
+            (Some(stamp(200, 1)), None, stamp(201, 2), Some(false)),
+            (Some(stamp(200, 2)), None, Stamp::NOW, None),
+            (Some(stamp(101, 2)), None, Stamp::NOW, Some(false)),
+            (Some(stamp(200, 1)), Some(stamp(199, 1)), Stamp::NOW, None),
+            (Some(stamp(200, 1)), Some(stamp(300, 1)), stamp(299, 1), None),
+            (Some(stamp(200, 1)), Some(stamp(300, 1)), Stamp::NOW, Some(false)),
+        ] {
+            assert_eq!(certainty(reissued, restored, used), expected, "{reissued:?} {restored:?} {used:?}");
+        }
+    }
+
+    /// Regression test: a key from before an upgrade counted as replaced when the same key was written again.
+    #[test]
+    fn a_value_without_a_fingerprint_is_uncertain_until_a_change_is_seen() {
+        let key = Credential::Setting("/auth/ldap/config#client_tls_key".to_owned());
+        let holding = Holding { at: stamp(100, 1), is_certain: false, fingerprint: None, source: None };
+        let mut holdings = Holdings::default();
+        holdings.hold(key.clone(), holding);
+        for (second, value, expected) in [(200, 7, Some(false)), (300, 7, Some(false)), (400, 8, None)] {
+            holdings
+                .writes
+                .entry(key.clone())
+                .or_default()
+                .push((stamp(second, 1), Some(Fingerprint(value))));
+            assert_eq!(holdings.at(&key, Stamp::NOW).map(|holding| holding.is_certain), expected);
+        }
+    }
+
+    #[test]
+    fn uses_before_and_after_their_time_leave_a_doubt() {
+        let token = Credential::Token("deploy".to_owned());
+        let mut holdings = Holdings::default();
+        holdings.hold(
+            token.clone(),
+            Holding { at: stamp(100, 1), is_certain: true, fingerprint: None, source: None },
+        );
+        holdings.writes.insert(token.clone(), vec![(stamp(100, 1), None), (stamp(200, 1), None)]);
+        for (first, last, expected) in
+            [(1, 99, None), (1, 150, Some(true)), (1, 300, Some(false)), (201, 300, None)]
+        {
+            assert_eq!(
+                holdings.during(&token, Span { first: stamp(first, 1), last: stamp(last, 1) }),
+                expected
+            );
+        }
+    }
+}

@@ -1,0 +1,284 @@
+//! Finds the KV secrets, and the keys of maps, that still have a value that a person saw.
+
+mod environments;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::Resolved;
+use hyperion_vault_app::secrets::digests::Digests;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::history::{VersionMetadata, VersionState};
+use hyperion_vault_core::policy::{Operation, Principal};
+use hyperion_vault_core::secret::{Secret, SecretFormat, SecretKind, VersionNumber};
+use hyperion_vault_core::state::table::{secrets, versions};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+
+use self::environments::Environments;
+use super::People;
+use super::disclosures::Disclosures;
+use super::evidence::Evidence;
+use super::exposure::{Item, Place, State, Step, WRITE_DELAY_MAX};
+use super::lineage::{Trace, families};
+use crate::record::Seen;
+
+/// A record without a version may refer to one that was created this much later.
+const UNSPECIFIED_SLACK: Seconds = Seconds::new(2);
+/// Stands for a version that cannot be identified, and may be the current one.
+const UNKNOWN_VERSION: u64 = u64::MAX;
+
+/// A secret that still exists.
+struct Stored {
+    /// The caller, in the secret's mount.
+    caller: Principal,
+    secret: Secret,
+    /// Oldest first.
+    versions: Vec<VersionMetadata>,
+    /// The versions that the person saw, each with whether they only patched it.
+    seen: BTreeSet<(u64, bool)>,
+    /// The same, if this is a secret that had the path before.
+    former: BTreeSet<(u64, bool)>,
+    rollbacks: BTreeSet<u64>,
+    /// The hashes of the current version, once it has been decrypted.
+    current: Option<Digests>,
+}
+
+/// A secret that may hold a value that the person last saw at this time.
+struct Member {
+    place: Place,
+    stored: Stored,
+    at: Timestamp,
+}
+
+/// The hashes of the values that a person saw in a secret and its copies.
+#[derive(Default)]
+struct Known {
+    certain: BTreeSet<[u8; 32]>,
+    /// From the nearest stored version, if the one that they saw is gone.
+    possible: BTreeSet<[u8; 32]>,
+    /// Whether a version that they saw could not be decrypted.
+    is_partial: bool,
+}
+
+impl People {
+    pub(super) async fn known_secrets(
+        &self,
+        caller: &Principal,
+        evidence: &Evidence,
+        seen: &Disclosures,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut items = Vec::new();
+        let mut comparison = Comparison { people: self, has_keys: true };
+        let mut environments = Environments::new(self.projects.all(&self.replica.view())?);
+        let now = self.replica.now(&self.replica.view())?;
+        for family in families(evidence, seen) {
+            let at = family.iter().flat_map(|trace| trace.seen.values()).max().copied().unwrap_or_default();
+            let mut known = Known::default();
+            let mut members = Vec::new();
+            for trace in &family {
+                let located = self.locate(caller, trace)?;
+                Box::pin(environments.learn_deleted(&mut comparison, caller, trace, located.1.is_none()))
+                    .await?;
+                match located {
+                    (place, Some(mut stored)) => {
+                        stored.current =
+                            comparison.digests(&stored, stored.secret.current.get()).await.ok().flatten();
+                        if comparison.learn(&stored, &mut known).await.is_err() {
+                            stored.current = None;
+                            known.is_partial = true;
+                        }
+                        members.push(Member { place, stored, at });
+                    }
+                    (place, None) => {
+                        items.extend((!trace.seen.is_empty()).then(|| item(place, at, State::Missing)))
+                    }
+                }
+            }
+            let outside = members.into_iter().filter_map(|member| environments.defer(member, &known));
+            items.extend(outside.filter_map(|member| member.judge(&known, now)));
+        }
+        items.extend(Box::pin(environments.items(&mut comparison, now)).await?);
+        Ok(items)
+    }
+
+    fn locate(&self, caller: &Principal, trace: &Trace) -> Result<(Place, Option<Stored>), AppError> {
+        let path = FullPath::parse(&trace.path).ok();
+        let Some(Resolved::Kv { mount, name }) =
+            path.as_ref().map(|path| self.secret_mounts.resolve(path)).transpose()?
+        else {
+            let (mount, name) = trace.path.trim_start_matches('/').split_once('/').unwrap_or_default();
+            return Ok((Place::Secret { mount: mount.to_owned(), name: name.to_owned() }, None));
+        };
+        let place = Place::Secret { mount: mount.path().to_owned(), name: name.to_owned() };
+        let view = self.replica.view();
+        let secret = mount.name(name).ok().map(|name| secrets::get(&*view, &name)).transpose()?.flatten();
+        let Some(secret) = secret else { return Ok((place, None)) };
+        let is_newer = secret.created_at > trace.known_at.plus(WRITE_DELAY_MAX);
+        // Another secret now has the name, unless its date may come from a clock that was ahead.
+        if is_newer && secret.created_at > self.replica.misdated_until()? {
+            return Ok((place, None));
+        }
+        let mut versions = versions::history(&*view, &secret, self.replica.now(&view)?)?.versions;
+        versions.retain(|version| !version.is_destroyed && version.number <= secret.current);
+        let mut seen = numbers(&trace.seen, &versions);
+        if is_newer && !seen.is_empty() {
+            seen = [(UNKNOWN_VERSION, false)].into();
+        }
+        let born_at =
+            versions.iter().map(|version| version.created_at).fold(secret.created_at, Timestamp::min);
+        let mut former = trace.former.clone();
+        former.retain(|_, left_at| born_at <= *left_at);
+        let former = numbers(&former, &versions);
+        let caller = Principal { mount, ..caller.clone() };
+        let rollbacks = trace.rollbacks.clone();
+        Ok((place, Some(Stored { caller, secret, versions, seen, former, rollbacks, current: None })))
+    }
+}
+
+/// Returns the versions that the parts stand for, each with whether it was only patched.
+fn numbers(parts: &BTreeMap<Seen, Timestamp>, versions: &[VersionMetadata]) -> BTreeSet<(u64, bool)> {
+    let of_part = |(part, at): (&Seen, &Timestamp)| match *part {
+        Seen::Version(number) => vec![(number, false)],
+        Seen::Patch(number) => vec![(number, true)],
+        Seen::ValidUntil(_) => Vec::new(),
+        // No version is numbered 0, so it stands for those that are gone.
+        Seen::Unspecified => {
+            let existing = versions.iter().filter(|version| version.created_at <= at.plus(UNSPECIFIED_SLACK));
+            existing.map(|version| (version.number.get(), false)).chain([(0, false)]).collect()
+        }
+    };
+    parts.iter().flat_map(of_part).collect()
+}
+
+/// Decrypts versions on behalf of the admin. Offboarding must work even if they can't be read.
+struct Comparison<'a> {
+    people: &'a People,
+    /// Cleared when the KMS fails, so that the request waits for it only once.
+    has_keys: bool,
+}
+
+/// The caller may not read a version, or it can't be decrypted.
+struct Unreadable;
+
+impl Comparison<'_> {
+    async fn digests(&mut self, stored: &Stored, number: u64) -> Result<Option<Digests>, Unreadable> {
+        if number == stored.secret.current.get() && stored.current.is_some() {
+            return Ok(stored.current.clone());
+        }
+        let permit = stored
+            .caller
+            .authorize(Operation::Read, &stored.secret.name.visible())
+            .ok()
+            .filter(|_| self.has_keys);
+        let digests = self
+            .people
+            .secrets
+            .digests(&permit.ok_or(Unreadable)?, &stored.secret.name, VersionNumber::new(number))
+            .await;
+        digests.map_err(|error| {
+            tracing::warn!(detail = error.detail(), "offboarding cannot compare a secret: {error}");
+            self.has_keys = !error.is_unavailability();
+            Unreadable
+        })
+    }
+
+    async fn learn(&mut self, stored: &Stored, known: &mut Known) -> Result<(), Unreadable> {
+        let mut stand_ins = BTreeSet::new();
+        let mut rollbacks = BTreeSet::<u64>::new();
+        for &(number, is_patch) in stored.seen.union(&stored.former) {
+            if let Some(values) = self.digests(stored, number).await? {
+                let earlier =
+                    if is_patch { self.digests(stored, number.saturating_sub(1)).await? } else { None };
+                let hashes = if stored.seen.contains(&(number, is_patch)) {
+                    &mut known.certain
+                } else {
+                    &mut known.possible
+                };
+                hashes.extend(values.difference(&earlier.unwrap_or_default()).map(|(_, hash)| *hash));
+            // A rotation generates a new value, but a write may repeat the old one, and a rollback or restore can bring it back.
+            } else {
+                let may_persist =
+                    stored.secret.kind != SecretKind::Automatic || number > stored.secret.current.get();
+                stand_ins.extend(may_persist.then(|| stored.nearest(number)));
+                rollbacks.extend(stored.rollbacks.range(number..).copied());
+            }
+        }
+        for number in rollbacks {
+            let values = self.digests(stored, stored.nearest(number)).await?.unwrap_or_default();
+            // The keys that a rollback left alone brought nothing back.
+            let is_map = stored.secret.format == SecretFormat::Map && number <= stored.secret.current.get();
+            let earlier = if is_map { self.digests(stored, number.saturating_sub(1)).await? } else { None };
+            known.possible.extend(values.difference(&earlier.unwrap_or_default()).map(|(_, hash)| *hash));
+        }
+        for number in stand_ins {
+            let values = self.digests(stored, number).await?;
+            known.possible.extend(values.into_iter().flatten().map(|(_, hash)| hash));
+        }
+        Ok(())
+    }
+}
+
+impl Member {
+    fn judge(self, known: &Known, now: Timestamp) -> Option<Item> {
+        let Member { place, mut stored, at } = self;
+        let current = stored.current.take();
+        let (state, keys) = stored.judge(current, known, now)?;
+        Some(stored.with_rotation(Item { keys, ..item(place, at, state) }))
+    }
+}
+
+impl Stored {
+    /// Returns the first stored version from `number` on, or else the current one.
+    fn nearest(&self, number: u64) -> u64 {
+        let mut stored = self.versions.iter().map(|version| version.number.get());
+        stored.find(|next| *next >= number).unwrap_or(self.secret.current.get())
+    }
+
+    /// Returns the state and the affected keys, or `None` if nothing that the person saw is in use.
+    fn judge(&self, current: Option<Digests>, known: &Known, now: Timestamp) -> Option<(State, Vec<String>)> {
+        let was_seen = |number: VersionNumber| self.seen.iter().any(|(seen, _)| *seen == number.get());
+        let Some(mut current) = current else {
+            return Some((
+                if was_seen(self.secret.current) { State::Current } else { State::Unverified },
+                Vec::new(),
+            ));
+        };
+        current.retain(|(_, hash)| known.certain.contains(hash) || known.possible.contains(hash));
+        if current.is_empty() {
+            let is_accepted = |version: &VersionMetadata| {
+                was_seen(version.number) && version.state(&self.secret, now) == VersionState::InGrace
+            };
+            return self.versions.iter().any(is_accepted).then(|| (State::Superseded, Vec::new()));
+        }
+        let is_certain = current.iter().any(|(_, hash)| known.certain.contains(hash));
+        let keys: BTreeSet<_> = current.into_iter().filter_map(|(key, _)| key).collect();
+        Some((if is_certain { State::Current } else { State::Unverified }, Vec::from_iter(keys)))
+    }
+
+    fn with_rotation(&self, item: Item) -> Item {
+        let is_rotatable = self.secret.kind == SecretKind::Automatic && item.state != State::Superseded;
+        match self.caller.authorize(Operation::Rotate, &self.secret.name) {
+            Ok(permit) if is_rotatable => Item {
+                step: Step::RotateSecret(permit),
+                advice: "Its clients must read the new value.",
+                ..item
+            },
+            Ok(_) | Err(_) => item,
+        }
+    }
+}
+
+fn item(place: Place, at: Timestamp, state: State) -> Item {
+    let (step, advice) = match state {
+        State::Current => (Step::Manual, "Replace the value where it was issued, and store the new one."),
+        State::Unverified => (
+            Step::Manual,
+            "The version that they saw cannot be compared. Replace what has not changed since.",
+        ),
+        State::Missing => (Step::Manual, "It was deleted. Make sure that its value no longer works."),
+        State::Superseded | State::Used => {
+            (Step::None, "The old value is accepted until its grace period ends.")
+        }
+    };
+    Item::new(place, "secret".to_owned(), at, (state, step, advice))
+}

@@ -1,0 +1,175 @@
+//! Looks for the values that a person saw in the other environments of the same project. Teams paste one key into
+//! several of them, which leaves no record of a copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::Resolved;
+use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::state::table::{secrets, versions};
+use hyperion_vault_core::time::Timestamp;
+
+use super::{Comparison, Item, Known, Member, Place, State, Stored, Trace, WRITE_DELAY_MAX, item, numbers};
+
+/// The most deleted secrets of one name that are compared.
+const DELETED_MAX: usize = 1_000;
+
+pub(super) struct Environments {
+    projects: Vec<Project>,
+    /// By the project's folder.
+    exposed: BTreeMap<SecretName, ExposedProject>,
+}
+
+/// What the person knows of one project.
+struct ExposedProject {
+    /// The caller, in the project's mount.
+    caller: Principal,
+    known: Known,
+    /// When they last saw any of it.
+    at: Timestamp,
+    /// The secrets that the access record leads to.
+    traced: BTreeMap<SecretName, Member>,
+}
+
+impl Environments {
+    pub(super) fn new(projects: Vec<Project>) -> Environments {
+        Environments { projects, exposed: BTreeMap::new() }
+    }
+
+    /// Returns what is known of the project that contains `name`, if there is one.
+    fn expose(
+        &mut self,
+        caller: &Principal,
+        name: &SecretName,
+        at: Timestamp,
+    ) -> Option<&mut ExposedProject> {
+        let project = self.projects.iter().find(|project| project.contains(name))?;
+        let exposed = self.exposed.entry(project.folder.clone()).or_insert_with(|| ExposedProject {
+            caller: caller.clone(),
+            known: Known::default(),
+            at,
+            traced: BTreeMap::new(),
+        });
+        exposed.at = exposed.at.max(at);
+        Some(exposed)
+    }
+
+    /// Learns what the person saw in a deleted secret of a project. Once that is purged, any value may be among it.
+    pub(super) async fn learn_deleted(
+        &mut self,
+        comparison: &mut Comparison<'_>,
+        caller: &Principal,
+        trace: &Trace,
+        is_missing: bool,
+    ) -> Result<(), AppError> {
+        let people = comparison.people;
+        let Some((&first, &last)) = trace.seen.values().min().zip(trace.seen.values().max()) else {
+            return Ok(());
+        };
+        let Ok(path) = FullPath::parse(&trace.path) else { return Ok(()) };
+        let Resolved::Kv { mount, name } = people.secret_mounts.resolve(&path)? else { return Ok(()) };
+        let Ok(name) = mount.name(name) else { return Ok(()) };
+        let caller = Principal { mount, ..caller.clone() };
+        let Some(exposed) = self.expose(&caller, &name, last) else { return Ok(()) };
+        let view = people.replica.view();
+        let mut deleted = secrets::deleted_by_name(&*view, &name, None, DELETED_MAX)?;
+        exposed.known.is_partial |= deleted.len() == DELETED_MAX;
+        deleted.retain(|secret| {
+            secret.created_at <= last.plus(WRITE_DELAY_MAX)
+                && secret.hidden.as_ref().is_some_and(|hidden| first <= hidden.since.plus(WRITE_DELAY_MAX))
+        });
+        exposed.known.is_partial |= is_missing && deleted.is_empty();
+        for secret in deleted {
+            let mut versions = versions::history(&*view, &secret, people.replica.now(&view)?)?.versions;
+            versions.retain(|version| !version.is_destroyed && version.number <= secret.current);
+            let stored = Stored {
+                caller: caller.clone(),
+                secret,
+                seen: numbers(&trace.seen, &versions),
+                versions,
+                former: BTreeSet::new(),
+                rollbacks: trace.rollbacks.clone(),
+                current: None,
+            };
+            if comparison.learn(&stored, &mut exposed.known).await.is_err() {
+                exposed.known.is_partial = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps a secret until everything about its project is known. Returns it if it belongs to none.
+    pub(super) fn defer(&mut self, member: Member, known: &Known) -> Option<Member> {
+        let name = member.stored.secret.name.clone();
+        let Some(exposed) = self.expose(&member.stored.caller, &name, member.at) else { return Some(member) };
+        exposed.known.certain.extend(&known.certain);
+        exposed.known.possible.extend(&known.possible);
+        exposed.known.is_partial |= known.is_partial;
+        // Two traces can lead to one secret.
+        if exposed.traced.contains_key(&name) {
+            return Some(member);
+        }
+        exposed.traced.insert(name, member);
+        None
+    }
+
+    /// Compares every secret of the projects in which the person saw something.
+    pub(super) async fn items(
+        self,
+        comparison: &mut Comparison<'_>,
+        now: Timestamp,
+    ) -> Result<Vec<Item>, AppError> {
+        let mut items = Vec::new();
+        for (folder, mut project) in self.exposed {
+            let prefix = format!("{}/", folder.as_str());
+            let replica = &comparison.people.replica;
+            let scope = secrets::Scope { mount: project.caller.mount.id(), prefix: &prefix };
+            let page = |last: Option<&Secret>, limit| {
+                secrets::page(&*replica.view(), scope, last.map(|last| last.name.as_str()), limit)
+            };
+            for secret in Scan::new(page) {
+                let secret = secret?;
+                if secret.is_readable(now) && !project.traced.contains_key(&secret.name) {
+                    let member = project.untraced(secret, comparison).await;
+                    items.extend(project.judge(member, now));
+                }
+            }
+            let traced = std::mem::take(&mut project.traced);
+            items.extend(traced.into_values().filter_map(|member| project.judge(member, now)));
+        }
+        Ok(items)
+    }
+}
+
+impl ExposedProject {
+    async fn untraced(&self, secret: Secret, comparison: &mut Comparison<'_>) -> Member {
+        let place =
+            Place::Secret { mount: self.caller.mount.path().to_owned(), name: secret.name.to_string() };
+        let mut stored = Stored {
+            caller: self.caller.clone(),
+            secret,
+            versions: Vec::new(),
+            seen: BTreeSet::new(),
+            former: BTreeSet::new(),
+            rollbacks: BTreeSet::new(),
+            current: None,
+        };
+        stored.current = comparison.digests(&stored, stored.secret.current.get()).await.ok().flatten();
+        Member { place, stored, at: self.at }
+    }
+
+    fn judge(&self, member: Member, now: Timestamp) -> Option<Item> {
+        let doubt = self.known.is_partial.then(|| item(member.place.clone(), member.at, State::Unverified));
+        let is_unseen = member.stored.seen.is_empty();
+        let mut item = member.judge(&self.known, now).or(doubt)?;
+        if is_unseen && item.state == State::Current && matches!(item.step, super::Step::Manual) {
+            item.advice = "They saw the same value in another secret. Replace it here too.";
+        }
+        Some(item)
+    }
+}

@@ -1,0 +1,305 @@
+//! Finds the logins that look like one person's, and lets an admin decide whether they are.
+//!
+//! Similar names prove nothing, and whoever can create a user can choose one. So they never link logins by themselves.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::access::logins::{Doubt, MountedAuthMethod};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind, PEOPLE_SINCE};
+use hyperion_vault_core::policy::{Principal, fold_case};
+use hyperion_vault_core::state::table::meta;
+
+use super::People;
+use crate::review::{Directory, Scope, Subject, SubjectKind};
+
+/// The most names of one person that each directory is asked about.
+const LOOKUPS_MAX: usize = 8;
+
+/// The logins that may belong to a person, and are neither linked to them nor offboarded.
+#[derive(Debug, Default)]
+pub struct Lookalikes {
+    /// Each as `METHOD/NAME`.
+    pub names: BTreeSet<String>,
+    /// Why there may be more.
+    pub doubts: BTreeSet<String>,
+}
+
+impl People {
+    /// Needs an admin.
+    pub async fn lookalikes(&self, caller: &Principal, person: &Subject) -> Result<Lookalikes, AppError> {
+        let listed = self.review.directory(caller.authorize_admin()?, Scope::People).await?;
+        let own = Profile::of(person);
+        let path_of = |subject: &Subject| subject.method.as_ref().map(|(path, _)| path.clone());
+        let mut found = Lookalikes::default();
+        found.doubts.extend(listed.is_partial.then(|| "there are too many entities to compare".to_owned()));
+        let records_offboarding = meta::feature_level(&*self.replica.view())? >= PEOPLE_SINCE;
+        for other in people(&listed).filter(|other| records_offboarding || !other.is_disabled()) {
+            // An auth method tells its own users apart, except those whose name was unverified or has passed on.
+            let is_comparable =
+                path_of(other) != path_of(person) || [other, person].iter().any(|one| one.name.contains('~'));
+            if is_comparable && other.name != person.name && own.resembles(&Profile::of(other)) {
+                found.names.insert(other.name.clone());
+            }
+        }
+        // Issuers and directories also admit people who have never logged in.
+        for (mounted, claims) in self.logins.user_claims()? {
+            if own.logs_in_at(&mounted) || path_of(person).as_ref() == Some(mounted.name()) {
+                continue;
+            }
+            for name in claims.iter().flat_map(|claim| own.values_of(claim)) {
+                let name = format!("{}/{name}", mounted.name());
+                if !people(&listed).any(|known| known.is_named(&name)) {
+                    found.names.insert(name);
+                }
+            }
+        }
+        for mounted in self.logins.directories()? {
+            if own.logs_in_at(&mounted) || path_of(person).as_ref() == Some(mounted.name()) {
+                continue;
+            }
+            let doubt = Box::pin(self.search_directory(&mounted, &own, &mut found.names)).await?;
+            found.doubts.extend(doubt.and_then(|doubt| doubt.warning(mounted.name())));
+        }
+        Ok(found)
+    }
+
+    /// Adds the similar accounts that a directory has now. Returns the reason if it did not answer.
+    async fn search_directory(
+        &self,
+        mounted: &MountedAuthMethod,
+        own: &Profile<'_>,
+        found: &mut BTreeSet<String>,
+    ) -> Result<Option<Doubt>, AppError> {
+        let known = BTreeSet::from_iter(own.names.iter().flat_map(|name| usernames(name)));
+        let mut names = BTreeSet::new();
+        for name in known.into_iter().take(LOOKUPS_MAX) {
+            if name.contains('@') {
+                match self.logins.usernames_for(mounted, &name).await {
+                    Ok(more) => names.extend(more.iter().map(|name| fold_case(name))),
+                    Err(error) => return Ok(Some(Doubt::Failed(error))),
+                }
+            }
+            names.insert(name);
+        }
+        for name in &names {
+            let answer = self.logins.namesakes(mounted, name).await?;
+            if answer.doubt.is_some() {
+                return Ok(answer.doubt);
+            }
+            let Some(other) = answer.current.filter(|other| !other.entity.is_disabled) else { continue };
+            if own.resembles(&Profile::new(name, Some(&other.entity))) {
+                found.insert(format!("{}/{}", mounted.name(), other.verified.alias.name));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Accepts `METHOD/NAME` for a first sign-on that is yet to come, so that it can be linked or refused. It must resemble
+    /// someone who has no login there, because a misspelled name must not be offboarded successfully.
+    pub(super) fn future_sign_on(&self, listed: &Directory, who: &str) -> Result<Option<Subject>, AppError> {
+        for (mounted, _) in self.logins.user_claims()? {
+            let Some(name) = who.strip_prefix(&format!("{}/", mounted.name())) else { continue };
+            let stem = stem(name);
+            let mut known = people(listed).map(Profile::of);
+            if known.any(|person| person.stems.contains(&stem) && !person.logs_in_at(&mounted)) {
+                return Ok(Some(Subject::before_sign_on(mounted.name().clone(), name)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the reasons why a report about this person may not cover all of their logins.
+    pub(super) async fn other_logins(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+    ) -> Result<Vec<String>, AppError> {
+        let Lookalikes { names, doubts } = Box::pin(self.lookalikes(caller, person)).await?;
+        let own = person.exact_name();
+        let own_method = person.name.strip_suffix(person.short_name()).filter(|path| !path.is_empty());
+        let names = names.iter().map(|name| {
+            // Two logins at one auth method cannot be linked.
+            let is_beside = own_method.is_some_and(|path| name.starts_with(path));
+            let option = if is_beside { " --different" } else { "" };
+            let condition = if is_beside { "" } else { ", with --different" };
+            format!(
+                "they may also log in as {name}; offboard that name too, or run `hyperion-vault user link {own} \
+                 {name}{option}`{condition} if that is someone else"
+            )
+        });
+        Ok(names.chain(doubts.into_iter().filter(|doubt| !person.doubts.contains(doubt))).collect())
+    }
+
+    /// Makes two people one, with the entity of the first and the logins and rights of both. Needs an admin.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if they share an auth method, or if the caller would become disabled.
+    pub async fn link(
+        &self,
+        caller: &Principal,
+        (person, other): (&Subject, &Subject),
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let admin = caller.authorize_admin()?;
+        let is_disabled = person.is_disabled() || other.is_disabled();
+        for one in [person, other] {
+            if one.sso_user.is_some() {
+                return Err(AppError::Invalid(format!(
+                    "{} shares the entity of an AWS role, and cannot be linked; offboard each name",
+                    one.name
+                )));
+            }
+            if is_disabled && caller.entity.as_ref().is_some_and(|own| Some(own.id) == one.id) {
+                return Err(AppError::Invalid("you cannot link yourself to a disabled person".to_owned()));
+            }
+        }
+        let (kept, merged) = self.entity_ids(caller, (person, other), audit).await?;
+        if kept != merged {
+            self.identities.unite(admin.clone(), (kept, merged), audit).await?;
+        }
+        if is_disabled {
+            request::notify(format!(
+                "both logins are disabled now; offboard {} to end their tokens and list what they know",
+                person.exact_name()
+            ));
+        } else {
+            self.identities
+                .linked_admins(admin, IdentityKind::Entity, kept)?
+                .into_iter()
+                .for_each(request::notify);
+        }
+        Ok(())
+    }
+
+    /// Records that two logins belong to different people, so that they no longer count as look-alikes. Needs an admin.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if they are linked.
+    pub async fn tell_apart(
+        &self,
+        caller: &Principal,
+        people: (&Subject, &Subject),
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let admin = caller.authorize_admin()?;
+        self.replica.require_level(PEOPLE_SINCE).await?;
+        let (one, other) = self.entity_ids(caller, people, audit).await?;
+        audit.detail("different people");
+        if one == other {
+            let message = "these logins are linked; to separate them, delete the alias of one";
+            return Err(AppError::Invalid(message.to_owned()));
+        }
+        self.identities.tell_apart(admin, (one, other), audit).await
+    }
+
+    async fn entity_ids(
+        &self,
+        caller: &Principal,
+        (person, other): (&Subject, &Subject),
+        audit: &mut AuditContext,
+    ) -> Result<(IdentityId, IdentityId), AppError> {
+        if person.exact_name() == other.exact_name() {
+            return Err(AppError::Invalid("name two different logins".to_owned()));
+        }
+        let first = self.stored_id(caller, person, audit).await?;
+        let second = self.stored_id(caller, other, audit).await?;
+        audit.set_name(&format!("{} {}", person.name, other.name));
+        Ok((first, second))
+    }
+
+    /// Creates the entity of someone who has never logged in.
+    async fn stored_id(
+        &self,
+        caller: &Principal,
+        person: &Subject,
+        audit: &mut AuditContext,
+    ) -> Result<IdentityId, AppError> {
+        match person.id {
+            Some(id) => Ok(id),
+            None => Ok(Box::pin(self.set_disabled(caller, person, person.is_disabled(), audit)).await?.id),
+        }
+    }
+}
+
+/// What is compared of a person.
+struct Profile<'a> {
+    entity: Option<&'a Identity>,
+    names: Vec<&'a str>,
+    stems: BTreeSet<String>,
+    accounts: BTreeSet<&'a AccountId>,
+}
+
+impl<'a> Profile<'a> {
+    fn of(person: &'a Subject) -> Profile<'a> {
+        let current = person.account.as_ref().map(|account| &account.entity);
+        let stored = person.entity().map(|resolved| &resolved.entity).filter(|own| Some(own.id) == person.id);
+        Profile::new(person.short_name(), current.or(stored))
+    }
+
+    fn new(name: &'a str, entity: Option<&'a Identity>) -> Profile<'a> {
+        let aliases = entity.map(|entity| entity.aliases.as_slice()).unwrap_or_default();
+        let mut names = vec![name];
+        // The alias of an AppRole is its role ID, which must not be sent to a directory.
+        for alias in
+            aliases.iter().filter(|alias| !alias.mount_accessor.as_str().starts_with("auth_approle_"))
+        {
+            let known = alias.account.iter().flat_map(|account| account.names.iter().flatten());
+            names.extend(known.chain([&alias.name]).map(|name| name.as_str()));
+        }
+        names.extend(entity.and_then(|entity| entity.metadata.get("email")));
+        let stems = names.iter().map(|name| stem(name)).filter(|stem| !stem.is_empty()).collect();
+        Profile { entity, names, stems, accounts: aliases.iter().filter_map(Alias::account_id).collect() }
+    }
+
+    fn logs_in_at(&self, mounted: &MountedAuthMethod) -> bool {
+        self.entity.is_some_and(|entity| entity.alias_at(&mounted.mount().api_accessor()).is_some())
+    }
+
+    /// Returns what an issuer probably sends as this claim.
+    fn values_of(&self, claim: &str) -> Vec<String> {
+        let names = self.names.iter().filter(|name| !name.contains('~')).map(|name| fold_case(name));
+        match claim {
+            "email" | "upn" => names.filter(|name| name.contains('@')).collect(),
+            "preferred_username" => names.take(1).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    fn resembles(&self, other: &Profile<'_>) -> bool {
+        let is_decided = self.entity.zip(other.entity).is_some_and(|(one, other)| {
+            one.id == other.id || is_retired(other, one) || is_distinct(one, other) || is_distinct(other, one)
+        });
+        let is_similar = !self.stems.is_disjoint(&other.stems) || !self.accounts.is_disjoint(&other.accounts);
+        is_similar && !is_decided && other.entity.is_none_or(|entity| entity.is_offboarded.is_none())
+    }
+}
+
+fn people(listed: &Directory) -> impl Iterator<Item = &Subject> {
+    listed.subjects.iter().filter(|subject| subject.kind == SubjectKind::Person)
+}
+
+/// Whether an entity was created to refuse earlier logins of `owner`, and has not changed since.
+fn is_retired(entity: &Identity, owner: &Identity) -> bool {
+    let is_copy = |alias: &Alias| alias.merged_from.contains(&owner.id);
+    entity.is_disabled && entity.revision == 1 && entity.aliases.iter().all(is_copy)
+}
+
+fn is_distinct(one: &Identity, other: &Identity) -> bool {
+    one.distinct_from.iter().flatten().any(|id| *id == other.id || other.merged.contains(id))
+}
+
+/// Returns the name without a suffix of the vault, and also without its domain.
+fn usernames(name: &str) -> [String; 2] {
+    let name = name.split('~').next().unwrap_or(name);
+    [name, name.split(['@', '+']).next().unwrap_or(name)].map(fold_case)
+}
+
+/// `Ada.King@example.com`, `ada_king` and `Ada King` have the same stem.
+fn stem(name: &str) -> String {
+    let [_, mut local] = usernames(name);
+    local.retain(char::is_alphanumeric);
+    local
+}

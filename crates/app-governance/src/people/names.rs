@@ -1,0 +1,237 @@
+//! Recognizes a person in tokens, one-time values, certificates and the access record.
+
+use hyperion_vault_app::access::identity::SsoUser;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_audit::Query;
+use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind, StoredIdentity};
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+use hyperion_vault_core::state::table::one_time::OneTimeResponse;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::usage::Owner;
+use hyperion_vault_engine::Requester;
+
+use super::People;
+use crate::record::{PAGE_WAIT, Reader, Recorded};
+use crate::review::Subject;
+
+/// All that the vault calls a person.
+#[derive(Clone)]
+pub(super) struct Names {
+    /// When their entity was created, unless they may have logged in before that.
+    pub since: Option<Timestamp>,
+    /// Their entity, and those that were merged into it.
+    pub entities: Vec<IdentityId>,
+    /// Their permanent IDs in directories and at issuers.
+    accounts: Vec<AccountId>,
+    /// The other entities that those accounts have had.
+    earlier: Vec<IdentityId>,
+    pub sso_user: Option<SsoUser>,
+    pub may_be_admin: bool,
+    /// The last login role of each alias. Until a machine's login is linked to a person, it is recorded under its role.
+    pub roles: Vec<Reader>,
+    /// `METHOD/NAME` for each alias.
+    logins: Vec<String>,
+    /// The auth methods of those aliases.
+    mount_accessors: Vec<String>,
+    /// The accessors of all auth methods.
+    enabled: Vec<String>,
+    view: View,
+}
+
+impl People {
+    /// Extends a search for a person to the entities and logins that offboarding counts as theirs. Needs an admin.
+    pub async fn with_aliases(&self, caller: &Principal, mut query: Query) -> Result<Query, AppError> {
+        let Some(name) = query.person.clone() else { return Ok(query) };
+        let people = match Box::pin(self.named(caller, &name)).await {
+            Err(AppError::NotFound(_) | AppError::Invalid(_)) => return Ok(query),
+            found => found?,
+        };
+        let recorded = Box::pin(self.record.current(PAGE_WAIT)).await?;
+        let logins = recorded.logins()?;
+        for person in &people {
+            let entity = person.entity().filter(|_| person.id.is_some() || person.account.is_some());
+            let names = self.names_of(person, entity.map(|resolved| &resolved.entity))?;
+            let names = names.with_past(&recorded, &logins)?;
+            query.aliases.extend(names.entities.iter().chain(&names.earlier).map(ToString::to_string));
+            let by_name =
+                names.own_readers(&logins).into_iter().filter(|reader| !names.is_of_own_entity(reader));
+            query.aliases.extend(by_name.map(Reader::to_string));
+        }
+        query.aliases.sort_unstable();
+        query.aliases.dedup();
+        Ok(query)
+    }
+
+    pub(super) fn names_of(&self, person: &Subject, entity: Option<&Identity>) -> Result<Names, AppError> {
+        let sso_user = person.sso_user.clone();
+        let methods = self.auth_methods.logins()?;
+        let mut names = Names {
+            enabled: methods.iter().map(|method| method.mount.api_accessor()).collect(),
+            since: entity
+                .filter(|entity| entity.merged.is_empty() && sso_user.is_none())
+                .map(|entity| entity.created_at),
+            entities: Vec::new(),
+            accounts: entity
+                .iter()
+                .flat_map(|own| &own.aliases)
+                .filter_map(Alias::account_id)
+                .cloned()
+                .collect(),
+            earlier: Vec::new(),
+            sso_user,
+            may_be_admin: false,
+            roles: Vec::new(),
+            logins: vec![person.name.clone()],
+            mount_accessors: Vec::new(),
+            view: self.replica.view(),
+        };
+        let Some(entity) = entity else { return Ok(names) };
+        names.entities.extend([&entity.id].into_iter().chain(&entity.merged));
+        // A disabled entity keeps the logins of a leaver whose own entity was deleted.
+        for id in entity.aliases.iter().flat_map(|alias| &alias.merged_from) {
+            if identities::find(&*names.view, IdentityKind::Entity, UniqueKey::Id(*id))?.is_none() {
+                names.entities.push(*id);
+            }
+            names.since = None;
+        }
+        names.may_be_admin = self.identities.may_be_admin(entity)?;
+        names.earlier = earlier_entities(&names.view, entity, &names.enabled)?;
+        for method in methods {
+            let Some(alias) = entity.alias_at(&method.mount.api_accessor()) else { continue };
+            names.logins.push(format!("{}/{}", method.name, alias.name));
+            let role = alias.certificate_role.as_ref().map(|role| role.as_str());
+            let role = role.or_else(|| alias.metadata.get(method.mount.method.role_kind()?.1));
+            names.roles.extend(role.map(|role| Reader::Role(format!("{}/{role}", method.name))));
+            names.mount_accessors.push(alias.mount_accessor.to_string());
+        }
+        Ok(names)
+    }
+}
+
+/// Finds the other entities that have one of this entity's accounts, at an auth method that is no longer `enabled`.
+/// The access record lacks the accounts of logins under older releases.
+fn earlier_entities(view: &View, entity: &Identity, enabled: &[String]) -> Result<Vec<IdentityId>, AppError> {
+    let accounts = Vec::from_iter(entity.aliases.iter().filter_map(Alias::account_id));
+    let mut found = Vec::new();
+    if accounts.is_empty() {
+        return Ok(found);
+    }
+    let is_earlier = |alias: &Alias| {
+        alias.account_id().is_some_and(|id| accounts.contains(&id))
+            && enabled.iter().all(|accessor| accessor != alias.mount_accessor.as_str())
+    };
+    let page = |last: Option<&StoredIdentity>, limit| {
+        identities::page(&**view, IdentityKind::Entity, last.map(|last| last.identity.id), limit)
+    };
+    for stored in Scan::new(page) {
+        let identity = stored?.identity;
+        if identity.id != entity.id && identity.aliases.iter().any(is_earlier) {
+            found.extend(identity.merged.iter().chain([&identity.id]).copied());
+        }
+    }
+    Ok(found)
+}
+
+impl Names {
+    /// Adds the entities with which their accounts or names have logged in, unless someone can still log in with those.
+    pub(super) fn with_past(mut self, recorded: &Recorded, logins: &[Reader]) -> Result<Names, AppError> {
+        let mut past = Vec::new();
+        for account in &self.accounts {
+            past.extend(recorded.entities_of(account)?);
+        }
+        for reader in logins {
+            if let Reader::Login { name, entity } = reader
+                && self.sso_user.is_none()
+                && self.has_login(name)
+            {
+                past.extend(*entity);
+            }
+        }
+        for id in past.into_iter().filter(|id| !self.entities.contains(id)) {
+            let stored = identities::find(&*self.view, IdentityKind::Entity, UniqueKey::Id(id))?;
+            if stored.is_none_or(|stored| {
+                self.enabled.iter().all(|mount| stored.identity.alias_at(mount).is_none())
+            }) {
+                self.earlier.push(id);
+            }
+        }
+        self.since = self.since.filter(|_| self.earlier.is_empty());
+        Ok(self)
+    }
+
+    /// Includes their former names, and entities that had one of their names and were deleted or lost in a restore.
+    pub(super) fn own_readers<'a>(&self, logins: &'a [Reader]) -> Vec<&'a Reader> {
+        let mut all = self.clone();
+        all.logins
+            .extend(logins.iter().filter(|reader| self.is_of_own_entity(reader)).map(Reader::to_string));
+        let is_own = |reader: &&Reader| {
+            matches!(reader, Reader::Login { name, entity } if all.is_own_login(name, *entity))
+                || self.is_of_own_entity(reader)
+        };
+        logins.iter().filter(is_own).collect()
+    }
+
+    pub(super) fn is_of_own_entity(&self, reader: &Reader) -> bool {
+        matches!(reader, Reader::Login { entity: Some(id), .. } if self.entities.contains(id) || self.earlier.contains(id))
+    }
+
+    /// Returns a time before which a reader had not logged in.
+    pub(super) fn first_login(&self, reader: &Reader) -> Result<Timestamp, AppError> {
+        let Reader::Login { entity: Some(id), .. } = reader else { return Ok(Timestamp::EPOCH) };
+        let stored = identities::find(&*self.view, IdentityKind::Entity, UniqueKey::Id(*id))?;
+        let entity = stored.map(|stored| stored.identity).filter(|entity| entity.merged.is_empty());
+        Ok(entity.map_or(Timestamp::EPOCH, |entity| entity.created_at))
+    }
+
+    pub(super) fn has_login(&self, name: &str) -> bool {
+        self.logins.iter().any(|login| login.eq_ignore_ascii_case(name)) || self.has_sso_login(name)
+    }
+
+    /// A login has only its name if it predates entities, and keeps its entity when its alias leaves that.
+    pub(super) fn holds(&self, grant: &TokenGrant) -> bool {
+        grant.entity.is_some_and(|id| self.entities.contains(&id))
+            || (grant.is_login && self.is_own_login(grant.identity.as_str(), grant.entity))
+    }
+
+    pub(super) fn created(&self, row: &OneTimeResponse) -> bool {
+        self.is_creator(row.created_by.as_str(), row.owner.as_ref().and_then(Owner::as_entity))
+    }
+
+    pub(super) fn is_creator(&self, login: &str, entity: Option<IdentityId>) -> bool {
+        entity.is_some_and(|id| self.entities.contains(&id)) || self.is_own_login(login, entity)
+    }
+
+    /// A certificate outlives a restore, after which the person's login may have another entity.
+    pub(super) fn requested(&self, requester: &Requester) -> bool {
+        let is_own =
+            |id: &String| self.has_entity(id) || self.is_own_login(&requester.name, IdentityId::parse(id));
+        requester.entity_id.as_ref().is_some_and(is_own)
+    }
+
+    /// In doubt, a login with their name was theirs.
+    fn is_own_login(&self, login: &str, entity: Option<IdentityId>) -> bool {
+        let is_other = |id| matches!(self.is_someone_else(id), Ok(true));
+        self.has_sso_login(login) || (self.has_login(login) && !entity.is_some_and(is_other))
+    }
+
+    /// Whether another entity that has used one of their names still has a login of its own at one of their auth methods.
+    fn is_someone_else(&self, id: IdentityId) -> Result<bool, AppError> {
+        let other = identities::find(&*self.view, IdentityKind::Entity, UniqueKey::Id(id))?;
+        Ok(other.is_some_and(|other| {
+            !self.entities.contains(&other.identity.id)
+                && self.mount_accessors.iter().any(|mount| other.identity.alias_at(mount).is_some())
+        }))
+    }
+
+    fn has_entity(&self, id: &str) -> bool {
+        IdentityId::parse(id).is_some_and(|id| self.entities.contains(&id))
+    }
+
+    fn has_sso_login(&self, login: &str) -> bool {
+        self.sso_user.as_ref().is_some_and(|user| user.has_login(login))
+    }
+}

@@ -1,0 +1,105 @@
+//! Finds the people whom a name can mean, including those whom no alias names yet, and those who were deleted.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::access::identity::SsoUser;
+use hyperion_vault_app::access::logins::Doubt;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_auth::Declaration;
+use hyperion_vault_core::policy::Principal;
+
+use super::People;
+use crate::record::{REPORT_WAIT, Reader};
+use crate::review::{Directory, Scope, Subject, SubjectKind};
+
+impl People {
+    /// Returns everyone who has this name, which may start with the path of an auth method. Needs an admin.
+    ///
+    /// # Errors
+    /// [`AppError::NotFound`] if there is nobody, or the error of a directory that could know them.
+    pub async fn named(&self, caller: &Principal, name: &str) -> Result<Vec<Subject>, AppError> {
+        let listed = self.review.directory(caller.authorize_admin()?, Scope::People).await?;
+        let mut named =
+            self.review.named(&listed, name, |subject| subject.kind == SubjectKind::Person).await?;
+        let methods = self.auth_methods.logins()?;
+        let within = |path: &str| name.strip_prefix(path).and_then(|rest| rest.strip_prefix('/'));
+        let has_path = methods.iter().any(|method| within(&method.name).is_some());
+        for method in &methods {
+            let Some(name) = within(&method.name).or((!has_path).then_some(name)) else { continue };
+            let is_here =
+                |person: &Subject| person.sso_user.as_ref().is_some_and(|user| user.path == method.name);
+            if !named.subjects.iter().any(is_here) {
+                let declared = self.logins.declaration(method.mount.method);
+                named.subjects.extend(self.find_sso_user(&listed, declared, (&method.name, name)).await?);
+            }
+        }
+        if named.subjects.is_empty() && named.warnings().is_empty() {
+            named.subjects = self.find_deleted(&listed, name).await?;
+        }
+        if named.subjects.is_empty() {
+            named.subjects.extend(self.future_sign_on(&listed, name)?);
+        }
+        if !named.subjects.is_empty() {
+            return Ok(named.subjects);
+        }
+        Err(
+            match named
+                .doubts
+                .into_iter()
+                .map(|(_, doubt)| doubt)
+                .max_by_key(|doubt| matches!(doubt, Doubt::Failed(_)))
+            {
+                Some(Doubt::Failed(error)) => error,
+                Some(Doubt::Unreadable) => AppError::NotFound(
+                    "no such person; to find those who have never logged in, give the LDAP auth method a binddn and bindpass",
+                ),
+                None => AppError::NotFound("no such person"),
+            },
+        )
+    }
+
+    /// Finds the people whose user, entity or auth method was deleted.
+    async fn find_deleted(&self, listed: &Directory, who: &str) -> Result<Vec<Subject>, AppError> {
+        let users = self.review.deleted_users(who)?;
+        if !users.is_empty() {
+            return Ok(users);
+        }
+        let entities = listed.subjects.iter().filter_map(Subject::entity).map(|resolved| &resolved.entity);
+        let present: BTreeSet<_> =
+            entities.flat_map(|entity| entity.merged.iter().chain([&entity.id])).collect();
+        let suffix = format!("/{}", who.to_lowercase());
+        let mut names = BTreeSet::new();
+        for reader in self.record.current(REPORT_WAIT).await?.logins()? {
+            if let Reader::Login { name, entity } = reader
+                && format!("/{}", name.to_lowercase()).ends_with(&suffix)
+                && name.contains('/')
+                && entity.is_none_or(|id| !present.contains(&id))
+            {
+                names.insert(name);
+            }
+        }
+        let people = names.iter().filter_map(|name| self.review.deleted_person(name).transpose());
+        people.collect()
+    }
+
+    /// Accepts the subject of a login, or a username that the access record knows.
+    async fn find_sso_user(
+        &self,
+        listed: &Directory,
+        declared: &Declaration,
+        (path, name): (&str, &str),
+    ) -> Result<Option<Subject>, AppError> {
+        if let Some(user) = SsoUser::of_login(declared, &format!("{path}/{name}")) {
+            let person = Subject::of_sso_user(&user);
+            return Ok(listed
+                .named(&person.name, |subject| subject.kind == SubjectKind::Person)
+                .pop()
+                .or(Some(person)));
+        }
+        let Some(user) = SsoUser::new(declared, path, name) else { return Ok(None) };
+        let logins = self.record.current(REPORT_WAIT).await?.logins()?;
+        let login = logins.iter().map(Reader::to_string).find(|login| user.has_login(login));
+        let found = login.and_then(|login| SsoUser::of_login(declared, &login));
+        Ok(found.as_ref().map(Subject::of_sso_user))
+    }
+}

@@ -1,0 +1,72 @@
+//! Lists the valid credentials, each with its last use.
+
+use hyperion_vault_app::access::app_role_paths::AppRolePaths;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::scan::scan_table;
+use hyperion_vault_core::auth::{AppRoleSecretId, SettingKind};
+use hyperion_vault_core::service_token::ServiceToken;
+use hyperion_vault_core::state::Bearer;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::tokens;
+use hyperion_vault_core::time::Timestamp;
+
+use super::{Place, Survey, UsedItem};
+use crate::record::Credential;
+
+impl Survey {
+    /// Returns those that existed at `start`. The tokens of logins and child tokens end with their source.
+    pub(super) fn credentials(&self, start: Timestamp) -> Result<Vec<UsedItem>, AppError> {
+        let mut items = self.tokens(start)?;
+        let roles = AppRolePaths::read(&*self.view)?;
+        for id in scan_table::<AppRoleSecretId>(&*self.view) {
+            let id = id?;
+            if let Some(role) = roles.of_usable(&id, self.now).filter(|_| id.grant.created_at <= start) {
+                let accessor = id.grant.accessor.to_string();
+                let last = self.last_use(&Credential::SecretId(accessor.clone()))?;
+                let kind = format!("secret ID of {role}");
+                items.push(UsedItem::new(Place::SecretId(accessor), &kind, id.grant.created_at, last));
+            }
+        }
+        for row in scan_table::<StoredSetting>(&*self.view) {
+            let row = row?;
+            if row.setting.kind() == SettingKind::User && row.created_at <= start {
+                let last = self.last_use(&Credential::Login(format!("{}/{}", row.mount, row.name)))?;
+                let route = format!("{}/users/{}", row.mount, row.name);
+                let place = Place::Engine { mount: "auth".to_owned(), route };
+                items.push(UsedItem::new(place, "password", row.created_at, last));
+            }
+        }
+        Ok(items)
+    }
+
+    fn tokens(&self, start: Timestamp) -> Result<Vec<UsedItem>, AppError> {
+        let mut items = Vec::new();
+        for token in tokens::all(&*self.view)? {
+            if token.is_live(self.now) && token.created_at <= start {
+                let name = token.name.to_string();
+                let last = self.last_use(&Credential::Token(name.clone()))?.max(token.last_used_at);
+                items.push(UsedItem::new(Place::Token(name), "named token", token.created_at, last));
+            }
+        }
+        for token in scan_table::<ServiceToken>(&*self.view) {
+            let token = token?;
+            let accessor = token.grant.accessor;
+            let created_at = token.grant.created_at;
+            let is_orphan = !token.grant.is_login && token.grant.parent.is_none();
+            if is_orphan && created_at <= start && Bearer::Service(Box::new(token)).is_live(self.now) {
+                let last = self.last_use(&Credential::Token(accessor.to_string()))?;
+                items.push(UsedItem::new(
+                    Place::Token(accessor.to_string()),
+                    "service token",
+                    created_at,
+                    last,
+                ));
+            }
+        }
+        Ok(items)
+    }
+
+    fn last_use(&self, credential: &Credential) -> Result<Option<Timestamp>, AppError> {
+        Ok(self.recorded.credential(credential)?.last_used.map(|at| at.time))
+    }
+}

@@ -1,0 +1,174 @@
+//! Projects and their environments.
+//!
+//! Start with `projects/change.rs`. Every change is planned from one view of the state, and committed as one batch.
+
+mod change;
+pub(crate) mod credentials;
+mod delete;
+mod folder;
+mod holders;
+mod model;
+mod owners;
+mod plan;
+mod put;
+mod rename;
+mod roles;
+mod summary;
+mod warnings;
+
+use std::sync::Arc;
+
+use hyperion_vault_app::access::identity::{IdentityReader, ResolveError};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::{Resolved, SecretMounts};
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::secrets::Secrets;
+use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::mount::{Mount, MountId};
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Principal, ProjectPermit};
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::project::{PROJECTS_MAX, Project};
+use hyperion_vault_core::state::command::PutClusterSetting;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::{Bearer, Command, find_bearer};
+
+pub use model::{
+    Change, ChangeReport, EnvironmentSummary, NewEnvironment, OwnerSummary, OwnersChange, ProjectSummary,
+    PutProject,
+};
+
+pub(crate) const NO_SUCH_ENVIRONMENT: AppError = AppError::NotFound(
+    "no such environment; if its secret exists, adopt it with `hyperion-vault project create`",
+);
+
+#[derive(Clone)]
+pub struct Projects {
+    pub replica: Arc<Replica>,
+    pub grants: Arc<GrantVerifier>,
+    pub secrets: Arc<Secrets>,
+    pub mounts: Arc<SecretMounts>,
+    pub entropy: Arc<dyn Entropy>,
+}
+
+impl Projects {
+    /// `name` is a full path, or a folder in the caller's mount.
+    ///
+    /// # Errors
+    /// [`AppError::Denied`] unless the caller is an admin or an owner.
+    pub fn authorize(&self, caller: &Principal, name: &str) -> Result<ProjectPermit, AppError> {
+        let Some((caller, folder)) = self.locate(caller, name)? else {
+            return Err(if caller.acl.is_admin() {
+                AppError::NO_SUCH_MOUNT
+            } else {
+                ProjectPermit::DENIED.into()
+            });
+        };
+        let view = self.replica.view();
+        let stored = self.find(&view, &folder)?;
+        Ok(caller.authorize_project(&folder, stored.as_ref(), &self.identities_of(&view, &caller)?)?)
+    }
+
+    /// Returns the permit's project as of `view`, in which the caller must still be entitled to it.
+    pub fn record(&self, view: &View, permit: &ProjectPermit) -> Result<Project, AppError> {
+        self.record_if_any(view, permit)?.ok_or(AppError::NO_SUCH_PROJECT)
+    }
+
+    fn record_if_any(&self, view: &View, permit: &ProjectPermit) -> Result<Option<Project>, AppError> {
+        let stored = self.find(view, permit.folder())?;
+        let caller = permit.caller();
+        caller.authorize_project(permit.folder(), stored.as_ref(), &self.identities_of(view, caller)?)?;
+        // Rules name the mount by its path, which another mount may have taken.
+        if self.mount_of(permit.folder())?.is_none_or(|mount| mount.path() != caller.mount.path()) {
+            return Err(AppError::NO_SUCH_MOUNT);
+        }
+        Ok(stored)
+    }
+
+    /// Returns the projects of all mounts. One whose row was altered is omitted.
+    pub fn all(&self, view: &View) -> Result<Vec<Project>, AppError> {
+        let rows =
+            cluster_settings::page(&**view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?;
+        rows.into_iter().filter_map(|row| self.open(row).transpose()).collect()
+    }
+
+    /// Returns the command that creates or replaces the record.
+    pub(crate) fn put_command(&self, view: &View, project: &Project) -> Result<Command, AppError> {
+        let mount = Project::namespace();
+        let name = row_name(&project.folder)?;
+        let setting = ClusterSetting::Project(Box::new(project.clone()));
+        let mac = self.grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
+        let replaces =
+            cluster_settings::get(&**view, &mount, SettingKind::Project, &name)?.map(|old| old.mac);
+        Ok(Command::PutClusterSetting(PutClusterSetting { mount, name, setting, mac, replaces }))
+    }
+
+    /// Returns the mount of a project's folder, unless it is disabled.
+    pub(crate) fn mount_of(&self, folder: &SecretName) -> Result<Option<Mount>, AppError> {
+        Ok(match folder.mount() {
+            None => Some(Mount::default()),
+            Some(MountId::Kv(id)) => {
+                self.mounts.record(&id)?.filter(|found| found.is_enabled()).map(|found| found.mount())
+            }
+            Some(MountId::Cubbyhole(_)) => None,
+        })
+    }
+
+    fn find(&self, view: &View, folder: &SecretName) -> Result<Option<Project>, AppError> {
+        let row =
+            cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row_name(folder)?)?;
+        row.map_or(Ok(None), |row| self.open(row))
+    }
+
+    fn open(&self, row: StoredSetting) -> Result<Option<Project>, AppError> {
+        Ok(match self.grants.authentic(row)? {
+            Some(StoredSetting { setting: ClusterSetting::Project(project), .. }) => Some(*project),
+            _ => None,
+        })
+    }
+
+    /// An owner needs no rule in the project's mount. Returns `None` for a path outside the KV mounts.
+    fn locate(&self, caller: &Principal, text: &str) -> Result<Option<(Principal, SecretName)>, AppError> {
+        if !FullPath::is_full(text) {
+            return Ok(Some((caller.clone(), caller.mount.name(text).map_err(invalid_name)?)));
+        }
+        let path = FullPath::parse(text).map_err(invalid_name)?;
+        let Resolved::Kv { mount, name } = self.mounts.resolve(&path)? else { return Ok(None) };
+        let folder = mount.name(name.trim_end_matches('/')).ok();
+        Ok(folder.map(|folder| (Principal { mount, ..caller.clone() }, folder)))
+    }
+
+    /// Returns the caller's entity, those that were merged into it, and its groups.
+    fn identities_of(
+        &self,
+        view: &View,
+        caller: &Principal,
+    ) -> Result<Vec<(IdentityKind, IdentityId)>, AppError> {
+        let Some(entity) = &caller.entity else { return Ok(Vec::new()) };
+        let reader = IdentityReader::caching(view, &self.grants);
+        // Like an admin role, ownership does not pass to a child token that was handed to a script.
+        match find_bearer(&**view, &caller.fingerprint)? {
+            Some(Bearer::Service(token)) if reader.acts_for_login(&token.grant)? => {}
+            _ => return Ok(Vec::new()),
+        }
+        let found = match reader.resolve(entity.id) {
+            Ok(found) if !found.entity.is_disabled => found,
+            Err(ResolveError::Failed(error)) => return Err(error),
+            Ok(_) | Err(ResolveError::Missing | ResolveError::Unusable(_)) => return Ok(Vec::new()),
+        };
+        let own = found.entity.merged.iter().chain([&found.entity.id]).map(|id| (IdentityKind::Entity, *id));
+        Ok(own.chain(found.groups.iter().map(|group| (IdentityKind::Group, group.id))).collect())
+    }
+}
+
+fn row_name(folder: &SecretName) -> Result<AuthName, AppError> {
+    Project::row_name(folder).ok_or_else(|| invalid_name("is too long"))
+}
+
+fn invalid_name(rule: impl std::fmt::Display) -> AppError {
+    AppError::Invalid(format!("the name of a project {rule}"))
+}

@@ -1,0 +1,119 @@
+//! Carries out a change: plans it, prepares its secrets, and commits everything in one log entry.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::batch::batch;
+use hyperion_vault_app::state::replica::ChangeError;
+use hyperion_vault_audit::{AuditContext, Outcome as AuditOutcome};
+use hyperion_vault_core::error_code::ErrorCode;
+use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::project::PROJECTS_SINCE;
+use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
+
+use super::holders::Holders;
+use super::plan::{Plan, Planner};
+use super::{Change, ChangeReport, Projects};
+
+/// Maximum attempts while the project's secrets keep changing.
+const TRIES_MAX: usize = 4;
+
+impl Projects {
+    /// Makes the whole change or none of it. A dry run has the same plan and checks.
+    pub async fn change(
+        &self,
+        permit: &ProjectPermit,
+        change: Change,
+        is_dry_run: bool,
+        audit: &mut AuditContext,
+    ) -> Result<ChangeReport, AppError> {
+        audit.set_mount(permit.caller().mount.additional_path());
+        audit.set_name(permit.folder().as_str());
+        if is_dry_run {
+            audit.detail("dry run");
+        }
+        self.replica.require_level(PROJECTS_SINCE).await.map_err(|error| match error {
+            AppError::Conflict(message) => AppError::Rejected(ErrorCode::UpgradeRequired, message),
+            other => other,
+        })?;
+        for _ in 0..TRIES_MAX {
+            match Box::pin(self.attempt(permit, &change, is_dry_run, audit)).await {
+                Err(ChangeError::Refused(
+                    Refusal::CopyIncomplete
+                    | Refusal::SecretExists
+                    | Refusal::SecretNotFound
+                    | Refusal::KeysChanged,
+                )) => audit.restart(),
+                result => return Ok(result?),
+            }
+        }
+        Err(AppError::unavailable(
+            "too many concurrent changes to this project; try again",
+            "repeated write conflicts",
+        ))
+    }
+
+    async fn attempt(
+        &self,
+        permit: &ProjectPermit,
+        change: &Change,
+        is_dry_run: bool,
+        audit: &mut AuditContext,
+    ) -> Result<ChangeReport, ChangeError> {
+        let holders = match change {
+            Change::Owners(_) => Holders::default(),
+            _ => Holders::scan(&self.replica, &self.grants).await?,
+        };
+        let plan_from = |view: &View| {
+            Planner { projects: self, view, permit, holders: &holders, is_dry_run, plan: Plan::default() }
+                .run(change)
+        };
+        let first = self.replica.check_state(|view| self.rehearse(plan_from(view)?, view)).await?;
+        let mount = &permit.caller().mount;
+        let prepared = self.secrets.prepare_steps(&first.secrets, mount, is_dry_run, audit).await?;
+        if is_dry_run {
+            return Ok(self.report(permit, first)?);
+        }
+        let mut records: Vec<_> = first.secrets.iter().flat_map(|step| step.records(mount, audit)).collect();
+        let class = batch([prepared.as_slice(), first.commands.as_slice()].concat())?
+            .reserve_use(&*self.replica.view())?;
+        for record in &mut records {
+            record.set_reserve_use(class);
+            record.record_before_change().await?;
+        }
+        // The KMS may have been slow, so everything but the ciphertexts is decided again.
+        let replan = |view: &View| {
+            let plan = plan_from(view)?;
+            if plan.secrets != first.secrets {
+                return Err(ChangeError::Refused(Refusal::CopyIncomplete));
+            }
+            let commands: Vec<Command> = prepared.iter().chain(&plan.commands).cloned().collect();
+            Ok((commands, plan))
+        };
+        let error = match self.replica.try_change_all(replan, audit).await {
+            Ok(plan) => return Ok(self.report(permit, plan)?),
+            Err(error) => error,
+        };
+        let outcome = match &error {
+            ChangeError::Refused(_) => AuditOutcome::Conflict,
+            ChangeError::Failed(_) => AuditOutcome::Unavailable,
+        };
+        for record in &mut records {
+            record.retract(outcome).await?;
+        }
+        Err(error)
+    }
+
+    /// Finds what the state machine would refuse, before any value is encrypted.
+    fn rehearse<'c>(&self, plan: Plan<'c>, view: &View) -> Result<Plan<'c>, ChangeError> {
+        match preview(&batch(plan.commands.clone())?, self.replica.now(view)?, &**view)? {
+            Outcome::Applied(_) => Ok(plan),
+            Outcome::Refused(refusal) => Err(refusal.into()),
+        }
+    }
+
+    fn report(&self, permit: &ProjectPermit, plan: Plan<'_>) -> Result<ChangeReport, AppError> {
+        let view = self.replica.view();
+        let project = plan.project.map(|project| self.summarize(&view, permit.caller(), &project, &[], true));
+        Ok(ChangeReport { steps: plan.steps, warnings: plan.warnings, project: project.transpose()? })
+    }
+}

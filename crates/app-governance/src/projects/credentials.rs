@@ -1,0 +1,21 @@
+//! Ends the tokens and CI logins of a project.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_core::project_credential::{CredentialRow, ProjectCredential};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::{DeleteClusterSetting, RevokeToken};
+use hyperion_vault_core::state::table::{cluster_settings, tokens};
+
+/// Returns the command that ends a credential, unless an admin has already removed it.
+pub(crate) fn revocation(view: &View, credential: &ProjectCredential) -> Result<Option<Command>, AppError> {
+    Ok(match credential.row.clone() {
+        CredentialRow::Token(name) => tokens::get(&**view, &name)?
+            .filter(|token| token.revoked_at.is_none())
+            .map(|_| Command::RevokeToken(RevokeToken { name })),
+        CredentialRow::LoginRole { mount, kind, name } => {
+            cluster_settings::get(&**view, &mount, kind, &name)?
+                .map(|_| Command::DeleteClusterSetting(DeleteClusterSetting { mount, kind, name }))
+        }
+    })
+}

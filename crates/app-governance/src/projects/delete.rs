@@ -1,0 +1,123 @@
+//! Deletes a project or an environment. Its secrets stay recoverable, and its roles grant nothing afterwards.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::access::identity::{Revised, RoleChange};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::DeleteRole;
+use hyperion_vault_core::state::table::role_tokens;
+
+use super::plan::{Planner, parse_environment};
+use super::{NO_SUCH_ENVIRONMENT, folder};
+use crate::projects::credentials::revocation;
+
+/// The most people and groups from which one call takes roles. The others keep an empty role.
+const UNASSIGNED_MAX: usize = 128;
+
+impl Planner<'_, '_> {
+    /// Returns what remains of the project.
+    pub(super) fn delete(
+        &mut self,
+        mut project: Project,
+        name: Option<&str>,
+        keep_secrets: bool,
+    ) -> Result<Option<Project>, AppError> {
+        if keep_secrets || name.is_none() {
+            self.require_admin()?;
+        }
+        let mut roles = self.unrecorded(&project)?;
+        roles.retain(|(found, _)| name.is_none_or(|name| found.as_str() == name));
+        let is_removed = |found: &mut Environment| name.is_none_or(|name| found.name.as_str() == name);
+        let removed: Vec<_> = project.environments.extract_if(.., is_removed).collect();
+        let (kind, path, secrets) = match name {
+            None => ("project", project.folder.clone(), folder::below(self.view, &project.folder)?),
+            Some(name) => {
+                let (_, path) = parse_environment(&project, name)?;
+                let mut secrets = folder::at_or_below(self.view, &path)?;
+                secrets.retain(|secret| secret.name == path || removed.iter().all(|found| found.is_folder));
+                if removed.is_empty() && (keep_secrets || secrets.is_empty()) {
+                    return Err(NO_SUCH_ENVIRONMENT);
+                }
+                ("environment", path, secrets)
+            }
+        };
+        if keep_secrets {
+            self.note("remove", format_args!("the record of the {kind} {path}; its secrets and roles stay"));
+        } else {
+            self.note("delete", format_args!("{kind} {path}"));
+            for secret in secrets {
+                self.note("delete", format_args!("secret {}, which an admin can undelete", secret.name));
+                self.plan.secrets.push(SecretStep::Hide(secret.name, secret.id));
+            }
+            let is_retired = |role: &RoleName| {
+                name.is_none() || removed.iter().any(|it| it.read_role == *role || it.write_role == *role)
+            };
+            for credential in project.credentials.extract_if(.., |credential| is_retired(&credential.role)) {
+                if let Some(command) = revocation(self.view, &credential)? {
+                    self.note("revoke", format_args!("credential {}", credential.name));
+                    self.plan.commands.push(command);
+                }
+            }
+            for Environment { name, read_role, write_role, .. } in removed {
+                roles.extend([(name.clone(), write_role), (name, read_role)]);
+            }
+            self.retire_roles(&project, &roles)?;
+        }
+        Ok(name.map(|_| project))
+    }
+
+    /// A role that a token or login still names is emptied, so that its name stays taken.
+    fn retire_roles(
+        &mut self,
+        project: &Project,
+        roles: &[(EnvironmentName, RoleName)],
+    ) -> Result<(), AppError> {
+        let mut retired = Vec::new();
+        let mut members = BTreeSet::new();
+        for (environment, name) in roles {
+            let (_, path) = parse_environment(project, environment.as_str())?;
+            let Some(role) = self.projects.role(self.view, name)? else { continue };
+            if !role.is_confined_to(self.mount(), &path) {
+                self.warn(format!("the role {name} stays, because it also reaches outside {path}"));
+                continue;
+            }
+            let mut is_held = role_tokens::any(&**self.view, name)?;
+            if let Some(holders) = self.holders.of(name) {
+                members.extend(holders.identities.iter().copied());
+                is_held |= holders.count > holders.identities.len() || members.len() > UNASSIGNED_MAX;
+                self.warn(format!("the holders of {name} lose access: {}", self.holders.describe(name)));
+            }
+            if is_held {
+                self.note("remove", format_args!("all rules of role {name}, which is still assigned"));
+                self.set_rules(&role, Vec::new())?;
+            } else {
+                self.note("delete", format_args!("role {name}"));
+                self.plan.commands.push(Command::DeleteRole(DeleteRole { name: name.clone() }));
+            }
+            retired.push(role.name);
+        }
+        self.unassign(&retired, members)
+    }
+
+    fn unassign(
+        &mut self,
+        roles: &[RoleName],
+        members: BTreeSet<(IdentityKind, IdentityId)>,
+    ) -> Result<(), AppError> {
+        let assignments = self.assignments()?;
+        let change = RoleChange { taken: roles.to_vec(), ..RoleChange::default() };
+        let mut records = Vec::new();
+        for (kind, id) in members.into_iter().take(UNASSIGNED_MAX) {
+            let Some(mut record) = assignments.reader.get(kind, id)?.map(Revised::from) else { continue };
+            change.apply(&mut record.new)?;
+            records.push(record);
+        }
+        self.plan.commands.extend(assignments.command(records, false)?);
+        Ok(())
+    }
+}

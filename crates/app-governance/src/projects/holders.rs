@@ -1,0 +1,105 @@
+//! Who refers to each role. Records may name a role that does not exist, and would get a new one of that name.
+
+use std::collections::BTreeMap;
+use std::fmt::Arguments;
+
+use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::holders::{self, Holder, Order};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, SettingKind};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
+use hyperion_vault_core::name::RoleName;
+
+const NAMED_MAX: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Holders(BTreeMap<RoleName, RoleHolders>);
+
+#[derive(Default)]
+pub(super) struct RoleHolders {
+    pub count: usize,
+    pub identities: Vec<(IdentityKind, IdentityId)>,
+    named: Vec<String>,
+}
+
+impl Holders {
+    /// Rows are not verified, because being listed here grants nothing.
+    pub(super) async fn scan(replica: &Replica, grants: &GrantVerifier) -> Result<Holders, AppError> {
+        let view = replica.view();
+        let now = replica.now(&view)?;
+        let mounts = RightsReader::new(IdentityReader::new(&view, grants))?.mounts().clone();
+        let mut found = Holders::default();
+        let mut visit = |holder: Holder<'_>| match holder {
+            Holder::Identity(identity) => {
+                let kind = if identity.kind == IdentityKind::Group { "group" } else { "person" };
+                found.add(identity.roles(), format_args!("{kind} {}", display_name(identity, &mounts)));
+                for role in identity.roles() {
+                    found.0.entry(role.clone()).or_default().identities.push((identity.kind, identity.id));
+                }
+            }
+            Holder::Setting(row) => {
+                let kind = match row.setting.kind() {
+                    SettingKind::User | SettingKind::UserMapping => "user",
+                    SettingKind::Group => "group mapping",
+                    _ => "login role",
+                };
+                found.add(row.setting.roles(), format_args!("{kind} {}/{}", row.mount, row.name));
+            }
+            Holder::Token(token) => found.add(&token.permissions.roles, format_args!("token {}", token.name)),
+            Holder::ServiceToken(token) => found.add(&token.grant.roles, format_args!("a service token")),
+        };
+        holders::visit_all(&view, now, Order::IdentitiesFirst, &mut visit).await?;
+        Ok(found)
+    }
+
+    fn add(&mut self, roles: &[RoleName], holder: Arguments<'_>) {
+        for role in roles {
+            let holders = self.0.entry(role.clone()).or_default();
+            holders.count += 1;
+            if holders.named.len() < NAMED_MAX {
+                holders.named.push(holder.to_string());
+                holders.named.dedup();
+            }
+        }
+    }
+
+    pub(super) fn of(&self, role: &RoleName) -> Option<&RoleHolders> {
+        self.0.get(role)
+    }
+
+    pub(super) fn describe(&self, role: &RoleName) -> String {
+        let Some(holders) = self.of(role) else { return "none".to_owned() };
+        match holders.count - holders.named.len() {
+            0 => holders.named.join(", "),
+            more => format!("{} and {more} more", holders.named.join(", ")),
+        }
+    }
+}
+
+/// Returns the path of the auth method and the name of each alias.
+pub(super) fn logins_of<'a>(
+    identity: &'a Identity,
+    mounts: &'a BTreeMap<AuthName, AuthMount>,
+) -> impl Iterator<Item = (&'a AuthName, &'a str)> {
+    mounts.iter().filter_map(move |(path, mount)| {
+        Some((path, identity.alias_at(&mount.api_accessor())?.name.as_str()))
+    })
+}
+
+/// Returns a login to show instead of a generated name. The alias of an `AppRole` is its role ID, which stays private.
+pub(super) fn shown_login<'a>(
+    identity: &'a Identity,
+    mounts: &'a BTreeMap<AuthName, AuthMount>,
+) -> Option<(&'a AuthName, &'a str)> {
+    let is_generated = identity.name.as_str().starts_with(&format!("{}_", identity.kind.as_str()));
+    let is_public =
+        |path: &AuthName| mounts.get(path).is_some_and(|mount| mount.method != AuthMethod::AppRole);
+    logins_of(identity, mounts).find(|(path, _)| is_generated && is_public(path))
+}
+
+pub(super) fn display_name(identity: &Identity, mounts: &BTreeMap<AuthName, AuthMount>) -> String {
+    shown_login(identity, mounts)
+        .map_or_else(|| identity.name.to_string(), |(path, name)| format!("{path}/{name}"))
+}

@@ -1,0 +1,111 @@
+//! Sets a project's owners. They are stored by ID, so a later person or group of the same name owns nothing.
+
+use hyperion_vault_app::access::identity::{IdentityReader, Revised, RightsReader};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::auth::{AuthName, SettingKind};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
+use hyperion_vault_core::project::{PROJECT_OWNERS_MAX, Project};
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::identities::UniqueKey;
+
+use super::OwnersChange;
+use super::holders::{display_name, logins_of};
+use super::plan::Planner;
+
+impl Planner<'_, '_> {
+    pub(super) fn change_owners(
+        &mut self,
+        mut project: Project,
+        change: &OwnersChange,
+    ) -> Result<Project, AppError> {
+        self.require_admin()?;
+        let too_many = || {
+            AppError::Invalid(format!("a project can have at most {PROJECT_OWNERS_MAX} owners; use a group"))
+        };
+        if change.add.len().max(change.remove.len()) > PROJECT_OWNERS_MAX {
+            return Err(too_many());
+        }
+        // This drops deleted owners, and follows merged ones.
+        project.owners =
+            self.projects.owners(self.view, &project)?.iter().map(|it| (it.kind, it.id)).collect();
+        for (kind, name) in &change.remove {
+            if project.owners.remove(&(*kind, self.find_owner(*kind, name)?.new.id)) {
+                self.note("remove", format_args!("owner {name}"));
+            } else {
+                self.warn(format!("{name} is not listed as an owner, but may be in a group that is"));
+            }
+        }
+        for (kind, name) in &change.add {
+            let mut owner = self.find_owner(*kind, name)?;
+            if project.owners.insert((*kind, owner.new.id)) {
+                let name = self.confirmed_name(&project, &owner.new, name)?;
+                self.note(
+                    "add",
+                    format_args!("owner {name}, who can give access to everything in {}/", project.folder),
+                );
+                // An entity that a login created would otherwise be removed once it is unused.
+                owner.new.expires = false;
+                let command = self.assignments()?.command([owner], false)?;
+                self.plan.commands.extend(command);
+            }
+        }
+        if let Some(may_invite) = change.owners_may_invite.filter(|new| *new != project.owners_may_invite) {
+            project.owners_may_invite = may_invite;
+            self.note(if may_invite { "enable" } else { "disable" }, "invitations by owners");
+        }
+        if project.owners.len() > PROJECT_OWNERS_MAX { Err(too_many()) } else { Ok(project) }
+    }
+
+    /// A person can also be named by a login, such as `ada` or `userpass/ada`.
+    fn find_owner(&self, kind: IdentityKind, text: &str) -> Result<Revised, AppError> {
+        let reader = IdentityReader::new(self.view, &self.projects.grants);
+        let id = IdentityId::parse(text);
+        let named = reader.find(kind, id.map_or(UniqueKey::Name(text), UniqueKey::Id))?;
+        let mut found = Vec::from_iter(named.map(Revised::from));
+        if kind == IdentityKind::Entity && id.is_none() {
+            for (path, mount) in RightsReader::new(reader)?.mounts() {
+                let name = text.strip_prefix(&format!("{path}/")).unwrap_or(text);
+                if let Some(user) = self.user(path, name)? {
+                    // A user who has not logged in yet gets an entity.
+                    found.push(self.assignments()?.entity_at(mount, user.name.as_str())?);
+                } else {
+                    let key = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name };
+                    found.extend(reader.find(kind, key)?.map(Revised::from));
+                }
+            }
+        }
+        found.dedup_by_key(|record| record.new.id);
+        match (found.pop(), kind) {
+            (Some(owner), _) if found.is_empty() => Ok(owner),
+            (Some(_), _) => Err(AppError::Conflict(format!(
+                "several people are named {text:?}; use METHOD/NAME or an ID"
+            ))),
+            (None, IdentityKind::Group) => Err(AppError::missing(format!("there is no group {text:?}"))),
+            (None, IdentityKind::Entity) => Err(AppError::missing(format!(
+                "there is no person {text:?}; someone who uses single sign-on or LDAP must log in once first"
+            ))),
+        }
+    }
+
+    fn user(&self, method: &AuthName, name: &str) -> Result<Option<StoredSetting>, AppError> {
+        let Ok(name) = AuthName::parse(&name.to_lowercase()) else { return Ok(None) };
+        self.projects.grants.verified(cluster_settings::get(&**self.view, method, SettingKind::User, &name)?)
+    }
+
+    /// Returns a new owner's full name. Another project's owners could have invited someone under a colleague's name, so
+    /// such a person must be `given` in full.
+    fn confirmed_name(&self, project: &Project, owner: &Identity, given: &str) -> Result<String, AppError> {
+        let rights = RightsReader::new(IdentityReader::new(self.view, &self.projects.grants))?;
+        for (path, name) in logins_of(owner, rights.mounts()) {
+            let inviter = self.user(path, name)?.and_then(|row| row.setting.token_settings()?.project);
+            let is_short = owner.kind == IdentityKind::Entity && given.eq_ignore_ascii_case(name);
+            if is_short && inviter.is_some_and(|id| id != project.id) {
+                return Err(AppError::Conflict(format!(
+                    "the owners of another project invited {path}/{name}; if this is the person you mean, use that \
+                     full name"
+                )));
+            }
+        }
+        Ok(display_name(owner, rights.mounts()))
+    }
+}

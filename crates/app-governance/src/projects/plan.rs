@@ -1,0 +1,146 @@
+//! What a change will do, decided from one view of the state.
+
+use std::fmt::Display;
+
+use hyperion_vault_app::access::identity::{Assignments, IdentityReader};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_core::auth::SettingKind;
+use hyperion_vault_core::mount::Mount;
+use hyperion_vault_core::name::{RoleName, SecretName};
+use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::project::{EnvironmentName, Project};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::DeleteClusterSetting;
+
+use super::folder::{self, SECRETS_MAX};
+use super::holders::Holders;
+use super::{Change, Projects, invalid_name, row_name};
+
+#[derive(Default)]
+pub(super) struct Plan<'c> {
+    pub secrets: Vec<SecretStep<'c>>,
+    /// The changes to everything but secrets.
+    pub commands: Vec<Command>,
+    /// The record afterwards.
+    pub project: Option<Project>,
+    pub steps: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+pub(super) struct Planner<'a, 'c> {
+    pub projects: &'a Projects,
+    pub view: &'a View,
+    pub permit: &'a ProjectPermit,
+    pub holders: &'a Holders,
+    pub is_dry_run: bool,
+    pub plan: Plan<'c>,
+}
+
+impl<'a, 'c> Planner<'a, 'c> {
+    pub(super) fn run(mut self, change: &'c Change) -> Result<Plan<'c>, AppError> {
+        let before = self.projects.record_if_any(self.view, self.permit)?;
+        let existing = || before.clone().ok_or(AppError::NO_SUCH_PROJECT);
+        let after = match change {
+            Change::Put(put) => Some(self.put(before.clone(), put)?),
+            Change::Rename { environment: Some(name), to } => {
+                Some(self.rename_environment(existing()?, name, to)?)
+            }
+            Change::Rename { environment: None, to } => Some(self.rename_project(existing()?, to)?),
+            Change::Delete { environment, keep_secrets } => {
+                self.delete(existing()?, environment.as_deref(), *keep_secrets)?
+            }
+            Change::Owners(change) => Some(self.change_owners(existing()?, change)?),
+        };
+        if self.plan.secrets.len() > SECRETS_MAX {
+            return Err(folder::too_many_secrets());
+        }
+        if after.as_ref().is_none_or(|after| after.folder != *self.permit.folder()) {
+            let name = row_name(self.permit.folder())?;
+            let delete =
+                DeleteClusterSetting { mount: Project::namespace(), kind: SettingKind::Project, name };
+            self.plan.commands.push(Command::DeleteClusterSetting(delete));
+        }
+        if let Some(changed) = after.as_ref().filter(|_| after != before) {
+            self.plan.commands.push(self.projects.put_command(self.view, changed)?);
+        }
+        Ok(Plan { project: after, ..self.plan })
+    }
+
+    pub(super) fn mount(&self) -> &'a Mount {
+        &self.permit.caller().mount
+    }
+
+    pub(super) fn require_admin(&self) -> Result<(), AppError> {
+        self.permit.caller().authorize_admin()?;
+        Ok(())
+    }
+
+    /// Describes one step. `verb` must have a regular past tense.
+    pub(super) fn note(&mut self, verb: &str, object: impl Display) {
+        self.plan.steps.push(match self.is_dry_run {
+            true => format!("{verb} {object}"),
+            false => format!("{}ed {object}", verb.trim_end_matches('e')),
+        });
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        if !self.plan.warnings.contains(&warning) {
+            self.plan.warnings.push(warning);
+        }
+    }
+
+    pub(super) fn assignments(&self) -> Result<Assignments<'a>, AppError> {
+        let projects = self.projects;
+        let reader = IdentityReader::new(self.view, &projects.grants);
+        Ok(Assignments { reader, entropy: &*projects.entropy, now: projects.replica.now(self.view)? })
+    }
+
+    /// Parses the name of another project, which must be in the same mount.
+    pub(super) fn sibling(&self, text: &str) -> Result<SecretName, AppError> {
+        let folder = self.projects.locate(self.permit.caller(), text)?.map(|(_, folder)| folder);
+        folder
+            .filter(|folder| folder.mount() == self.mount().id())
+            .ok_or_else(|| AppError::Invalid("both projects must be in the same mount".to_owned()))
+    }
+
+    /// Checks that a project can be created at `folder`, or moved there.
+    pub(super) fn check_folder(&self, folder: &SecretName) -> Result<(), AppError> {
+        RoleName::parse(&folder.as_str().replace('/', "-")).map_err(|rule| {
+            invalid_name(format_args!("becomes part of the names of its roles, which {rule}"))
+        })?;
+        match self.projects.all(self.view)?.iter().find(|other| other.overlaps(folder)) {
+            Some(other) => Err(taken(format_args!(
+                "{folder} overlaps the project {0}, until `hyperion-vault project delete {0} --keep-secrets` frees its folder",
+                other.folder
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a name that people would confuse with that of another environment.
+    pub(super) fn check_spelling(&self, project: &Project, name: &EnvironmentName) -> Result<(), AppError> {
+        let children = folder::children(self.view, &project.folder)?;
+        let mut names =
+            project.environments.iter().map(|it| &it.name).chain(children.iter().map(|it| &it.name));
+        match names.find(|other| *other != name && other.as_str().eq_ignore_ascii_case(name.as_str())) {
+            Some(other) => Err(taken(format_args!("the environment {other} differs only in case"))),
+            None => Ok(()),
+        }
+    }
+}
+
+pub(super) fn taken(cause: impl Display) -> AppError {
+    AppError::Conflict(format!("{cause}; choose another name (nothing was changed)"))
+}
+
+/// Returns the name and the path of an environment, which need not exist.
+pub(super) fn parse_environment(
+    project: &Project,
+    text: &str,
+) -> Result<(EnvironmentName, SecretName), AppError> {
+    let parsed =
+        EnvironmentName::parse(text).and_then(|name| project.path_of(&name).map(|path| (name, path)));
+    parsed.map_err(|rule| AppError::Invalid(format!("the name of an environment {rule}")))
+}

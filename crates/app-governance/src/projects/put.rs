@@ -1,0 +1,228 @@
+//! Creates, copies and adopts projects and environments.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::steps::{Content, SecretStep};
+use hyperion_vault_core::name::{RoleName, SecretName};
+use hyperion_vault_core::policy::Operation;
+use hyperion_vault_core::project::{
+    AccessLevel, Environment, PROJECT_ENVIRONMENTS_MAX, PROJECTS_MAX, Project,
+};
+use hyperion_vault_core::secret::SecretFormat;
+use hyperion_vault_core::state::table::secrets;
+
+use super::plan::{Planner, parse_environment, taken};
+use super::{PutProject, folder};
+
+/// Where the variables of an environment come from.
+enum Source<'c> {
+    /// Its map or folder if that exists, and otherwise an empty map.
+    Unspecified,
+    /// Its map or folder, which exists.
+    Adopted,
+    Supplied(&'c str),
+    Copied {
+        from: SecretName,
+        is_folder: bool,
+        names_only: bool,
+    },
+}
+
+impl<'c> Planner<'_, 'c> {
+    pub(super) fn put(&mut self, stored: Option<Project>, put: &'c PutProject) -> Result<Project, AppError> {
+        let all = self.projects.all(self.view)?;
+        let is_new = stored.is_none();
+        let mut project = match stored {
+            Some(project) => project,
+            None => self.new_project(all.len())?,
+        };
+        let mut claimed: BTreeSet<_> = all.iter().flat_map(Project::roles).cloned().collect();
+        let mut seen = BTreeSet::new();
+        let mut requested = self.requested(&project, put)?;
+        let older = self.unrecorded(&project)?;
+        let room = if is_new { PROJECT_ENVIRONMENTS_MAX.saturating_sub(requested.len()) } else { 0 };
+        requested.extend(older.iter().take(room).map(|(name, _)| (name.to_string(), Source::Adopted)));
+        for (name, source) in requested {
+            if seen.insert(name.clone()) {
+                let is_older = older.iter().any(|(found, _)| found.as_str() == name);
+                self.put_environment(&mut project, (&name, is_older), source, &mut claimed)?;
+            } else if !matches!(source, Source::Adopted) {
+                return Err(AppError::Invalid(format!("the environment {name} is given twice")));
+            }
+            check_count(project.environments.len())?;
+        }
+        let created = self.plan.secrets.iter().filter_map(|step| match step {
+            SecretStep::Create(name, _) => Some((None, name.clone())),
+            _ => None,
+        });
+        let created: Vec<_> = created.collect();
+        self.warn_about_readers(&created, &[])?;
+        Ok(project)
+    }
+
+    fn new_project(&mut self, existing: usize) -> Result<Project, AppError> {
+        let folder = self.permit.folder().clone();
+        self.check_folder(&folder)?;
+        if existing >= PROJECTS_MAX {
+            return Err(AppError::Conflict(format!(
+                "a vault can have at most {PROJECTS_MAX} projects; delete unused ones"
+            )));
+        }
+        self.note("create", format_args!("project {folder}"));
+        let mut id = [0; 16];
+        self.projects.entropy.fill(&mut id);
+        Ok(Project {
+            id,
+            folder,
+            environments: Vec::new(),
+            owners: BTreeSet::new(),
+            owners_may_invite: false,
+            credentials: Vec::new(),
+        })
+    }
+
+    fn requested(
+        &self,
+        project: &Project,
+        put: &'c PutProject,
+    ) -> Result<Vec<(String, Source<'c>)>, AppError> {
+        check_count(put.environments.len())?;
+        let copy = |of: &Project, name: &str| -> Result<Source<'c>, AppError> {
+            let is_folder = of.environment(name).is_some_and(|found| found.is_folder);
+            Ok(Source::Copied { from: parse_environment(of, name)?.1, is_folder, names_only: put.names_only })
+        };
+        let mut requested = Vec::new();
+        for new in &put.environments {
+            let source = match (&new.variables, &new.from) {
+                (None, None) => Source::Unspecified,
+                (Some(text), None) => Source::Supplied(text.as_str()),
+                (None, Some(from)) => copy(project, from)?,
+                (Some(_), Some(_)) => {
+                    return Err(AppError::Invalid(
+                        "an environment takes `variables` or `from`, but not both".to_owned(),
+                    ));
+                }
+            };
+            requested.push((new.name.clone(), source));
+        }
+        if let Some(from) = &put.from {
+            self.require_admin()?;
+            let original =
+                self.projects.find(self.view, &self.sibling(from)?)?.ok_or(AppError::NO_SUCH_PROJECT)?;
+            for Environment { name, .. } in &original.environments {
+                requested.push((name.to_string(), copy(&original, name.as_str())?));
+            }
+        }
+        if put.adopt {
+            let children = folder::children(self.view, &project.folder)?;
+            requested.extend(children.iter().map(|child| (child.name.to_string(), Source::Adopted)));
+        }
+        Ok(requested)
+    }
+
+    fn put_environment(
+        &mut self,
+        project: &mut Project,
+        (name, is_older): (&str, bool),
+        source: Source<'c>,
+        claimed: &mut BTreeSet<RoleName>,
+    ) -> Result<(), AppError> {
+        let recorded = project.environment(name).cloned();
+        let (name, path) = parse_environment(project, name)?;
+        let has_map = secrets::exists(&**self.view, &path)?;
+        // The environment of an older CLI is its map, even if there are secrets below it.
+        let is_map = is_older && has_map;
+        let has_folder = !is_map && !folder::below(self.view, &path)?.is_empty();
+        let is_new = !has_map && !has_folder;
+        if is_new && recorded.is_none() {
+            self.check_spelling(project, &name)?;
+            self.check_namesake(&path, claimed)?;
+        }
+        let is_folder = match (&recorded, &source) {
+            (Some(recorded), _) => recorded.is_folder,
+            (None, Source::Adopted | Source::Unspecified) => has_folder,
+            (None, Source::Copied { is_folder, .. }) => *is_folder,
+            (None, _) => false,
+        };
+        match source {
+            Source::Adopted => {}
+            Source::Unspecified if is_folder => {}
+            _ if has_folder && (is_folder || recorded.is_none()) => {
+                return Err(taken(format_args!("{path} is already a folder")));
+            }
+            Source::Unspecified => self.provide_secret(path.clone(), Content::Empty)?,
+            Source::Supplied(text) => self.provide_secret(path.clone(), Content::Supplied(text))?,
+            Source::Copied { from, is_folder, names_only } => {
+                self.copy((&from, is_folder), &path, names_only)?
+            }
+        }
+        if is_new || recorded.is_none() {
+            self.note(if is_new { "create" } else { "adopt" }, format_args!("environment {path}"));
+        }
+        let mut role = |level| {
+            self.provide_role((&path, is_folder), level, recorded.as_ref().map(|it| it.role(level)), claimed)
+        };
+        let write_role = role(AccessLevel::Write)?;
+        let read_role = role(AccessLevel::Read)?;
+        project.environments.retain(|other| other.name != name);
+        project.environments.push(Environment { name, is_folder, read_role, write_role });
+        project.environments.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(())
+    }
+
+    fn provide_secret(&mut self, name: SecretName, content: Content<'c>) -> Result<(), AppError> {
+        match secrets::get(&**self.view, &name)? {
+            None => self.plan.secrets.push(SecretStep::Create(name, content)),
+            Some(found) if found.format != SecretFormat::Map => {
+                return Err(taken(format_args!("{name} is not a map of variables")));
+            }
+            Some(_) if content == Content::Empty => {}
+            // The comparison would confirm a guess.
+            Some(_) if !self.permit.caller().may(Operation::Read, &name) => {
+                return Err(taken(format_args!("{name} already exists")));
+            }
+            Some(_) => self.plan.secrets.push(SecretStep::Expect(name, content)),
+        }
+        Ok(())
+    }
+
+    fn copy(
+        &mut self,
+        (from, is_folder): (&SecretName, bool),
+        to: &SecretName,
+        names_only: bool,
+    ) -> Result<(), AppError> {
+        let mut originals = folder::at_or_below(self.view, from)?;
+        originals.retain(|secret| is_folder || (secret.name == *from && secret.format == SecretFormat::Map));
+        if originals.is_empty() && !is_folder {
+            return Err(AppError::missing(format!("there is no environment {from}")));
+        }
+        if originals.len() > folder::SECRETS_MAX {
+            return Err(folder::too_many_secrets());
+        }
+        for original in originals {
+            let name = folder::relocated(&original.name, from, to)?;
+            if !names_only {
+                self.provide_secret(name, Content::ValueOf(original.name))?;
+            } else if original.format == SecretFormat::Map {
+                self.provide_secret(name, Content::NamesOf(original.name))?;
+            } else {
+                self.warn(format!("{} is left out, because it is not a map of variables", original.name));
+            }
+        }
+        if !names_only {
+            self.warn(format!("everyone who can read {to} sees the current values of {from}"));
+        }
+        Ok(())
+    }
+}
+
+fn check_count(environments: usize) -> Result<(), AppError> {
+    if environments > PROJECT_ENVIRONMENTS_MAX {
+        return Err(AppError::Invalid(format!(
+            "a project can have at most {PROJECT_ENVIRONMENTS_MAX} environments"
+        )));
+    }
+    Ok(())
+}

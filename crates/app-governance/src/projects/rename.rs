@@ -1,0 +1,112 @@
+//! Renames a project or an environment. Its secrets move with their history, and the rules of roles follow them.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::Rule;
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::secret::{Secret, SecretFormat};
+use hyperion_vault_core::state::table::roles;
+
+use super::plan::{Planner, parse_environment, taken};
+use super::roles::pattern;
+use super::{NO_SUCH_ENVIRONMENT, folder};
+
+impl Planner<'_, '_> {
+    pub(super) fn rename_project(&mut self, project: Project, to: &str) -> Result<Project, AppError> {
+        // The owners get a folder that was not theirs.
+        self.require_admin()?;
+        self.check_adopted(&project, None)?;
+        let to = self.sibling(to)?;
+        self.check_folder(&to)?;
+        if !folder::below(self.view, &to)?.is_empty() {
+            return Err(taken(format_args!("{to} is already a folder")));
+        }
+        self.note("rename", format_args!("project {} to {to}", project.folder));
+        self.move_all(folder::below(self.view, &project.folder)?, &project.folder, &to)?;
+        Ok(Project { folder: to, ..project })
+    }
+
+    pub(super) fn rename_environment(
+        &mut self,
+        mut project: Project,
+        name: &str,
+        to: &str,
+    ) -> Result<Project, AppError> {
+        let (old_name, from) = parse_environment(&project, name)?;
+        let (new_name, to) = parse_environment(&project, to)?;
+        self.check_adopted(&project, Some(name))?;
+        let moved = folder::at_or_below(self.view, &from)?;
+        if moved.is_empty() && project.environment(name).is_none() {
+            return Err(NO_SUCH_ENVIRONMENT);
+        }
+        if project.environment(new_name.as_str()).is_some()
+            || !folder::at_or_below(self.view, &to)?.is_empty()
+        {
+            return Err(taken(format_args!("{to} already exists")));
+        }
+        if !name.eq_ignore_ascii_case(new_name.as_str()) {
+            self.check_spelling(&project, &new_name)?;
+        }
+        self.note("rename", format_args!("environment {from} to {to}"));
+        self.move_all(moved, &from, &to)?;
+        if let Some(renamed) = project.environments.iter_mut().find(|found| found.name == old_name) {
+            renamed.name = new_name;
+        }
+        project.environments.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(project)
+    }
+
+    /// After a rename, nothing would connect an unrecorded role with its environment.
+    fn check_adopted(&self, project: &Project, only: Option<&str>) -> Result<(), AppError> {
+        let folder = &project.folder;
+        match self.unrecorded(project)?.iter().find(|(name, _)| only.is_none_or(|only| name.as_str() == only))
+        {
+            Some((name, _)) => Err(AppError::Conflict(format!(
+                "{folder}/{name} is not adopted yet; run `hyperion-vault project create {folder}` first"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn move_all(&mut self, moved: Vec<Secret>, from: &SecretName, to: &SecretName) -> Result<(), AppError> {
+        let mut names = Vec::new();
+        for secret in moved {
+            let to = folder::relocated(&secret.name, from, to)?;
+            if secret.format == SecretFormat::UserPass {
+                self.warn(format!(
+                    "a rotation target whose login_secret is {} must be changed to {to}",
+                    secret.name
+                ));
+            }
+            names.push((Some(secret.name.clone()), to.clone()));
+            self.plan.secrets.push(SecretStep::Move { from: secret.name, id: secret.id, to });
+        }
+        let mut updated = Vec::new();
+        for role in roles::all(&**self.view)? {
+            let rules =
+                role.rules.iter().map(|rule| self.follow(rule, from, to)).collect::<Result<Vec<_>, _>>()?;
+            if rules != role.rules
+                && let Some(mut role) = self.projects.grants.authentic(role)?
+            {
+                self.note("update", format_args!("role {}, which keeps its name and its holders", role.name));
+                self.set_rules(&role, rules.clone())?;
+                role.rules = rules;
+                updated.push(role);
+            }
+        }
+        self.warn(format!("project files, jobs and references that name {from} must be changed to {to}"));
+        self.warn_about_readers(&names, &updated)
+    }
+
+    fn follow(&self, rule: &Rule, from: &SecretName, to: &SecretName) -> Result<Rule, AppError> {
+        // A secret with the name of the project itself is outside its folder.
+        let is_moved =
+            |rest: &&str| rest.starts_with('/') || (rest.is_empty() && from != self.permit.folder());
+        let rest = rule.path.within(self.mount().path()).and_then(|path| path.strip_prefix(from.as_str()));
+        Ok(match rest.filter(is_moved) {
+            Some(rest) => Rule { action: rule.action, path: pattern(self.mount(), &format!("{to}{rest}"))? },
+            None => rule.clone(),
+        })
+    }
+}

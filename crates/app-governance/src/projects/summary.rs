@@ -1,0 +1,119 @@
+//! Lists and shows projects, with what the caller's ACL allows in each environment.
+
+use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::policy::{Operation, Principal};
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::state::table::identities::UniqueKey;
+
+use super::folder::{self, Child};
+use super::holders::shown_login;
+use super::plan::parse_environment;
+use super::{EnvironmentSummary, OwnerSummary, ProjectSummary, Projects};
+
+impl Projects {
+    /// Returns the projects of all mounts that the caller manages, or in which it can see an environment.
+    pub fn list(&self, caller: &Principal) -> Result<Vec<ProjectSummary>, AppError> {
+        let view = self.replica.view();
+        let identities = self.identities_of(&view, caller)?;
+        let mut listed = Vec::new();
+        for project in self.all(&view)? {
+            let Some(mount) = self.mount_of(&project.folder)? else { continue };
+            listed.extend(self.visible(
+                &view,
+                &Principal { mount, ..caller.clone() },
+                &identities,
+                &project,
+            )?);
+        }
+        listed.sort_by(|one, other| (&one.name, &one.mount).cmp(&(&other.name, &other.mount)));
+        Ok(listed)
+    }
+
+    /// # Errors
+    /// [`AppError::NO_SUCH_PROJECT`] also for a project that [`Projects::list`] omits.
+    pub fn show(&self, caller: &Principal, name: &str) -> Result<ProjectSummary, AppError> {
+        let (caller, folder) = self.locate(caller, name)?.ok_or(AppError::NO_SUCH_PROJECT)?;
+        let view = self.replica.view();
+        let project = self.find(&view, &folder)?.ok_or(AppError::NO_SUCH_PROJECT)?;
+        self.visible(&view, &caller, &self.identities_of(&view, &caller)?, &project)?
+            .ok_or(AppError::NO_SUCH_PROJECT)
+    }
+
+    fn visible(
+        &self,
+        view: &View,
+        caller: &Principal,
+        identities: &[(IdentityKind, IdentityId)],
+        project: &Project,
+    ) -> Result<Option<ProjectSummary>, AppError> {
+        let can_manage = caller.authorize_project(&project.folder, Some(project), identities).is_ok();
+        let mut unadopted = folder::children(view, &project.folder)?;
+        unadopted.retain(|child| project.environment(child.name.as_str()).is_none());
+        let summary = self.summarize(view, caller, project, &unadopted, can_manage)?;
+        Ok((can_manage || !summary.environments.is_empty()).then_some(summary))
+    }
+
+    pub(super) fn summarize(
+        &self,
+        view: &View,
+        caller: &Principal,
+        project: &Project,
+        unadopted: &[Child],
+        can_manage: bool,
+    ) -> Result<ProjectSummary, AppError> {
+        let recorded = project.environments.iter().map(|it| (it.name.as_str(), it.is_folder));
+        let mut environments = Vec::new();
+        for (name, is_folder) in recorded.chain(unadopted.iter().map(|it| (it.name.as_str(), it.is_folder))) {
+            let (_, path) = parse_environment(project, name)?;
+            let inside = if is_folder { folder::below(view, &path)? } else { Vec::new() };
+            let may = |operation| {
+                caller.may(operation, &path)
+                    || inside.iter().any(|secret| caller.may(operation, &secret.name))
+            };
+            let can_read = may(Operation::Read);
+            let can_write = may(Operation::Update) || may(Operation::Patch);
+            if can_manage || can_read || can_write || may(Operation::List) {
+                let recorded = project.environment(name);
+                environments.push(EnvironmentSummary {
+                    name: name.to_owned(),
+                    path: path.to_string(),
+                    is_folder,
+                    read_role: recorded.map(|it| it.read_role.to_string()),
+                    write_role: recorded.map(|it| it.write_role.to_string()),
+                    can_read,
+                    can_write,
+                });
+            }
+        }
+        environments.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(ProjectSummary {
+            name: project.folder.to_string(),
+            mount: caller.mount.path().to_owned(),
+            environments,
+            owners: self.owners(view, project)?,
+            owners_may_invite: project.owners_may_invite,
+            can_manage,
+        })
+    }
+
+    /// Returns the owners that still exist.
+    pub(super) fn owners(&self, view: &View, project: &Project) -> Result<Vec<OwnerSummary>, AppError> {
+        let reader = IdentityReader::new(view, &self.grants);
+        let mut owners = Vec::new();
+        for &(kind, id) in &project.owners {
+            let Some(owner) = reader.find(kind, UniqueKey::Id(id))?.map(|found| found.identity) else {
+                continue;
+            };
+            let rights = RightsReader::new(reader)?;
+            let name =
+                shown_login(&owner, rights.mounts()).map_or(owner.name.as_str(), |(_, name)| name).to_owned();
+            owners.push(OwnerSummary { kind, id: owner.id, name });
+        }
+        owners.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
+        owners.dedup_by_key(|owner| (owner.kind, owner.id));
+        Ok(owners)
+    }
+}

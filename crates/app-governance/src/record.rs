@@ -1,0 +1,149 @@
+//! The access record: who has seen which secret, who created which credential, and when each was last used.
+//!
+//! Each node folds its own audit records into facts (`fold.rs`) and merges them into sealed, replicated rows (`row.rs`,
+//! `store.rs`, `flush.rs`). A report calls [`AccessRecord::current`].
+
+mod coverage;
+mod departure;
+mod facts;
+mod flush;
+mod fold;
+mod legacy;
+mod query;
+mod restore;
+mod retire;
+mod row;
+mod store;
+pub mod worker;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use hyperion_vault_app::access::logins::Logins;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::{Entropy, Peers};
+use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::replica::{Replica, request};
+use hyperion_vault_audit::AuditLog;
+use hyperion_vault_core::state::table::facts::FACTS_SINCE;
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_engine::Engine;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+use tokio::time::timeout;
+
+pub use coverage::{Coverage, Gap, GapCause};
+pub use facts::{
+    Acquisition, Credential, CredentialHistory, Disclosed, Occasion, Reader, Reading, Seen, Sighting, Span,
+    Stamp, Transfer, TransferKind, Write,
+};
+pub use query::Recorded;
+pub use restore::Import;
+
+/// How long a report waits for the nodes to store their latest facts.
+pub const REPORT_WAIT: Duration = Duration::from_secs(10);
+/// The same for a page or a backup, which should not wait long for a node that is down. With this limit, a busy node
+/// leaves out the last minutes of repeated reads.
+pub const PAGE_WAIT: Duration = Duration::from_secs(1);
+
+/// The peer responds with its applied index.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum PeerRequest {
+    #[serde(rename = "access_record_flush")]
+    Flush,
+    #[serde(rename = "access_record_refresh")]
+    Refresh,
+    #[serde(rename = "access_record_leave")]
+    Leave,
+}
+
+pub struct RecordDependencies {
+    pub replica: Arc<Replica>,
+    pub grants: Arc<GrantVerifier>,
+    pub audit_log: Arc<AuditLog>,
+    pub peers: Arc<dyn Peers>,
+    pub entropy: Arc<dyn Entropy>,
+    /// The routes of auth methods declare their credentials.
+    pub logins: Arc<Logins>,
+    /// Their routes declare their disclosures.
+    pub engines: Vec<Arc<dyn Engine>>,
+    /// Whether this process found the data directory empty.
+    pub started_empty: bool,
+}
+
+pub struct AccessRecord {
+    parts: RecordDependencies,
+    disclosing_actions: BTreeSet<&'static str>,
+    unstored: Mutex<flush::Unstored>,
+}
+
+impl AccessRecord {
+    #[must_use]
+    pub fn new(parts: RecordDependencies) -> AccessRecord {
+        let routes = parts.engines.iter().flat_map(|engine| engine.routes());
+        let disclosing_actions =
+            routes.filter(|route| route.disclosure.is_some()).map(|route| route.action).collect();
+        AccessRecord { parts, disclosing_actions, unstored: Mutex::default() }
+    }
+
+    /// Returns the record, with every request that was answered before the call. The nodes that don't store their facts
+    /// within `limit` are in [`Coverage::unreachable`]. The caller must authorize what it shows.
+    pub async fn current(&self, limit: Duration) -> Result<Recorded, AppError> {
+        if limit > PAGE_WAIT {
+            // A cluster that was just upgraded is about to reach it.
+            self.parts.replica.wait_for_level(FACTS_SINCE).await?;
+        }
+        let unreachable = self.flush_all(limit).await?;
+        self.recorded(unreachable)
+    }
+
+    /// Returns the nodes that failed.
+    pub async fn flush_all(&self, limit: Duration) -> Result<BTreeSet<u64>, AppError> {
+        if !self.is_kept()? {
+            return Ok(BTreeSet::new());
+        }
+        let kind = if limit <= PAGE_WAIT { PeerRequest::Refresh } else { PeerRequest::Flush };
+        let mut nodes = self.parts.peers.others();
+        nodes.push(self.parts.peers.own_id());
+        // In scopes of their own, so that the waits don't count against the caller's request.
+        let flush = |node| request::scope(timeout(limit, self.ask(node, kind, limit)));
+        let responses = join_all(nodes.clone().into_iter().map(flush)).await;
+        let failed = nodes.into_iter().zip(responses).filter(|(_, done)| !matches!(done, Ok(Some(()))));
+        Ok(failed.map(|(node, _)| node).collect())
+    }
+
+    /// Returns once this node has applied what `node` stored.
+    async fn ask(&self, node: u64, request: PeerRequest, limit: Duration) -> Option<()> {
+        if node == self.parts.peers.own_id() {
+            return self.serve(request).await;
+        }
+        let response =
+            self.parts.peers.request(node, serde_json::to_vec(&request).ok()?, limit).await.ok()?;
+        let index: u64 = serde_json::from_slice(&response).ok()?;
+        self.parts.replica.wait_applied(index, limit).await.ok()
+    }
+
+    /// The worker meets the same errors, and reports them.
+    async fn serve(&self, request: PeerRequest) -> Option<()> {
+        let work: BoxFuture<'_, _> = match request {
+            PeerRequest::Flush => Box::pin(self.flush()),
+            PeerRequest::Refresh => Box::pin(self.refresh()),
+            PeerRequest::Leave => Box::pin(self.leave_for_good()),
+        };
+        work.await.ok()
+    }
+
+    /// Returns `None` if the request is not for the access record, or if it failed.
+    pub async fn handle_peer_request(&self, request: &[u8]) -> Option<Vec<u8>> {
+        timeout(REPORT_WAIT, self.serve(serde_json::from_slice(request).ok()?)).await.ok()??;
+        serde_json::to_vec(&self.parts.replica.applied_index()).ok()
+    }
+
+    /// Whether every member supports the record, and rows can be sealed.
+    pub fn is_kept(&self) -> Result<bool, AppError> {
+        let view = self.parts.replica.view();
+        Ok(meta::feature_level(&*view)? >= FACTS_SINCE && meta::key_ring(&*view)?.is_some())
+    }
+}

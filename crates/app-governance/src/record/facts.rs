@@ -1,0 +1,285 @@
+//! What the access record holds. Field and variant numbers are stored, and must never be reused.
+
+use std::fmt;
+
+use hyperion_vault_app::access::logins::Fingerprint;
+use hyperion_vault_audit::Record;
+use hyperion_vault_core::identity::IdentityId;
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use minicbor::{Decode, Encode};
+
+/// The largest difference between the clocks of two nodes that cannot hide a credential.
+const SKEW_MAX: Seconds = Seconds::new(60);
+
+/// The position of an audit record. Its time is that of the node's own clock.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct Stamp {
+    #[n(0)]
+    pub time: Timestamp,
+    #[n(1)]
+    pub node: u64,
+    #[n(2)]
+    pub seq: u64,
+}
+
+impl Stamp {
+    /// Later than every record.
+    pub const NOW: Stamp = Stamp { time: Timestamp::from_unix_ms(u64::MAX), node: u64::MAX, seq: 0 };
+
+    pub(super) fn of(record: &Record) -> Stamp {
+        Stamp { time: record.time, node: record.node, seq: record.seq }
+    }
+
+    /// Whether it is certain that this came first. Sequence numbers start again on a new disk, so the times must agree.
+    #[must_use]
+    pub fn precedes(self, other: Stamp) -> bool {
+        if self.node == other.node && self.seq < other.seq {
+            self.time <= other.time
+        } else {
+            other.time.since(self.time) > SKEW_MAX && self.node != other.node
+        }
+    }
+}
+
+/// The first and the last time that something happened. It may have happened at any time in between.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Span {
+    #[n(0)]
+    pub first: Stamp,
+    #[n(1)]
+    pub last: Stamp,
+}
+
+impl Span {
+    #[must_use]
+    pub const fn at(stamp: Stamp) -> Span {
+        Span { first: stamp, last: stamp }
+    }
+
+    #[must_use]
+    pub fn union(self, other: Span) -> Span {
+        Span { first: self.first.min(other.first), last: self.last.max(other.last) }
+    }
+}
+
+/// Who made a request. A child token or a web UI session counts as the token or login from which it descends.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Reader {
+    /// All logins of one entity under one `METHOD/NAME`.
+    #[n(0)]
+    Login {
+        #[n(0)]
+        name: String,
+        #[n(1)]
+        entity: Option<IdentityId>,
+    },
+    /// All logins of machines with one `METHOD/ROLE`.
+    #[n(1)]
+    Role(#[n(0)] String),
+    /// The name of a named token, or the accessor of a token without a parent.
+    #[n(2)]
+    Token(#[n(0)] String),
+    /// All logins with the secret ID of this accessor. A secret's readers have its role instead.
+    #[n(3)]
+    SecretId(#[n(0)] String),
+    /// A client without a token, by its address. `None` stands for those beyond the limit of one secret.
+    #[n(4)]
+    Tokenless(#[n(0)] Option<String>),
+    /// Tokens without a name that no longer exist.
+    #[n(5)]
+    EndedTokens,
+}
+
+impl fmt::Display for Reader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Reader::Login { name, .. }
+            | Reader::Role(name)
+            | Reader::Token(name)
+            | Reader::SecretId(name)
+            | Reader::Tokenless(Some(name)) => name,
+            Reader::Tokenless(None) => "other addresses",
+            Reader::EndedTokens => "expired or revoked tokens",
+        })
+    }
+}
+
+/// The part of a secret that a request showed or supplied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Seen {
+    #[n(0)]
+    Version(#[n(0)] u64),
+    /// The keys that differ from the previous version.
+    #[n(1)]
+    Patch(#[n(0)] u64),
+    /// Any version that existed at the time.
+    #[n(2)]
+    Unspecified,
+    /// A credential that works until this time.
+    #[n(3)]
+    ValidUntil(#[n(0)] Timestamp),
+}
+
+/// What was disclosed. Paths are full paths as of that time, and those of mounts end with a slash.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Disclosed {
+    #[n(0)]
+    Secret(#[n(0)] String),
+    /// The result of an engine's route that declares a disclosure.
+    #[n(1)]
+    EngineItem {
+        #[n(0)]
+        mount: String,
+        #[n(1)]
+        action: String,
+        #[n(2)]
+        name: String,
+    },
+    /// A certificate of a `no_store` role. It is forgotten some time after it expires.
+    #[n(2)]
+    Certificate {
+        #[n(0)]
+        mount: String,
+        #[n(1)]
+        action: String,
+        #[n(2)]
+        serial: String,
+        #[n(3)]
+        subject: String,
+        #[n(4)]
+        expires_at: Timestamp,
+    },
+    /// A downloaded backup.
+    #[n(3)]
+    Backup,
+    /// A wrapped response that the reader unwrapped, by the API path that produced it.
+    #[n(4)]
+    Wrapped(#[n(0)] String),
+}
+
+/// All that one reader has seen of one thing.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Sighting {
+    #[n(0)]
+    pub reader: Reader,
+    #[n(1)]
+    pub what: Disclosed,
+    /// Never empty. Only a secret has versions, and only the latest [`Seen::ValidUntil`] is kept.
+    #[n(2)]
+    pub parts: Vec<(Seen, Span)>,
+}
+
+/// The reads of one secret by one reader.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Reading {
+    #[n(0)]
+    pub reader: Reader,
+    /// The version of the last read.
+    #[n(1)]
+    pub version: u64,
+    #[n(2)]
+    pub span: Span,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum Credential {
+    /// A name or an accessor.
+    #[n(0)]
+    Token(#[n(0)] String),
+    /// An accessor.
+    #[n(1)]
+    SecretId(#[n(0)] String),
+    /// The full path of a user, a role ID or a configuration.
+    #[n(2)]
+    Setting(#[n(0)] String),
+    /// `METHOD/NAME` of a user or a login role. A secret ID acquires it through a login under an older release, whose
+    /// tokens don't name their secret ID.
+    #[n(3)]
+    Login(#[n(0)] String),
+    /// A secret ID of `METHOD/ROLE`, in lower case, from a release that did not record the accessor.
+    #[n(4)]
+    UnnamedSecretId(#[n(0)] String),
+}
+
+/// One time that a reader got a credential.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Occasion {
+    #[n(0)]
+    pub at: Stamp,
+    /// Whoever acted as the reader between this and `at` may have the credential. It is earlier than `at` if the
+    /// occasion stands for several, or if it was inherited from a credential that the reader created.
+    #[n(1)]
+    pub since: Stamp,
+    #[n(2)]
+    pub is_certain: bool,
+    #[n(3)]
+    pub(crate) fingerprint: Option<Fingerprint>,
+}
+
+/// A credential that a reader created, supplied or read.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Acquisition {
+    #[n(0)]
+    pub reader: Reader,
+    #[n(1)]
+    pub credential: Credential,
+    /// Oldest first.
+    #[n(2)]
+    pub occasions: Vec<Occasion>,
+}
+
+/// The creation or replacement of a credential.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Write {
+    #[n(0)]
+    pub at: Stamp,
+    #[n(1)]
+    pub by: Reader,
+    #[n(2)]
+    pub(crate) fingerprint: Option<Fingerprint>,
+    #[n(3)]
+    pub request_id: String,
+    /// The login roles under which the credential is recorded too.
+    #[n(4)]
+    pub roles: Option<Vec<Reader>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct CredentialHistory {
+    /// The latest writes that did not fail, oldest first.
+    #[n(0)]
+    pub writes: Vec<Write>,
+    /// For a [`Credential::Login`], when its user last changed their own password.
+    #[n(1)]
+    pub changed_by_user: Option<Stamp>,
+    /// The last request with a token, or the last login.
+    #[n(2)]
+    pub last_used: Option<Stamp>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum TransferKind {
+    #[n(0)]
+    Move,
+    /// With the newest version of the copy.
+    #[n(1)]
+    Copy(#[n(0)] u64),
+    /// The two secrets share a value, but no versions.
+    #[n(2)]
+    KeyCopy,
+    /// Both paths end with a slash.
+    #[n(3)]
+    MountMove,
+    /// This new version has the value of an earlier one. Both paths are the same.
+    #[n(4)]
+    Rollback(#[n(0)] u64),
+}
+
+/// A move or copy, between full paths. It is recorded before the change, which can still fail.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Transfer {
+    pub at: Stamp,
+    pub kind: TransferKind,
+    pub from: String,
+    pub to: String,
+}

@@ -1,0 +1,189 @@
+//! Stores this node's facts, together with how far its log is folded.
+//!
+//! Whatever lies between that point and the digest in memory is read from the files. That one rule covers a crash, a
+//! digest that overflowed during an outage, and the logs that exist at an upgrade.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_audit::{Backlog, Digest, DigestEntry, Hash, Head};
+use hyperion_vault_core::state::table::{audit_heads, meta};
+use hyperion_vault_core::time::Timestamp;
+
+use super::row::{Ledger, Progress, Row};
+use super::store::Table;
+use super::{AccessRecord, Gap, GapCause};
+
+/// The most entries that are folded at once.
+const FOLD_ENTRIES_MAX: usize = 1_024;
+/// The most repeated entries that a page waits for.
+const REFRESH_REPEATS_MAX: usize = 256;
+
+/// What was taken from the log but is not stored yet. A flush that fails or is cancelled continues from here.
+#[derive(Default)]
+pub(super) struct Unstored {
+    /// `None` until the stored progress has been compared with the log.
+    pub progress: Option<Progress>,
+    /// Since when this node refuses disclosures.
+    pub left_at: Option<tokio::time::Instant>,
+    /// Whether the stored progress may be that of this process, from an attempt whose outcome is unknown.
+    has_begun: bool,
+    /// Whether the last digest had no room for some records. Only another flush reads them from the files.
+    has_overflowed: bool,
+    entries: Vec<DigestEntry>,
+    /// The digest that the entries complete, and when it was taken.
+    digest: Option<(Digest, Timestamp)>,
+}
+
+impl AccessRecord {
+    /// Stores the facts of every request that this node has answered.
+    pub async fn flush(&self) -> Result<(), AppError> {
+        self.flush_locked(&mut *self.unstored.lock().await).await
+    }
+
+    pub(super) async fn flush_locked(&self, unstored: &mut Unstored) -> Result<(), AppError> {
+        self.finish(unstored).await?;
+        // The second digest starts after any records for which the first had no room.
+        for _ in 0..2 {
+            let now = self.parts.replica.present_time();
+            let mut digest = self.parts.audit_log.take_digest();
+            let is_complete = digest.is_complete();
+            unstored.has_overflowed = !is_complete;
+            unstored.entries = digest.take_entries();
+            let at = if is_complete { now } else { unstored.progress.map_or(now, |progress| progress.at) };
+            unstored.digest = Some((digest, at));
+            self.finish(unstored).await?;
+            if is_complete {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`flush`](Self::flush), but skips the repeated reads if there are many.
+    pub(super) async fn refresh(&self) -> Result<(), AppError> {
+        let is_busy = self.backlog().await != Backlog::NearlyFull
+            && self.parts.audit_log.repeated_entries() > REFRESH_REPEATS_MAX;
+        if is_busy { self.flush_new().await } else { self.flush().await }
+    }
+
+    /// Stores what is new, and leaves the times of repeated reads to the next [`flush`](Self::flush).
+    pub async fn flush_new(&self) -> Result<(), AppError> {
+        let unstored = &mut *self.unstored.lock().await;
+        self.finish(unstored).await?;
+        unstored.entries = self.parts.audit_log.take_new_entries();
+        self.finish(unstored).await
+    }
+
+    /// The digest also counts as nearly full if the last one overflowed, or if retention is about to delete records that
+    /// a crash would need.
+    pub(crate) async fn backlog(&self) -> Backlog {
+        let unstored = self.unstored.lock().await;
+        let folded = unstored.progress.map_or(0, |progress| progress.seq);
+        let log = &self.parts.audit_log;
+        let is_urgent = unstored.has_overflowed || log.kept_from() > folded.max(1);
+        if is_urgent { Backlog::NearlyFull } else { log.digest_backlog() }
+    }
+
+    async fn finish(&self, unstored: &mut Unstored) -> Result<(), AppError> {
+        let mut progress = match unstored.progress {
+            Some(progress) => progress,
+            None => Box::pin(self.resume(&mut unstored.has_begun)).await?,
+        };
+        unstored.progress = Some(progress);
+        let bounds = unstored.digest.as_ref().map(|(digest, at)| (digest.from, digest.to, *at));
+        while let Some((from, ..)) = bounds.filter(|(from, ..)| progress.seq < from.seq) {
+            progress = Box::pin(self.replay(progress, from)).await?;
+            unstored.progress = Some(progress);
+        }
+        self.store_entries(&mut unstored.entries).await?;
+        if let Some((_, to, at)) = bounds.filter(|(_, to, _)| progress.seq < to.seq) {
+            unstored.progress = Some(self.advance(progress.advanced(to, at)).await?);
+        }
+        unstored.digest = None;
+        Ok(())
+    }
+
+    async fn store_entries(&self, entries: &mut Vec<DigestEntry>) -> Result<(), AppError> {
+        while let Some(chunk) = entries.chunks(FOLD_ENTRIES_MAX).next() {
+            let count = chunk.len();
+            let rows = self.fold(chunk)?;
+            self.merge(rows).await?;
+            entries.drain(..count);
+        }
+        Ok(())
+    }
+
+    async fn advance(&self, progress: Progress) -> Result<Progress, AppError> {
+        self.parts.audit_log.make_durable().await?;
+        self.merge(vec![Row::Progress(progress)]).await?;
+        Ok(progress)
+    }
+
+    /// Folds the next part of the files, at most up to `until`.
+    async fn replay(&self, progress: Progress, until: Head) -> Result<Progress, AppError> {
+        let mut part = self.parts.audit_log.replay(progress.head(), until.seq).await.map_err(unreadable)?;
+        self.store_entries(&mut part.digest.take_entries()).await?;
+        let now = self.parts.replica.present_time();
+        let (next, missing_until) = match part.time {
+            Some(time) => (progress.advanced(part.digest.to, time), part.missing_until),
+            None => (progress.advanced(until, progress.at), Some(now)),
+        };
+        if let Some(end) = missing_until {
+            self.merge(vec![Gap::new(progress.at, end.min(now), GapCause::Expired(progress.node)).row()])
+                .await?;
+        }
+        self.advance(next).await
+    }
+
+    /// Finds where to continue. If that is the start of the log, records what was lost with earlier logs.
+    async fn resume(&self, has_begun: &mut bool) -> Result<Progress, AppError> {
+        self.parts.replica.barrier().await?;
+        let node = self.parts.peers.own_id();
+        let store = self.store()?;
+        let since = meta::cluster(&*store.view)?.map(|cluster| cluster.created_at);
+        let (at, gaps) = match store.get(&store.id(Table::Progress).and(node)?)? {
+            Some(Row::Progress(stored)) => {
+                if (*has_begun && stored.seq == 0) || self.log_continues(stored.head()).await? {
+                    let progress = Progress { is_final: false, ..stored };
+                    // A salvage may have discarded the ledger.
+                    self.merge(vec![
+                        Row::Ledger(Ledger { since, ..Ledger::default() }),
+                        Row::Progress(progress),
+                    ])
+                    .await?;
+                    return Ok(progress);
+                }
+                let gap = (!stored.is_final).then(|| Gap::new(stored.at, store.now, GapCause::LostLog(node)));
+                (stored.at, Vec::from_iter(gap))
+            }
+            _ => {
+                let heads = audit_heads::for_node(&*store.view, node)?;
+                let ended =
+                    heads.iter().zip(heads.iter().skip(1)).filter(|(last, next)| last.trail != next.trail);
+                let mut gaps: Vec<_> = ended.map(|(last, next)| Gap::of_trail(last, next.at)).collect();
+                if let Some(last) = heads.last() {
+                    let head = Head { seq: last.seq, hash: Hash::from_bytes(last.hash) };
+                    let is_lost =
+                        last.seq >= self.parts.audit_log.kept_from() && !self.log_continues(head).await?;
+                    gaps.extend(is_lost.then(|| Gap::of_trail(last, store.now)));
+                }
+                (Timestamp::EPOCH, gaps)
+            }
+        };
+        let progress = Progress::start(node, at);
+        self.merge(vec![Row::Ledger(Ledger { since, gaps, restores: Vec::new() })]).await?;
+        *has_begun = true;
+        self.merge(vec![Row::Progress(progress)]).await?;
+        Ok(progress)
+    }
+
+    async fn log_continues(&self, head: Head) -> Result<bool, AppError> {
+        if head.seq == 0 {
+            return Ok(!self.parts.started_empty);
+        }
+        self.parts.audit_log.has_record(head).await.map_err(unreadable)
+    }
+}
+
+fn unreadable(error: std::io::Error) -> AppError {
+    AppError::unavailable("failed to read the audit log", error)
+}

@@ -1,0 +1,401 @@
+//! Turns audit records into rows. `audit/src/digest.rs` selects the records that arrive here.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use hyperion_vault_app::access::logins::{Fingerprint, Handled};
+use hyperion_vault_app::access::service_tokens::SESSION_PATH;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_audit::{
+    AccessClass, AccessEffect, Action, DigestEntry, EngineAction, Outcome, Record, SourceRecord,
+};
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::identity::IdentityId;
+use hyperion_vault_core::mount::{BUILT_IN_MOUNT, CUBBYHOLE_MOUNT};
+use hyperion_vault_core::name::TokenName;
+use hyperion_vault_core::service_token::{Accessor, TokenGrant, TokenSource};
+use hyperion_vault_core::state::Rows;
+use hyperion_vault_core::state::sealed::AsStored;
+use hyperion_vault_core::state::table::{service_tokens, tokens};
+
+use super::row::{Ledger, Row};
+use super::{
+    AccessRecord, Acquisition, Credential, CredentialHistory, Disclosed, Occasion, Reader, Reading, Seen,
+    Sighting, Span, Stamp, TransferKind, Write, legacy,
+};
+
+/// The folding of one entry.
+struct Fold<'a> {
+    host: &'a AccessRecord,
+    state: &'a dyn Rows,
+    record: &'a Record,
+    name: &'a str,
+    span: Span,
+    reader: Reader,
+    /// The login role, if the record is from a release that did not name it.
+    role: Option<TokenSource>,
+    rows: &'a mut Vec<Row>,
+}
+
+impl AccessRecord {
+    pub(super) fn fold(&self, entries: &[DigestEntry]) -> Result<Vec<Row>, AppError> {
+        let view = self.parts.replica.view();
+        let state = &AsStored(&*view);
+        let mut rows = Vec::new();
+        let mut roles = BTreeMap::<_, Option<TokenSource>>::new();
+        for DigestEntry { record, last_seq, last_time } in entries {
+            let first = Stamp::of(record);
+            let span = Span::at(first).union(Span::at(Stamp { time: *last_time, seq: *last_seq, ..first }));
+            let name = record.name.as_deref().unwrap_or_default();
+            let role = match record.entity.as_ref().filter(|_| record.source.is_none()) {
+                Some(entity) => match roles.entry((&entity.id, &entity.login)) {
+                    Entry::Occupied(known) => Option::clone(known.get()),
+                    Entry::Vacant(free) => free.insert(legacy::role(&self.parts, &*view, entity)?).clone(),
+                },
+                None => None,
+            };
+            Fold { host: self, state, record, name, span, reader: reader_of(record), role, rows: &mut rows }
+                .run()?;
+        }
+        Ok(rows)
+    }
+}
+
+fn reader_of(record: &Record) -> Reader {
+    match (&record.source, &record.entity, record.token()) {
+        (Some(SourceRecord::Token(name)), ..) => Reader::Token(name.clone()),
+        (Some(SourceRecord::SecretId(accessor)), ..) => Reader::SecretId(accessor.clone()),
+        (Some(SourceRecord::Role(name)), ..) => Reader::Role(name.clone()),
+        (_, Some(entity), _) => {
+            Reader::Login { name: entity.login.clone(), entity: IdentityId::parse(&entity.id) }
+        }
+        // The name of a token cannot contain a slash.
+        (_, None, Some(name)) if name.contains('/') => Reader::Login { name: name.to_owned(), entity: None },
+        (_, None, Some(name)) => Reader::Token(name.to_owned()),
+        (_, None, None) => Reader::Tokenless(record.client.map(|address| address.to_string())),
+    }
+}
+
+impl Fold<'_> {
+    fn run(mut self) -> Result<(), AppError> {
+        let record = self.record;
+        self.token_use()?;
+        if record.outcome != Outcome::Ok {
+            return self.failure();
+        }
+        if matches!(self.reader, Reader::Login { .. }) {
+            self.rows.push(Row::Login(self.reader.clone()));
+        }
+        match record.effect.clone().or_else(|| legacy::effect(record)) {
+            Some(AccessEffect::Undisclosed) => {}
+            Some(AccessEffect::KeyCopy) if record.action == Action::SecretCopy => {
+                self.transfer(TransferKind::KeyCopy)
+            }
+            Some(AccessEffect::Remounted { from, to, disabled_at }) => {
+                // Another mount may have had the old path since.
+                let at = Stamp { time: disabled_at.min(record.time), ..self.span.last };
+                self.rows.push(Row::Transfers(
+                    format!("/{from}/"),
+                    format!("/{to}/"),
+                    vec![(at, TransferKind::MountMove)],
+                ));
+            }
+            Some(AccessEffect::Unwrapped(path)) => self.see(Disclosed::Wrapped(path), Seen::Unspecified),
+            Some(AccessEffect::KeyCopy | AccessEffect::Accounts(_) | AccessEffect::ValidUntil(_)) | None => {
+                self.success()?
+            }
+        }
+        Ok(())
+    }
+
+    fn success(&mut self) -> Result<(), AppError> {
+        use AccessClass as C;
+        let record = self.record;
+        let accessor = record.secrets.first().map(|credential| credential.name.clone());
+        // A sign-in with a token has its holder as the name, and a login has the new token.
+        let is_login = record.actor.contains('/') && Accessor::parse(self.name).is_some();
+        match (record.action.access_class(), accessor) {
+            (C::Read, _) => self.secrets(true),
+            (C::Write, _) => self.secrets(false),
+            (C::Verification, _) if record.version.is_some() => {
+                self.rows.push(Row::Reads(self.full_path(self.name), self.span, Vec::new()))
+            }
+            (C::Rollback, _) => {
+                let path = self.full_path(self.name);
+                let kind = TransferKind::Rollback(record.version.unwrap_or(0));
+                self.rows.push(Row::Transfers(path.clone(), path, vec![(self.span.last, kind)]));
+            }
+            (C::Move, _) => self.transfer(TransferKind::Move),
+            (C::Copy, _) => self.transfer(TransferKind::Copy(record.version.unwrap_or(0))),
+            (C::MountMove, _) if record.mount.is_some() => {
+                let moves = vec![(self.span.last, TransferKind::MountMove)];
+                self.rows.push(Row::Transfers(self.full_path(""), format!("/{}/", self.name), moves));
+            }
+            (C::Engine(action), _) => self.engine_request(action),
+            (C::Login | C::Session, secret_id) if is_login => self.login(secret_id)?,
+            // In an earlier release, a session's requests to the APIs named only its accessor.
+            (C::Session, Some(session)) if record.entity.is_none() => {
+                self.create(Credential::Token(session), None)
+            }
+            (C::TokenIssue, _) if record.name.is_some() => {
+                self.create(Credential::Token(self.name.to_owned()), None)
+            }
+            (C::SecretIdIssue, Some(accessor)) => self.create(Credential::SecretId(accessor), None),
+            (C::SecretIdIssue, None) => self.acquire(legacy::unnamed_secret_id(self.name), false, None),
+            (C::SettingRead | C::SettingWrite, _) => self.settings()?,
+            (C::PasswordChange, _) => {
+                let history =
+                    CredentialHistory { changed_by_user: Some(self.span.last), ..Default::default() };
+                self.rows.push(Row::history(Credential::Login(self.name.to_owned()), history));
+            }
+            (C::Backup, _) => self.see(Disclosed::Backup, Seen::Unspecified),
+            (C::Restore, _) => {
+                self.rows.push(Row::Ledger(Ledger { restores: vec![self.span.last], ..Ledger::default() }));
+            }
+            // These records lack what the guards above require.
+            (C::Verification | C::MountMove | C::Login | C::Session | C::TokenIssue, _) => {}
+            (C::Unwrap | C::Untracked, _) => {}
+        }
+        Ok(())
+    }
+
+    /// A write that failed after it was audited replaced nothing. Its caller may still have the value.
+    fn failure(&mut self) -> Result<(), AppError> {
+        if !matches!(self.record.outcome, Outcome::Unavailable | Outcome::Error | Outcome::Conflict) {
+            return Ok(());
+        }
+        let is_named = self.record.action.access_class() == AccessClass::TokenIssue
+            && Accessor::parse(self.name).is_none();
+        let token = is_named.then(|| Credential::Token(self.name.to_owned()));
+        let settings = self.handled()?.into_iter().map(|handled| Credential::Setting(handled.path));
+        for credential in settings.chain(token) {
+            let failed = vec![self.record.request_id.clone()];
+            self.rows.push(Row::Credential(credential, CredentialHistory::default(), failed));
+        }
+        Ok(())
+    }
+
+    fn token_use(&mut self) -> Result<(), AppError> {
+        let record = self.record;
+        let root = record.source.as_ref().filter(|source| matches!(source, SourceRecord::Token(_)));
+        for name in record.token().into_iter().chain(root.map(SourceRecord::name)) {
+            let is_tracked = match (self.grant(name)?, TokenName::parse(name)) {
+                (Some(grant), _) => !grant.is_login && grant.path.as_str() != SESSION_PATH,
+                (None, Ok(name)) => tokens::get(self.state, &name)?.is_some(),
+                (None, Err(_)) => false,
+            };
+            if is_tracked {
+                self.used(Credential::Token(name.to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    fn login(&mut self, secret_id: Option<String>) -> Result<(), AppError> {
+        let record = self.record;
+        let login = Credential::Login(record.token().unwrap_or_default().to_owned());
+        if let Some(SourceRecord::Role(role) | SourceRecord::PersonalRole(role)) = &record.source {
+            self.used(Credential::Login(role.clone()));
+        }
+        if let Some(TokenSource::Role(role) | TokenSource::PersonalRole(role)) = self.role.clone() {
+            self.used(Credential::Login(role));
+        }
+        if !matches!(self.reader, Reader::Role(_)) {
+            self.used(login.clone());
+        }
+        if let (Some(AccessEffect::Accounts(accounts)), Reader::Login { entity: Some(entity), .. }) =
+            (&record.effect, &self.reader)
+        {
+            self.rows.extend(accounts.iter().map(|account| Row::Account(account.clone(), *entity)));
+        }
+        // The requests of a token from an earlier release may name neither its entity nor its secret ID.
+        let mut needs_link = record.entity.is_none();
+        if let Some(accessor) = secret_id {
+            self.used(Credential::SecretId(accessor.clone()));
+            if !matches!(self.reader, Reader::SecretId(_)) {
+                self.reader = Reader::SecretId(accessor);
+                self.acquire(login, true, None);
+                needs_link |= self.grant(self.name)?.is_some();
+            }
+        }
+        if needs_link {
+            self.create(Credential::Token(self.name.to_owned()), None);
+        }
+        Ok(())
+    }
+
+    fn settings(&mut self) -> Result<(), AppError> {
+        for Handled { path, fingerprint, is_certain } in self.handled()? {
+            if is_certain && self.record.action.access_class() != AccessClass::SettingRead {
+                self.create(Credential::Setting(path), fingerprint);
+            } else {
+                self.acquire(Credential::Setting(path), is_certain, fingerprint);
+            }
+        }
+        Ok(())
+    }
+
+    /// The name in a record comes from a client, and an invalid one must not stop the folding.
+    fn handled(&self) -> Result<Vec<Handled>, AppError> {
+        match self.host.parts.logins.credentials_in(self.record) {
+            Err(AppError::Invalid(_) | AppError::NotFound(_)) => Ok(Vec::new()),
+            other => other,
+        }
+    }
+
+    fn secrets(&mut self, is_read: bool) {
+        let record = self.record;
+        if record.mount.as_deref() == Some(CUBBYHOLE_MOUNT) {
+            return;
+        }
+        let seen = match (record.action, record.version) {
+            (Action::SecretImport, _) | (_, None) => Seen::Unspecified,
+            (Action::SecretPatch, Some(version)) => Seen::Patch(version),
+            (_, Some(version)) => Seen::Version(version),
+        };
+        // A batch has no version for a secret that it didn't return, and its own name is that of a folder.
+        let single = record
+            .name
+            .as_ref()
+            .filter(|_| record.secrets.is_empty() && record.action != Action::SecretBatchRead);
+        let batch =
+            record.secrets.iter().filter_map(|secret| Some((&secret.name, Seen::Version(secret.version?))));
+        for (name, seen) in single.map(|name| (name, seen)).into_iter().chain(batch) {
+            let path = self.full_path(name);
+            if let (true, Seen::Version(version)) = (is_read, seen) {
+                self.read(path.clone(), version);
+            }
+            self.see(Disclosed::Secret(path), seen);
+        }
+    }
+
+    fn read(&mut self, path: String, version: u64) {
+        let reader = match (&self.reader, &self.record.entity, &self.role) {
+            (Reader::SecretId(_), Some(entity), _) => Reader::Role(entity.login.clone()),
+            (_, _, Some(TokenSource::Role(role))) => Reader::Role(role.clone()),
+            (reader, ..) => reader.clone(),
+        };
+        let reading = Reading { reader, version, span: self.span };
+        if matches!(reading.reader, Reader::Tokenless(_)) {
+            self.rows.push(Row::Reads(path, self.span, vec![reading]));
+        } else {
+            self.rows.extend([Row::Reads(path.clone(), self.span, Vec::new()), Row::Reading(path, reading)]);
+        }
+    }
+
+    fn engine_request(&mut self, action: EngineAction) {
+        let record = self.record;
+        let mount = self.full_path("");
+        let action = action.as_str().to_owned();
+        // A stored certificate names its requester, but nothing says whose an accessor was once the token has ended.
+        let is_unnamed = record.entity.is_none() && Accessor::parse(&record.actor).is_some();
+        if let Some(signed) = record.certificate.as_ref().filter(|signed| signed.no_store || is_unnamed)
+            && !matches!(self.reader, Reader::Role(_))
+        {
+            let certificate = Disclosed::Certificate {
+                mount: mount.clone(),
+                action: action.clone(),
+                serial: signed.serial.clone(),
+                subject: signed.names.first().cloned().unwrap_or_default(),
+                expires_at: signed.expires_at,
+            };
+            self.see(certificate, Seen::Unspecified);
+        }
+        if self.host.disclosing_actions.contains(action.as_str()) {
+            let seen = match record.effect {
+                Some(AccessEffect::ValidUntil(end)) => Seen::ValidUntil(end),
+                _ => Seen::Unspecified,
+            };
+            self.see(Disclosed::EngineItem { mount, action, name: self.item_name().to_owned() }, seen);
+        }
+    }
+
+    /// The audit record of a new lease has its ID, which is the path of the request and a random segment.
+    fn item_name(&self) -> &str {
+        let lease = self.record.mount.as_deref().and_then(|mount| self.name.strip_prefix(mount));
+        lease
+            .filter(|rest| rest.starts_with('/'))
+            .and_then(|rest| rest.rsplit('/').nth(1))
+            .unwrap_or(self.name)
+    }
+
+    fn transfer(&mut self, kind: TransferKind) {
+        if let [from, to] = self.record.secrets.as_slice() {
+            let row = Row::Transfers(
+                self.full_path(&from.name),
+                self.full_path(&to.name),
+                vec![(self.span.last, kind)],
+            );
+            self.rows.push(row);
+        }
+    }
+
+    fn see(&mut self, what: Disclosed, seen: Seen) {
+        let sighting = Sighting { reader: self.reader.clone(), what, parts: vec![(seen, self.span)] };
+        match (&self.reader, &self.record.entity) {
+            (Reader::Tokenless(_), _) => return,
+            // The entity of the role can be linked to a person who did not create the secret ID.
+            (Reader::SecretId(_), Some(entity))
+                if !matches!(sighting.what, Disclosed::Certificate { .. }) =>
+            {
+                let reader = Reader::Role(entity.login.clone());
+                self.rows.push(Row::Sighting(Sighting { reader, ..sighting.clone() }));
+            }
+            // A token that was created for an entity is known to both its creator and that entity.
+            (Reader::Token(_), Some(entity)) => {
+                let reader = Reader::Login { name: entity.id.clone(), entity: IdentityId::parse(&entity.id) };
+                self.rows.extend([
+                    Row::Login(reader.clone()),
+                    Row::Sighting(Sighting { reader, ..sighting.clone() }),
+                ]);
+            }
+            _ => {}
+        }
+        self.rows.push(Row::Sighting(sighting));
+    }
+
+    fn create(&mut self, credential: Credential, fingerprint: Option<Fingerprint>) {
+        let request_id = self.record.request_id.clone();
+        let roles = self.acquiring_role().map(|role| vec![role]);
+        let writes =
+            vec![Write { at: self.span.last, by: self.reader.clone(), fingerprint, request_id, roles }];
+        self.rows.push(Row::history(credential.clone(), CredentialHistory { writes, ..Default::default() }));
+        self.acquire(credential, true, fingerprint);
+    }
+
+    fn acquire(&mut self, credential: Credential, is_certain: bool, fingerprint: Option<Fingerprint>) {
+        if !matches!(self.reader, Reader::Tokenless(_)) {
+            let Span { first: since, last } = self.span;
+            let occasions = [since, last].map(|at| Occasion { at, since, is_certain, fingerprint }).into();
+            let acquisition = Acquisition { reader: self.reader.clone(), credential, occasions };
+            if let Some(reader) = self.acquiring_role() {
+                self.rows.push(Row::Acquisition(Acquisition { reader, ..acquisition.clone() }));
+            }
+            self.rows.push(Row::Acquisition(acquisition));
+        }
+    }
+
+    /// As in `see`, a secret ID shares what it acquires with its role. Logins and sessions end with the entity anyway.
+    fn acquiring_role(&self) -> Option<Reader> {
+        let is_shared = matches!(self.reader, Reader::SecretId(_))
+            && !matches!(self.record.action.access_class(), AccessClass::Login | AccessClass::Session);
+        self.record.entity.as_ref().filter(|_| is_shared).map(|entity| Reader::Role(entity.login.clone()))
+    }
+
+    fn used(&mut self, credential: Credential) {
+        let history = CredentialHistory { last_used: Some(self.span.last), ..Default::default() };
+        self.rows.push(Row::history(credential, history));
+    }
+
+    fn grant(&self, name: &str) -> Result<Option<TokenGrant>, AppError> {
+        let Some(accessor) = Accessor::parse(name) else { return Ok(None) };
+        Ok(service_tokens::get(self.state, &accessor)?.map(|token| token.grant))
+    }
+
+    fn full_path(&self, name: &str) -> String {
+        match FullPath::is_full(name) {
+            true => name.to_owned(),
+            false => FullPath::of(self.record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT), name).to_string(),
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Looks up facts by reader, by credential and by secret.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+
+use hyperion_vault_app::access::token_source::account_hash;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::identity::{AccountId, IdentityId};
+use hyperion_vault_core::time::Timestamp;
+
+use super::row::Row;
+use super::store::{Store, Table};
+use super::{
+    AccessRecord, Acquisition, Coverage, Credential, CredentialHistory, Reader, Reading, Sighting, Span,
+    Stamp, Transfer, TransferKind,
+};
+
+/// In a cluster, a read can seem this much older than the change before it.
+const CLUSTER_SKEW_MS: u64 = 2_000;
+
+/// The moves of secrets and mounts by their destination, oldest first.
+type Moves = BTreeMap<String, Vec<Transfer>>;
+
+/// The access record at one moment.
+#[derive(Clone)]
+pub struct Recorded {
+    pub coverage: Coverage,
+    store: Store,
+    moves: Arc<OnceLock<Moves>>,
+    skew_ms: u64,
+    misdated_until: Timestamp,
+}
+
+/// A time in which a secret had one path.
+struct Stay {
+    path: String,
+    from: Timestamp,
+    until: Timestamp,
+}
+
+impl Stay {
+    /// Returns the part of `span` within the stay.
+    fn clip(&self, span: Span) -> Option<Span> {
+        let first = Stamp { time: span.first.time.max(self.from), ..span.first };
+        let last = Stamp { time: span.last.time.min(self.until), ..span.last };
+        (first.time <= last.time).then_some(Span { first, last })
+    }
+}
+
+impl AccessRecord {
+    pub(super) fn recorded(&self, unreachable: BTreeSet<u64>) -> Result<Recorded, AppError> {
+        let replica = &self.parts.replica;
+        let store = self.store()?;
+        Ok(Recorded {
+            coverage: self.coverage(&store, unreachable)?,
+            store,
+            moves: Arc::default(),
+            skew_ms: if replica.is_single_node() { 0 } else { CLUSTER_SKEW_MS },
+            misdated_until: replica.misdated_until()?,
+        })
+    }
+}
+
+impl Store {
+    pub(super) fn sightings(&self, reader: &Reader) -> Result<Vec<Sighting>, AppError> {
+        let mut rows = self.all(&self.id(Table::Sightings).and(reader)?)?;
+        rows.extend(self.all(&self.id(Table::Certificates).and(reader)?)?);
+        Ok(rows
+            .into_iter()
+            .filter_map(|row| if let Row::Sighting(one) = row { Some(one) } else { None })
+            .collect())
+    }
+
+    pub(super) fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
+        let rows = self.all(&self.id(Table::Acquisitions).and(reader)?)?;
+        Ok(rows
+            .into_iter()
+            .filter_map(|row| if let Row::Acquisition(one) = row { Some(one) } else { None })
+            .collect())
+    }
+
+    pub(super) fn credential(&self, credential: &Credential) -> Result<CredentialHistory, AppError> {
+        Ok(match self.get(&self.id(Table::Credentials).and(credential)?)? {
+            Some(Row::Credential(_, history, _)) => history,
+            _ => CredentialHistory::default(),
+        })
+    }
+}
+
+impl Recorded {
+    /// Returns every [`Reader::Login`], including former names and deleted people.
+    pub fn logins(&self) -> Result<Vec<Reader>, AppError> {
+        let rows = self.store.all(&self.store.id(Table::Logins))?;
+        Ok(rows
+            .into_iter()
+            .filter_map(|row| if let Row::Login(one) = row { Some(one) } else { None })
+            .collect())
+    }
+
+    /// Returns the entities as which an account has logged in, including deleted ones.
+    pub fn entities_of(&self, account: &AccountId) -> Result<Vec<IdentityId>, AppError> {
+        let rows = self.store.all(&self.store.id(Table::Accounts).and(account_hash(account))?)?;
+        Ok(rows
+            .into_iter()
+            .filter_map(|row| if let Row::Account(_, id) = row { Some(id) } else { None })
+            .collect())
+    }
+
+    pub fn sightings(&self, reader: &Reader) -> Result<Vec<Sighting>, AppError> {
+        self.store.sightings(reader)
+    }
+
+    pub fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
+        self.store.acquisitions(reader)
+    }
+
+    /// The history is empty if nothing is recorded.
+    pub fn credential(&self, credential: &Credential) -> Result<CredentialHistory, AppError> {
+        self.store.credential(credential)
+    }
+
+    /// Returns anyone's moves and copies, oldest first.
+    pub fn transfers(&self) -> Result<Vec<Transfer>, AppError> {
+        let mut transfers = Vec::new();
+        for row in self.store.all(&self.store.id(Table::Transfers))? {
+            let Row::Transfers(from, to, all) = row else { continue };
+            transfers.extend(all.into_iter().map(|(at, kind)| Transfer {
+                at,
+                kind,
+                from: from.clone(),
+                to: to.clone(),
+            }));
+        }
+        transfers.sort();
+        Ok(transfers)
+    }
+
+    pub fn restores(&self) -> Result<Vec<Stamp>, AppError> {
+        Ok(self.store.ledger()?.restores)
+    }
+
+    /// Returns the readers of the secret that now has this full path, the latest first.
+    pub fn readers(&self, path: &str, created_at: Timestamp) -> Result<Vec<Reading>, AppError> {
+        let store = &self.store;
+        let mut readers = BTreeMap::<Reader, Reading>::new();
+        for stay in self.stays(path, created_at)? {
+            let Some(Row::Reads(_, _, tokenless)) = store.get(&store.id(Table::Reads).and(&stay.path)?)?
+            else {
+                continue;
+            };
+            let rows = store.all(&store.id(Table::Readings).and(&stay.path)?)?;
+            let named = rows
+                .into_iter()
+                .filter_map(|row| if let Row::Reading(_, one) = row { Some(one) } else { None });
+            for reading in named.chain(tokenless) {
+                let Some(span) = stay.clip(reading.span) else { continue };
+                let reading = Reading { span, ..reading };
+                readers
+                    .entry(reading.reader.clone())
+                    .and_modify(|known| known.merge(&reading, store.now))
+                    .or_insert(reading);
+            }
+        }
+        let mut readers = Vec::from_iter(readers.into_values());
+        readers.sort_by_key(|reading| std::cmp::Reverse(reading.span.last));
+        Ok(readers)
+    }
+
+    /// `None` means that no read is recorded. [`Coverage`] says whether there may have been one.
+    pub fn last_read(&self, path: &str, created_at: Timestamp) -> Result<Option<Timestamp>, AppError> {
+        for stay in self.stays(path, created_at)? {
+            if let Some(Row::Reads(_, span, _)) =
+                self.store.get(&self.store.id(Table::Reads).and(&stay.path)?)?
+                && let Some(span) = stay.clip(span)
+            {
+                return Ok(Some(span.last.time));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the first read of any secret under this path.
+    pub fn first_read(&self, path: &str) -> Result<Option<Timestamp>, AppError> {
+        let row = self.store.get(&self.store.id(Table::Reads).and(path)?)?;
+        Ok(if let Some(Row::Reads(_, span, _)) = row { Some(span.first.time) } else { None })
+    }
+
+    /// Whether a read certainly came before a change.
+    #[must_use]
+    pub fn is_before(&self, read_at: Timestamp, changed_at: Timestamp) -> bool {
+        changed_at > self.misdated_until && read_at.plus_ms(self.skew_ms) < changed_at
+    }
+
+    /// Follows a secret back through its moves and those of its mounts.
+    fn stays(&self, path: &str, created_at: Timestamp) -> Result<Vec<Stay>, AppError> {
+        let moves = self.moves()?;
+        let is_dated = created_at > self.misdated_until;
+        let start = if is_dated { created_at.minus_ms(self.skew_ms) } else { Timestamp::EPOCH };
+        let mut stays = Vec::new();
+        let mut path = path.to_owned();
+        let mut left_at = Stamp::NOW;
+        // Each round takes an earlier move, so the number of moves bounds the loop.
+        loop {
+            let mounts = path.match_indices('/').filter_map(|(end, _)| path.get(..=end));
+            let arrivals = mounts.chain([path.as_str()]).filter_map(|to| moves.get(to)).flatten();
+            let arrival = arrivals.filter(|moved| moved.at < left_at && moved.at.time >= start).max();
+            let from = arrival.map_or(start, |moved| moved.at.time.minus_ms(self.skew_ms));
+            stays.push(Stay { path: path.clone(), from, until: left_at.time.plus_ms(self.skew_ms) });
+            let Some(moved) = arrival else { return Ok(stays) };
+            path = path.replacen(&moved.to, &moved.from, 1);
+            left_at = moved.at;
+        }
+    }
+
+    fn moves(&self) -> Result<&Moves, AppError> {
+        if let Some(moves) = self.moves.get() {
+            return Ok(moves);
+        }
+        let mut moves = Moves::new();
+        for transfer in self.transfers()? {
+            if matches!(transfer.kind, TransferKind::Move | TransferKind::MountMove) {
+                moves.entry(transfer.to.clone()).or_default().push(transfer);
+            }
+        }
+        Ok(self.moves.get_or_init(|| moves))
+    }
+}

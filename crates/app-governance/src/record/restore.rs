@@ -1,0 +1,55 @@
+//! Merges the record in a backup into this cluster's. A restore replaces nothing, so the cluster forgets nothing.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_core::state::table::facts::SealedFact;
+use hyperion_vault_core::time::Timestamp;
+
+use super::row::{Ledger, Row};
+use super::store::open;
+use super::{AccessRecord, Gap, GapCause};
+
+/// What a backup says about the coverage of its record.
+#[derive(Default)]
+pub struct Import {
+    ledger: Ledger,
+    /// Until when it has the requests of all nodes.
+    complete_until: Option<Timestamp>,
+    is_damaged: bool,
+    /// Stands in for `complete_until` if all nodes had stopped.
+    last_stored_at: Timestamp,
+}
+
+impl AccessRecord {
+    /// `keys` are those of the backup.
+    pub async fn import(
+        &self,
+        facts: &[SealedFact],
+        keys: &KeySet,
+        import: &mut Import,
+    ) -> Result<(), AppError> {
+        let mut rows = Vec::new();
+        for fact in facts {
+            match open(fact, keys) {
+                None => import.is_damaged = true,
+                Some(Row::Salt(_)) => {}
+                Some(Row::Ledger(ledger)) => import.ledger = ledger,
+                Some(Row::Progress(progress)) => {
+                    import.last_stored_at = import.last_stored_at.max(progress.at);
+                    let at = (!progress.is_final).then_some(progress.at);
+                    import.complete_until = import.complete_until.into_iter().chain(at).min();
+                }
+                Some(row) => rows.push(row),
+            }
+        }
+        self.merge(rows).await
+    }
+
+    /// For another cluster's backup, which can't know what that cluster disclosed afterwards.
+    pub async fn import_coverage(&self, import: Import) -> Result<(), AppError> {
+        let Import { mut ledger, complete_until, is_damaged, last_stored_at } = import;
+        let from = if is_damaged { Timestamp::EPOCH } else { complete_until.unwrap_or(last_stored_at) };
+        ledger.gaps.push(Gap::new(from, self.parts.replica.present_time(), GapCause::OtherCluster));
+        self.merge(vec![Row::Ledger(ledger)]).await
+    }
+}

@@ -1,0 +1,239 @@
+//! Reads and writes the sealed rows.
+//!
+//! A row's ID is its table and a salted hash of each thing that it is looked up by. The salt is a sealed row itself, so
+//! the IDs stay the same when the integrity key is replaced.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_app::state::replica::request::{self, Basis};
+use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, STAGED_BYTES_MAX};
+use hyperion_vault_core::state::command::{ChangeFacts, Conditional, KeyUse};
+use hyperion_vault_core::state::table::facts::{self, SealedFact};
+use hyperion_vault_core::state::{Command, Outcome};
+use hyperion_vault_core::time::Timestamp;
+use minicbor::Encode;
+use sha2::{Digest, Sha256};
+
+use super::row::{Ledger, Row};
+use super::{AccessRecord, Disclosed, Sighting};
+
+const HASH_BYTES: usize = 16;
+/// The most proposals in a row that other nodes' changes may overtake.
+const TRIES_MAX: usize = 32;
+
+/// The first byte of an ID. The numbers are stored.
+#[derive(Clone, Copy)]
+#[repr(u8)]
+pub(super) enum Table {
+    Salt = 0,
+    Ledger = 1,
+    Progress = 2,
+    Logins = 3,
+    Sightings = 4,
+    /// The sightings that expire.
+    Certificates = 5,
+    Acquisitions = 6,
+    Credentials = 7,
+    Readings = 8,
+    Reads = 9,
+    Transfers = 10,
+    Accounts = 11,
+}
+
+/// The ID of a row, or the start of several.
+pub(super) struct Id {
+    pub bytes: Vec<u8>,
+    salt: [u8; 32],
+}
+
+impl Id {
+    pub(super) fn and(mut self, part: impl Encode<()>) -> Result<Id, AppError> {
+        let part = minicbor::to_vec(part).map_err(AppError::internal)?;
+        // Hashing the prefix too keeps a disk from showing which rows concern the same reader or secret.
+        let hash =
+            Sha256::new().chain_update(self.salt).chain_update(&self.bytes).chain_update(part).finalize();
+        self.bytes.extend(hash.iter().take(HASH_BYTES));
+        Ok(self)
+    }
+}
+
+/// The record in one view of the state.
+#[derive(Clone)]
+pub(super) struct Store {
+    pub view: View,
+    pub now: Timestamp,
+    keys: Arc<KeySet>,
+    /// `None` until the first row is stored.
+    salt: Option<[u8; 32]>,
+}
+
+pub(super) fn open(fact: &SealedFact, keys: &KeySet) -> Option<Row> {
+    minicbor::decode(&fact.open(keys)?).ok()
+}
+
+impl Store {
+    pub(super) fn id(&self, table: Table) -> Id {
+        Id { bytes: vec![table as u8], salt: self.salt.unwrap_or_default() }
+    }
+
+    pub(super) fn id_of(&self, row: &Row) -> Result<Id, AppError> {
+        match row {
+            Row::Salt(_) => Ok(self.id(Table::Salt)),
+            Row::Ledger(_) => Ok(self.id(Table::Ledger)),
+            Row::Progress(progress) => self.id(Table::Progress).and(progress.node),
+            Row::Account(account, entity) => self.id(Table::Accounts).and(account)?.and(entity),
+            Row::Login(reader) => self.id(Table::Logins).and(reader),
+            Row::Sighting(Sighting { reader, what, .. }) => {
+                let expires = matches!(what, Disclosed::Certificate { .. });
+                self.id(if expires { Table::Certificates } else { Table::Sightings }).and(reader)?.and(what)
+            }
+            Row::Acquisition(got) => self.id(Table::Acquisitions).and(&got.reader)?.and(&got.credential),
+            Row::Credential(credential, ..) => self.id(Table::Credentials).and(credential),
+            Row::Reading(path, reading) => self.id(Table::Readings).and(path)?.and(&reading.reader),
+            Row::Reads(path, ..) => self.id(Table::Reads).and(path),
+            Row::Transfers(from, to, _) => self.id(Table::Transfers).and((from, to)),
+        }
+    }
+
+    pub(super) fn get(&self, id: &Id) -> Result<Option<Row>, AppError> {
+        facts::get(&*self.view, &id.bytes)?.map(|fact| self.open(&fact)).transpose()
+    }
+
+    pub(super) fn all(&self, prefix: &Id) -> Result<Vec<Row>, AppError> {
+        self.scan(prefix).collect()
+    }
+
+    pub(super) fn scan(&self, prefix: &Id) -> impl Iterator<Item = Result<Row, AppError>> {
+        Scan::new(move |last, limit| facts::page(&*self.view, &prefix.bytes, last, limit))
+            .map(move |fact| self.open(&fact?))
+    }
+
+    pub(super) fn ledger(&self) -> Result<Ledger, AppError> {
+        let Some(Row::Ledger(ledger)) = self.get(&self.id(Table::Ledger))? else {
+            return Ok(Ledger::default());
+        };
+        Ok(ledger)
+    }
+
+    fn open(&self, fact: &SealedFact) -> Result<Row, AppError> {
+        open(fact, &self.keys).ok_or_else(|| {
+            let message =
+                "a row of the access record was altered; use another node, and replace this node's data";
+            AppError::unavailable(message, "the row failed authentication")
+        })
+    }
+
+    /// Plans the merge of as many rows as fit in a command, and returns their number.
+    fn plan(&self, rows: &[(Vec<u8>, Row)]) -> Result<(ChangeFacts, usize), AppError> {
+        let mut change = ChangeFacts::default();
+        let mut bytes = 0;
+        let mut planned = 0;
+        for (id, new) in rows.iter().take(COMMAND_ITEMS_MAX) {
+            if bytes >= STAGED_BYTES_MAX {
+                break;
+            }
+            planned += 1;
+            let stored = facts::get(&*self.view, id)?;
+            let old = stored.as_ref().map(|fact| self.open(fact)).transpose()?;
+            let mut merged = old.as_ref().unwrap_or(new).clone();
+            merged.merge(new.clone(), self.now);
+            let is_void = matches!(&merged, Row::Credential(_, history, _) if *history == Default::default());
+            if old.map_or(is_void, |old| old == merged) {
+                continue;
+            }
+            let content = minicbor::to_vec(&merged).map_err(AppError::internal)?;
+            bytes += content.len();
+            change.put.push((
+                SealedFact::seal(id, &content, &*self.keys)?,
+                stored.map(|fact| fact.digest().into()),
+            ));
+        }
+        Ok((change, planned))
+    }
+
+    fn command(self, change: ChangeFacts) -> Command {
+        let keys = Some(KeyUse { sealed: Some(self.keys.generation()), signed: None });
+        Command::Conditional(Conditional { keys, ..Command::ChangeFacts(change).into() })
+    }
+}
+
+impl AccessRecord {
+    pub(super) fn store(&self) -> Result<Store, AppError> {
+        let view = self.parts.replica.view();
+        let keys = self.parts.grants.keys_for(&*view)?;
+        let mut store = Store { view, keys, salt: None, now: self.parts.replica.present_time() };
+        if let Some(Row::Salt(salt)) = store.get(&store.id(Table::Salt))? {
+            store.salt = Some(salt);
+        }
+        Ok(store)
+    }
+
+    /// Merges rows into the record, in several commands if necessary. After a failure it can be repeated.
+    pub(super) async fn merge(&self, rows: Vec<Row>) -> Result<(), AppError> {
+        if self.store()?.salt.is_none() {
+            let mut salt = [0; 32];
+            self.parts.entropy.fill(&mut salt);
+            self.merge_distinct(&[(vec![Table::Salt as u8], Row::Salt(salt))]).await?;
+        }
+        let store = self.store()?;
+        let mut distinct = BTreeMap::<_, Row>::new();
+        for row in rows {
+            match distinct.entry(store.id_of(&row)?.bytes) {
+                Entry::Occupied(known) => known.into_mut().merge(row, store.now),
+                Entry::Vacant(free) => {
+                    free.insert(row);
+                }
+            }
+        }
+        drop(store);
+        self.merge_distinct(&Vec::from_iter(distinct)).await
+    }
+
+    async fn merge_distinct(&self, mut rows: &[(Vec<u8>, Row)]) -> Result<(), AppError> {
+        let mut tries = 0;
+        while !rows.is_empty() {
+            let store = self.store()?;
+            let (change, planned) = store.plan(rows)?;
+            if !change.put.is_empty()
+                && let Outcome::Refused(refusal) = self.propose(store.command(change)).await?
+            {
+                tries += 1;
+                if tries >= TRIES_MAX {
+                    return Err(AppError::unavailable("cannot update the access record; try again", refusal));
+                }
+                continue;
+            }
+            tries = 0;
+            rows = rows.get(planned..).unwrap_or_default();
+        }
+        Ok(())
+    }
+
+    /// Removes rows in the given order.
+    pub(super) async fn remove(&self, ids: &[Id]) -> Result<(), AppError> {
+        for ids in ids.chunks(COMMAND_ITEMS_MAX) {
+            let remove = ids.iter().map(|id| id.bytes.clone().into()).collect();
+            let command = Command::ChangeFacts(ChangeFacts { put: Vec::new(), remove });
+            if let Outcome::Refused(refusal) = self.propose(command).await? {
+                return Err(refusal.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// The command has its own conditions, and takes none from a request that causes it.
+    async fn propose(&self, command: Command) -> Result<Outcome, AppError> {
+        Box::pin(request::scope(async {
+            request::set_basis(Basis::Current);
+            self.parts.replica.propose_recorded(command).await
+        }))
+        .await
+    }
+}

@@ -1,0 +1,122 @@
+//! Stores each node's facts in the access record, and keeps the record small.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report_readiness};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::Backlog;
+use tokio::sync::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use crate::record::{AccessRecord, Credential};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long only one node knows a new fact.
+const NEW_FACTS_INTERVAL: Duration = Duration::from_secs(5);
+/// How long only one node knows of a repeated read. A crash refolds this much of the log.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(600);
+const RETIRE_INTERVAL: Duration = Duration::from_secs(900);
+
+pub struct AccessRecording {
+    record: Arc<AccessRecord>,
+    replica: Arc<Replica>,
+    new_facts: PeriodicTimer,
+    flush: PeriodicTimer,
+    stop: CancellationToken,
+}
+
+impl AccessRecording {
+    #[must_use]
+    pub fn new(record: Arc<AccessRecord>, replica: Arc<Replica>, stop: CancellationToken) -> AccessRecording {
+        let new_facts = PeriodicTimer::new(NEW_FACTS_INTERVAL, POLL_INTERVAL);
+        let flush = PeriodicTimer::new(FLUSH_INTERVAL, POLL_INTERVAL);
+        AccessRecording { record, replica, new_facts, flush, stop }
+    }
+
+    async fn store_due(&self) -> Result<(), AppError> {
+        if self.replica.check_ready().is_err() || self.replica.awaits_keys() || !self.record.is_kept()? {
+            return Ok(());
+        }
+        self.record.stay_if_still_member().await?;
+        let backlog = self.record.backlog().await;
+        if self.flush.is_due() || backlog == Backlog::NearlyFull {
+            self.record.flush().await?;
+            self.flush.succeeded();
+        } else if self.new_facts.is_due() || backlog == Backlog::ManyNew {
+            self.record.flush_new().await?;
+        } else {
+            return Ok(());
+        }
+        if self.replica.is_leader() {
+            self.record.close_gaps().await?;
+        }
+        self.new_facts.succeeded();
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Job for AccessRecording {
+    fn name(&self) -> &'static str {
+        "access record"
+    }
+
+    /// Each node folds its own audit log.
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::EveryNode
+    }
+
+    async fn round(&self) -> Duration {
+        let stored = self.stop.run_until_cancelled(self.store_due()).await.unwrap_or(Ok(()));
+        report_readiness("failed to update the access record", stored)
+            .map_or(NEW_FACTS_INTERVAL, |()| POLL_INTERVAL)
+    }
+}
+
+pub struct AccessRecordCleanup {
+    record: Arc<AccessRecord>,
+    due: PeriodicTimer,
+    ended: Mutex<Vec<Credential>>,
+}
+
+impl AccessRecordCleanup {
+    #[must_use]
+    pub fn new(record: Arc<AccessRecord>) -> AccessRecordCleanup {
+        let due = PeriodicTimer::new(RETIRE_INTERVAL, RETIRE_INTERVAL);
+        due.succeeded();
+        AccessRecordCleanup { record, due, ended: Mutex::default() }
+    }
+
+    async fn step(&self, ended: &mut Vec<Credential>) -> Result<(), AppError> {
+        if self.due.is_due() {
+            self.due.succeeded();
+            *ended = if self.record.is_kept()? { self.record.find_ended().await? } else { Vec::new() };
+        }
+        if ended.is_empty() { Ok(()) } else { self.record.retire(ended).await }
+    }
+}
+
+#[async_trait]
+impl Job for AccessRecordCleanup {
+    fn name(&self) -> &'static str {
+        "access record cleanup"
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::Leader
+    }
+
+    async fn round(&self) -> Duration {
+        let mut ended = self.ended.lock().await;
+        if (self.due.is_due() || !ended.is_empty())
+            && report_readiness("failed to clean up the access record", self.step(&mut ended).await).is_none()
+        {
+            ended.clear();
+            self.due.failed();
+        }
+        if ended.is_empty() { self.due.due_in() } else { Duration::ZERO }
+    }
+}

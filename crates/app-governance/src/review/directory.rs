@@ -1,0 +1,340 @@
+//! Collects the subjects from one view of the state. Rows that fail verification grant nothing, and are omitted.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyperion_vault_app::access::identity::{IdentityReader, Login, ResolveError, RightsReader};
+use hyperion_vault_app::access::service_tokens::role_offers;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::scan::{Scan, scan_table};
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping};
+use hyperion_vault_core::identity::{
+    Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
+};
+use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::{identities, roles, tokens};
+use hyperion_vault_core::time::Timestamp;
+
+use super::AccessReview;
+use super::subject::{Grant, Rights, Subject, SubjectKind};
+
+/// The most entities, and the most service tokens, that one review examines.
+pub(super) const ROWS_MAX: usize = 100_000;
+
+/// The subjects to collect. Each scope includes the previous one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scope {
+    RolesAndPolicies,
+    /// Adds people, groups and login roles.
+    People,
+    /// Adds named tokens.
+    Configured,
+    /// Adds the machines that have logged in, and the rights of all service tokens.
+    Everything,
+}
+
+#[derive(Debug, Clone)]
+pub struct Directory {
+    /// Sorted by kind and name.
+    pub subjects: Vec<Subject>,
+    /// Whether there are more than 100,000 entities or service tokens, so that some were not examined.
+    pub is_partial: bool,
+}
+
+impl Directory {
+    /// Returns the subjects named `who` that pass `filter`. A full name takes precedence over a short one.
+    #[must_use]
+    pub fn named(&self, who: &str, filter: impl Fn(&Subject) -> bool) -> Vec<Subject> {
+        let named = self.subjects.iter().filter(|subject| subject.is_named(who) && filter(subject));
+        let has_exact = named.clone().any(|subject| subject.method.is_some() && subject.name == who);
+        named.filter(|subject| !has_exact || subject.name == who).cloned().collect()
+    }
+}
+
+pub(super) struct Collector<'a> {
+    pub review: &'a AccessReview,
+    pub view: &'a View,
+    pub now: Timestamp,
+    pub subjects: Vec<Subject>,
+    /// The position in `subjects` of each entity's alias at an auth method.
+    pub by_alias: BTreeMap<(IdentityId, AuthName), usize>,
+    pub rights: RightsReader<'a>,
+}
+
+impl AccessReview {
+    pub(super) fn collector<'a>(&'a self, view: &'a View) -> Result<Collector<'a>, AppError> {
+        Ok(Collector {
+            review: self,
+            view,
+            now: self.replica.now(view)?,
+            subjects: Vec::new(),
+            by_alias: BTreeMap::new(),
+            rights: RightsReader::new(IdentityReader::new(view, &self.grants))?,
+        })
+    }
+
+    pub(super) fn load(&self, scope: Scope) -> Result<Directory, AppError> {
+        let view = self.replica.view();
+        let mut collector = self.collector(&view)?;
+        let mut is_complete = true;
+        collector.add_roles_and_policies()?;
+        if scope >= Scope::Configured {
+            collector.add_named_tokens()?;
+        }
+        if scope >= Scope::People {
+            for row in scan_table::<StoredSetting>(&*view) {
+                collector.add_setting(row?)?;
+            }
+            for kind in [IdentityKind::Group, IdentityKind::Entity] {
+                let page = |last: Option<&StoredIdentity>, limit| {
+                    identities::page(&*view, kind, last.map(|last| last.identity.id), limit)
+                };
+                let extent =
+                    Scan::new(page).visit_up_to(ROWS_MAX, |StoredIdentity { identity, .. }| match kind {
+                        IdentityKind::Group => collector.add_group(&identity),
+                        IdentityKind::Entity
+                            if identity.expires
+                                && scope < Scope::Everything
+                                && identity.aliases.iter().all(|alias| alias.account.is_none()) =>
+                        {
+                            Ok(())
+                        }
+                        IdentityKind::Entity => collector.add_entity(identity.id),
+                    })?;
+                is_complete &= extent.is_complete();
+            }
+        }
+        // The people of a federation are known only by their tokens.
+        let rights = &collector.rights;
+        let has_federation =
+            rights.mounts().values().any(|mount| rights.declaration(mount).federation.is_some());
+        if scope == Scope::Everything || (scope >= Scope::People && has_federation) {
+            is_complete &= collector.add_sessions(scope)?.is_complete();
+        }
+        collector.describe_second_factors()?;
+        let mut subjects = collector.subjects;
+        subjects.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
+        Ok(Directory { subjects, is_partial: !is_complete })
+    }
+}
+
+impl Collector<'_> {
+    fn add_roles_and_policies(&mut self) -> Result<(), AppError> {
+        let mut grants = Vec::new();
+        for role in roles::all(&**self.view)? {
+            grants.extend(self.review.grants.authentic(role)?.map(|role| Grant::Role(role.name)));
+        }
+        for policy in scan_table::<StoredPolicy>(&**self.view) {
+            let name = policy?.name;
+            grants.extend((!name.is_built_in()).then_some(Grant::Policy(name)));
+        }
+        let built_in = PolicyName::BUILT_IN.into_iter().filter_map(|name| PolicyName::parse(name).ok());
+        for grant in grants.into_iter().chain(built_in.map(Grant::Policy)) {
+            self.subjects.push(Subject::new(grant.kind(), &grant.name(), Rights::of_grant(&grant)));
+        }
+        Ok(())
+    }
+
+    fn add_named_tokens(&mut self) -> Result<(), AppError> {
+        for token in tokens::all(&**self.view)?.into_iter().filter(|token| token.is_live(self.now)) {
+            let Some(token) = self.review.grants.authentic(token)? else { continue };
+            let rights = Rights {
+                named: Some(Arc::new(token.clone())),
+                roles: token.permissions.roles,
+                policies: token.permissions.policies,
+                allowed_ips: token.allowed_ips,
+                ..Rights::default()
+            };
+            self.subjects.push(Subject::new(SubjectKind::Token, &token.name, rights));
+        }
+        Ok(())
+    }
+
+    /// A token's creator can pick any one of the policies that a token role allows.
+    fn single_policies(&self, role: &TokenRole) -> Vec<Rights> {
+        let policies = self.subjects.iter().filter(|subject| subject.kind == SubjectKind::Policy);
+        let rights =
+            policies.flat_map(|subject| &subject.rights).filter(|rights| !rights.policies.contains_root());
+        let allowed = rights.filter(|rights| rights.policies.iter().all(|name| role_offers(role, name)));
+        allowed
+            .map(|rights| Rights { allowed_ips: role.token.allowed_ips.clone(), ..rights.clone() })
+            .collect()
+    }
+
+    fn add_setting(&mut self, row: StoredSetting) -> Result<(), AppError> {
+        let Some(StoredSetting { mount: path, name, setting, .. }) = self.review.grants.authentic(row)?
+        else {
+            return Ok(());
+        };
+        let method = match self.rights.mounts().get(&path) {
+            Some(mount) => mount.method,
+            None if setting.kind() == SettingKind::TokenRole => AuthMethod::Token,
+            // The method is being disabled.
+            None => return Ok(()),
+        };
+        let mut rights = setting.token_settings().map(Rights::of_login).unwrap_or_default();
+        let kind = match &setting {
+            ClusterSetting::UserMapping(user) => return self.add_user_mapping((path, method), &name, user),
+            ClusterSetting::User(_) => SubjectKind::Person,
+            ClusterSetting::Group(group) => {
+                (rights.roles, rights.policies) = (group.roles.clone(), group.policies.clone());
+                SubjectKind::Group
+            }
+            ClusterSetting::TokenRole(role) => {
+                rights.policies = role.allowed_policies.clone();
+                SubjectKind::LoginRole
+            }
+            other if other.token_settings().is_some() => SubjectKind::LoginRole,
+            _ => return Ok(()),
+        };
+        let mut id = None;
+        if let Some(login) = self.rights.login_with(&path, &name, &setting)? {
+            id = login.stored_entity;
+            // The entity counts only if its row passes verification.
+            let is_usable = id.map_or(Ok(true), |id| self.resolve(id).map(|found| found.is_some()))?;
+            rights = Rights::of_next(&login);
+            rights.entity = rights.entity.filter(|_| is_usable);
+        }
+        self.by_alias.extend(id.map(|id| ((id, path.clone()), self.subjects.len())));
+        let mut subject = Subject::new(kind, &format_args!("{path}/{name}"), rights);
+        if let ClusterSetting::TokenRole(role) = &setting {
+            subject.rights.extend(self.single_policies(role));
+        }
+        self.subjects.push(Subject {
+            method: Some((path, method)),
+            description: describe(&setting),
+            has_reported_groups: setting.has_groups(),
+            id,
+            ..subject
+        });
+        Ok(())
+    }
+
+    /// Only the directory knows which person has the name, so the mapping is a subject of its own.
+    fn add_user_mapping(
+        &mut self,
+        (path, method): (AuthName, AuthMethod),
+        name: &AuthName,
+        user: &UserMapping,
+    ) -> Result<(), AppError> {
+        let rights = self.rights.token_with(&path, user)?.as_ref().map(Rights::of_login).unwrap_or_default();
+        self.subjects.push(Subject {
+            method: Some((path.clone(), method)),
+            description: format!("the directory's password for {name}"),
+            has_reported_groups: true,
+            ..Subject::new(SubjectKind::LoginRole, &format_args!("{path}/users/{name}"), rights)
+        });
+        Ok(())
+    }
+
+    /// A group is reviewed as a member that has no other rights.
+    fn add_group(&mut self, group: &Identity) -> Result<(), AppError> {
+        let member = Identity::new(IdentityKind::Entity, group.id, IdentityName::default(), self.now);
+        let entity = Identity { groups: [group.id].into(), ..member };
+        let Some(groups) = usable(self.reader().groups_of(&entity))? else { return Ok(()) };
+        let rights =
+            Rights { entity: Some(Arc::new(ResolvedEntity { entity, groups })), ..Rights::default() };
+        let description = match group.aliases.first() {
+            Some(alias) => format!("members of {} at the identity provider", alias.name),
+            None if group.is_external => "external group without an alias".to_owned(),
+            None => "internal group".to_owned(),
+        };
+        let subject = Subject::new(SubjectKind::Group, &group.name, rights);
+        self.subjects.push(Subject { description, id: Some(group.id), ..subject });
+        Ok(())
+    }
+
+    /// Adds a subject for each alias that is not a user or an `AppRole`, with the login role and groups of its last login.
+    fn add_entity(&mut self, id: IdentityId) -> Result<(), AppError> {
+        let Some(resolved) = self.resolve(id)? else { return Ok(()) };
+        for login in self.rights.logins(&resolved.entity)? {
+            let Login { path, mount, alias, role, .. } = &login;
+            if !mount.method.has_shared_roles() {
+                continue;
+            }
+            let name = login.sso_user.as_ref().map_or(alias.name.as_str(), |user| user.name.as_str());
+            let (kind, description) = describe_login(&login);
+            let subject = Subject::new(kind, &format_args!("{path}/{name}"), Rights::of_next(&login));
+            self.by_alias.insert((id, path.clone()), self.subjects.len());
+            self.subjects.push(Subject {
+                method: Some((path.clone(), mount.method)),
+                description,
+                id: Some(id),
+                sso_user: login.sso_user.clone(),
+                has_reported_groups: role.as_ref().map_or(mount.is_oidc(), |(_, role)| role.has_groups()),
+                ..subject
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the entity's tokens would be refused.
+    pub(super) fn resolve(&self, id: IdentityId) -> Result<Option<Arc<ResolvedEntity>>, AppError> {
+        Ok(usable(self.reader().resolve(id))?.map(Arc::new))
+    }
+
+    pub(super) fn reader(&self) -> IdentityReader<'_> {
+        IdentityReader::new(self.view, &self.review.grants)
+    }
+}
+
+fn usable<T>(resolved: Result<T, ResolveError>) -> Result<Option<T>, AppError> {
+    match resolved {
+        Err(ResolveError::Failed(error)) => Err(error),
+        other => Ok(other.ok()),
+    }
+}
+
+/// Says whether a person or a machine logs in through an alias, and how.
+fn describe_login(login: &Login) -> (SubjectKind, String) {
+    if let Some(user) = &login.sso_user {
+        return (SubjectKind::Person, user.federation.description.to_owned());
+    }
+    let Login { mount, alias, role, .. } = login;
+    // Someone with an account stays a person after a login with a machine's role.
+    let is_person =
+        alias.account.is_some() || role.as_ref().map_or(mount.is_oidc(), |(_, role)| role.is_for_people());
+    match ["service_account_namespace", "service_account_name"].map(|key| alias.metadata.get(key)) {
+        _ if login.is_directory() => (SubjectKind::Person, "directory password".to_owned()),
+        _ if is_person => (SubjectKind::Person, "single sign-on".to_owned()),
+        [Some(namespace), Some(name)] => {
+            (SubjectKind::Machine, format!("service account {namespace}/{name}"))
+        }
+        _ => (SubjectKind::Machine, format!("{} login", mount.type_name())),
+    }
+}
+
+/// Says who can log in with a setting.
+fn describe(setting: &ClusterSetting) -> String {
+    match setting {
+        ClusterSetting::User(_) => "password".to_owned(),
+        ClusterSetting::Group(_) => "group at the identity provider".to_owned(),
+        ClusterSetting::AppRole(role) if role.needs_secret_id => "role ID and secret ID".to_owned(),
+        ClusterSetting::AppRole(_) => "role ID".to_owned(),
+        ClusterSetting::JwtRole(role) => {
+            let claims =
+                role.bound_claims.iter().map(|(claim, values)| format!("{claim} {}", values.join(" or ")));
+            let subject = role.bound_subject.iter().map(|subject| format!("sub {subject}"));
+            let kind = if role.is_interactive { "single sign-on" } else { "JWT" };
+            [kind.to_owned()].into_iter().chain(subject).chain(claims).collect::<Vec<_>>().join(", ")
+        }
+        ClusterSetting::KubernetesRole(role) => {
+            format!(
+                "service account {} in {}",
+                role.service_accounts.join(" or "),
+                [
+                    &role.namespaces[..],
+                    role.namespace_selector.as_ref().map(|_| "selected namespaces".to_owned()).as_slice()
+                ]
+                .concat()
+                .join(" or ")
+            )
+        }
+        ClusterSetting::MethodRole(role) => role.summary.clone(),
+        ClusterSetting::CertificateRole(_) => "client certificate".to_owned(),
+        _ => "token role".to_owned(),
+    }
+}

@@ -1,0 +1,118 @@
+//! Corrects the people who were found by name with what the directories say.
+
+use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
+use hyperion_vault_app::access::logins::{Account, Doubt, MountedAuthMethod, Namesakes};
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::auth::AuthName;
+
+use super::subject::Rights;
+use super::{AccessReview, Directory, Subject, SubjectKind};
+
+const GONE: &str = "depends on the directory, which no longer has their account under this name: allowed only if it was \
+    renamed, and not if it was deleted";
+
+/// The subjects that a name can mean.
+#[derive(Default)]
+pub(crate) struct Named {
+    pub subjects: Vec<Subject>,
+    /// By the path of the auth method.
+    pub doubts: Vec<(AuthName, Doubt)>,
+}
+
+impl Named {
+    /// Names the directories that are down.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.doubts.iter().filter_map(|(path, doubt)| doubt.warning(path)).collect()
+    }
+}
+
+impl AccessReview {
+    /// Like [`Directory::named`], for a `filter` that passes all people.
+    pub(crate) async fn named(
+        &self,
+        listed: &Directory,
+        who: &str,
+        filter: impl Fn(&Subject) -> bool + Send,
+    ) -> Result<Named, AppError> {
+        let mut named = Named { subjects: listed.named(who, filter), doubts: Vec::new() };
+        let logins = &self.questions.logins;
+        for mounted in logins.directories()? {
+            let Some(name) = name_at(mounted.name().as_str(), who) else {
+                continue;
+            };
+            let found = Box::pin(logins.namesakes(&mounted, name)).await?;
+            named.subjects.retain(|subject| !is_person_at(subject, &mounted));
+            named.subjects.extend(self.subjects_of(listed, &mounted, &found)?);
+            named.doubts.extend(found.doubt.map(|doubt| (mounted.name().clone(), doubt)));
+        }
+        let warnings = named.warnings();
+        for person in named.subjects.iter_mut().filter(|subject| subject.kind == SubjectKind::Person) {
+            person.doubts.clone_from(&warnings);
+        }
+        Ok(named)
+    }
+
+    fn subjects_of(
+        &self,
+        listed: &Directory,
+        mounted: &MountedAuthMethod,
+        found: &Namesakes,
+    ) -> Result<Vec<Subject>, AppError> {
+        let known = |id| {
+            listed
+                .subjects
+                .iter()
+                .find(|subject| subject.id == Some(id) && is_person_at(subject, mounted))
+                .cloned()
+        };
+        let mut stored = found.stored.as_ref().and_then(|holder| known(holder.stored.identity.id));
+        if let Some(next) = stored.as_mut().and_then(|person| person.rights.first_mut()) {
+            next.condition = found.doubt.is_none().then_some(GONE);
+        }
+        let mut current = None;
+        if let Some(account) = &found.current {
+            let next = self.next_login(mounted, account)?;
+            let mut person = known(account.entity.id).unwrap_or_else(|| {
+                let method = (mounted.name().clone(), mounted.method());
+                let id = account.is_stored.then_some(account.entity.id);
+                Subject { id, ..Subject::of_directory_user(method, &found.name, next.clone()) }
+            });
+            if !account.verified.has_partial_groups
+                && next.entity.is_some()
+                && let Some(last) = person.rights.first_mut()
+            {
+                *last = next;
+            }
+            current = Some(Subject { account: Some(Box::new(account.clone())), ..person });
+        }
+        if let Some((before, now)) = found.exact_names()? {
+            for (person, name, description) in
+                [(&mut stored, before, "had this name before"), (&mut current, now, "has this name now")]
+            {
+                let Some(person) = person else { continue };
+                person.exact = Some((format!("{}/{name}", mounted.name()), description));
+            }
+        }
+        Ok(stored.into_iter().chain(current).collect())
+    }
+
+    fn next_login(&self, mounted: &MountedAuthMethod, account: &Account) -> Result<Rights, AppError> {
+        let view = self.replica.view();
+        let logins = RightsReader::new(IdentityReader::new(&view, &self.grants))?.logins(&account.entity)?;
+        Ok(logins.iter().find(|login| login.path == *mounted.name()).map(Rights::of_next).unwrap_or_default())
+    }
+}
+
+/// Returns `None` if `who` names another auth method. A username has no slash.
+fn name_at<'a>(path: &str, who: &'a str) -> Option<&'a str> {
+    let who = who.strip_prefix("person:").unwrap_or(who);
+    match who.rsplit_once('/') {
+        Some((given, name)) => given.eq_ignore_ascii_case(path).then_some(name),
+        None => Some(who),
+    }
+}
+
+fn is_person_at(subject: &Subject, mounted: &MountedAuthMethod) -> bool {
+    subject.kind == SubjectKind::Person
+        && subject.method.as_ref().is_some_and(|(path, _)| path == mounted.name())
+}

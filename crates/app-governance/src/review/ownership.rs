@@ -1,0 +1,105 @@
+//! Shows the owners of projects in reviews, and finds the people and groups to whom they give access.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hyperion_vault_app::access::ownership::is_owner;
+use hyperion_vault_app::cluster_settings::ClusterSettings;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::auth::AuthMethod;
+use hyperion_vault_core::identity::Identity;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Attempt, Decision, ProjectPermit};
+use hyperion_vault_core::project::Project;
+
+use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
+
+impl AccessReview {
+    /// The caller must show only the subjects that hold the project's roles.
+    pub(crate) async fn for_project(&self, _: &ProjectPermit) -> Result<Directory, AppError> {
+        self.blocking(|review| review.load(Scope::Configured)).await
+    }
+
+    pub(crate) async fn grantee(
+        &self,
+        permit: &ProjectPermit,
+        kind: SubjectKind,
+        name: &str,
+    ) -> Result<Subject, AppError> {
+        let directory = self.for_project(permit).await?;
+        let mut found = match kind {
+            SubjectKind::Person => {
+                self.named(&directory, name, |subject| subject.kind == SubjectKind::Person).await?.subjects
+            }
+            _ => directory.named(name, |subject| subject.kind == kind),
+        };
+        // An identity group has no longer name that would tell it from a group mapping.
+        if found.iter().any(|subject| subject.name == name) {
+            found.retain(|subject| subject.name == name);
+        }
+        if found.len() > 1 {
+            let names = Vec::from_iter(found.iter().map(Subject::choice));
+            return Err(AppError::Invalid(format!("the name is ambiguous; use {}", names.join(" or "))));
+        }
+        let subject = found.pop().ok_or(AppError::NotFound(match kind {
+            SubjectKind::Person => "no such person; someone who uses single sign-on must have logged in once",
+            _ => "no such group",
+        }))?;
+        if subject.sso_user.is_some() {
+            return Err(AppError::Invalid(format!(
+                "{} shares an entity with all users of an AWS role; give the access to a group",
+                subject.name
+            )));
+        }
+        Ok(subject)
+    }
+
+    /// Whether any of the subject's roles and policies allow the attempt.
+    pub(crate) fn permits(&self, subject: &Subject, attempt: &Attempt) -> Result<bool, AppError> {
+        for rights in subject.rights.iter().filter(|rights| !rights.is_disabled()) {
+            if self.acl(rights)?.is_some_and(|acl| acl.decide(attempt) != Decision::Denied) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(crate) fn projects(&self) -> Result<Vec<Project>, AppError> {
+        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)).projects()
+    }
+
+    /// Returns the project that contains the question's secret.
+    pub(super) fn project_of(&self, question: &Question) -> Result<Option<Project>, AppError> {
+        Ok(self.projects()?.into_iter().find(|project| {
+            let is_inside =
+                |attempt: &Attempt| matches!(attempt, Attempt::Secret { name, .. } if project.contains(name));
+            question.attempts.iter().any(is_inside)
+        }))
+    }
+}
+
+impl Subject {
+    pub(crate) fn owns(&self, project: &Project) -> bool {
+        self.identities().any(|identity| is_owner(project, identity))
+    }
+
+    /// Ownership grants no operation on a secret, but a review that omitted it would mislead.
+    pub(super) fn ownership(&self, project: Option<&Project>) -> Option<Reason> {
+        let project = project.filter(|project| self.owns(project) && !self.is_disabled())?;
+        let text = format!("owns the project {}, and can give anyone access to it", project.folder);
+        Some(Reason { verdict: Verdict::Note, grant: None, text })
+    }
+
+    /// The roles in the subject's own records.
+    pub(crate) fn direct_roles(&self) -> BTreeSet<&RoleName> {
+        let has_own_row = !matches!(self.kind, SubjectKind::Person | SubjectKind::Machine)
+            || matches!(self.method, Some((_, AuthMethod::UserPass)));
+        let of_row = self.rights.first().filter(|_| has_own_row);
+        let records = self.identities().filter(|identity| Some(identity.id) == self.id);
+        records.flat_map(Identity::roles).chain(of_row.into_iter().flat_map(|rights| &rights.roles)).collect()
+    }
+
+    fn identities(&self) -> impl Iterator<Item = &Identity> {
+        self.entity().into_iter().flat_map(|resolved| resolved.groups.iter().chain([&resolved.entity]))
+    }
+}

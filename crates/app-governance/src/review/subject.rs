@@ -1,0 +1,288 @@
+//! The people, machines, groups, tokens, roles and policies whose access can be reviewed.
+
+use std::sync::Arc;
+
+use hyperion_vault_app::access::identity::{Login, SsoUser, identity_policies};
+use hyperion_vault_app::access::logins::Account;
+use hyperion_vault_core::auth::{AuthMethod, AuthName, TokenSettings};
+use hyperion_vault_core::identity::{IdentityId, ResolvedEntity};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{DEFAULT_POLICY, fold_case};
+use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::token::Token;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SubjectKind {
+    /// Any client at an allowed address.
+    Tokenless,
+    /// A userpass user, or someone who has signed in through an identity provider or directory.
+    Person,
+    /// An identity group, or a group mapping of an auth method.
+    Group,
+    /// Everyone who can log in with one role or user mapping of an auth method.
+    LoginRole,
+    /// A job, pod or server that has logged in.
+    Machine,
+    /// A named token.
+    Token,
+    /// A service token that descends from neither a login nor a named token.
+    ServiceToken,
+    Role,
+    Policy,
+}
+
+impl SubjectKind {
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            SubjectKind::Tokenless => "tokenless",
+            SubjectKind::Person => "person",
+            SubjectKind::Group => "group",
+            SubjectKind::LoginRole => "login-role",
+            SubjectKind::Machine => "machine",
+            SubjectKind::Token => "token",
+            SubjectKind::ServiceToken => "service-token",
+            SubjectKind::Role => "role",
+            SubjectKind::Policy => "policy",
+        }
+    }
+}
+
+/// A source of permissions.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Grant {
+    Role(RoleName),
+    Policy(PolicyName),
+}
+
+impl Grant {
+    #[must_use]
+    pub const fn kind(&self) -> SubjectKind {
+        match self {
+            Grant::Role(_) => SubjectKind::Role,
+            Grant::Policy(_) => SubjectKind::Policy,
+        }
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Grant::Role(name) => name.as_str(),
+            Grant::Policy(name) => name.as_str(),
+        }
+    }
+}
+
+/// The rights of one token: an existing one, or the one that the next login would get.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Rights {
+    pub roles: Vec<RoleName>,
+    pub policies: PolicyNames,
+    pub entity: Option<Arc<ResolvedEntity>>,
+    pub allowed_ips: Option<Vec<String>>,
+    /// The existing service token. It keeps its roles and policies when its user or login role changes.
+    pub session: Option<Accessor>,
+    /// The named token, which also has the built-in `default` policy.
+    pub named: Option<Arc<Token>>,
+    /// What the next login depends on, as a clause that begins with "depends on".
+    pub condition: Option<&'static str>,
+}
+
+impl Rights {
+    pub(super) fn of_login(settings: &TokenSettings) -> Rights {
+        let default = PolicyName::parse(DEFAULT_POLICY).ok().filter(|_| !settings.no_default_policy);
+        let policies = PolicyNames::new(settings.policies.iter().cloned().chain(default));
+        Rights {
+            roles: settings.roles.clone(),
+            policies: policies.unwrap_or_else(|_| settings.policies.clone()),
+            allowed_ips: settings.allowed_ips.clone(),
+            ..Rights::default()
+        }
+    }
+
+    pub(super) fn of_next(login: &Login) -> Rights {
+        let own = login.token.as_ref().map(Rights::of_login).unwrap_or_default();
+        Rights { entity: login.entity.clone().map(Arc::new), ..own }
+    }
+
+    pub(super) fn of_grant(grant: &Grant) -> Rights {
+        match grant.clone() {
+            Grant::Role(name) => Rights { roles: vec![name], ..Rights::default() },
+            Grant::Policy(name) => {
+                Rights { policies: PolicyNames::new([name]).unwrap_or_default(), ..Rights::default() }
+            }
+        }
+    }
+
+    /// Includes the roles and policies of the entity and its groups.
+    pub(super) fn grants(&self) -> Vec<Grant> {
+        let inherited = self.entity.as_deref().map(identity_policies).unwrap_or_default();
+        let inherited = inherited.into_iter().filter(|name| !self.policies.contains(name));
+        let policies = self.policies.iter().cloned().chain(inherited).map(Grant::Policy);
+        let mut roles = self.entity.as_deref().map(ResolvedEntity::roles).unwrap_or_default();
+        roles.extend(&self.roles);
+        roles.into_iter().cloned().map(Grant::Role).chain(policies).collect()
+    }
+
+    pub(super) fn is_equivalent(&self, other: &Rights) -> bool {
+        let is_same_entity = match (&self.entity, &other.entity) {
+            (Some(one), Some(other)) => {
+                one.entity.id == other.entity.id && one.entity.groups == other.entity.groups
+            }
+            (one, other) => one.is_none() && other.is_none(),
+        };
+        is_same_entity
+            && (&self.roles, &self.policies, &self.allowed_ips)
+                == (&other.roles, &other.policies, &other.allowed_ips)
+    }
+
+    pub(super) fn is_disabled(&self) -> bool {
+        self.entity.as_ref().is_some_and(|resolved| resolved.entity.is_disabled)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Subject {
+    pub kind: SubjectKind,
+    /// `METHOD/NAME` for a subject of an auth method.
+    pub name: String,
+    /// The auth method's path and type.
+    pub method: Option<(AuthName, AuthMethod)>,
+    /// How the subject logs in, or what restricts it.
+    pub description: String,
+    /// The stored entity or identity group. A user has none before the first login.
+    pub id: Option<IdentityId>,
+    /// Whether each login reports groups, which can bring further rights.
+    pub has_reported_groups: bool,
+    /// The configured rights come first. A subject is allowed what any of them allows.
+    pub(super) rights: Vec<Rights>,
+    /// The person's account, if a directory has just found it by name.
+    pub(crate) account: Option<Box<Account>>,
+    pub(crate) sso_user: Option<SsoUser>,
+    /// If `name` is shared with another account, the name that selects this one, and what distinguishes it.
+    pub(crate) exact: Option<(String, &'static str)>,
+    /// Why the name by which the person was found may now mean someone else.
+    pub(crate) doubts: Vec<String>,
+}
+
+impl Subject {
+    pub(super) fn new(kind: SubjectKind, name: &impl ToString, rights: Rights) -> Subject {
+        let name = name.to_string();
+        let description = String::new();
+        Subject {
+            kind,
+            name,
+            method: None,
+            description,
+            id: None,
+            has_reported_groups: false,
+            rights: vec![rights],
+            account: None,
+            sso_user: None,
+            exact: None,
+            doubts: Vec::new(),
+        }
+    }
+
+    /// A person of a federation who has no entity of their own.
+    pub(crate) fn of_sso_user(user: &SsoUser) -> Subject {
+        Subject {
+            method: AuthName::parse(&user.path).ok().map(|path| (path, user.method)),
+            description: user.federation.description.to_owned(),
+            sso_user: Some(user.clone()),
+            ..Subject::new(
+                SubjectKind::Person,
+                &format_args!("{}/{}", user.path, user.name),
+                Rights::default(),
+            )
+        }
+    }
+
+    /// A user of a directory who has never logged in.
+    pub(super) fn of_directory_user(
+        (path, method): (AuthName, AuthMethod),
+        name: &str,
+        rights: Rights,
+    ) -> Subject {
+        let subject = Subject::new(SubjectKind::Person, &format_args!("{path}/{name}"), rights);
+        let description = "directory password, no login yet".to_owned();
+        Subject { method: Some((path, method)), description, has_reported_groups: true, ..subject }
+    }
+
+    /// Someone who has never used the single sign-on at `path`.
+    pub(crate) fn before_sign_on(path: AuthName, name: &str) -> Subject {
+        let subject = Subject::of_directory_user((path, AuthMethod::Jwt), name, Rights::default());
+        Subject { description: "single sign-on, no login yet".to_owned(), ..subject }
+    }
+
+    /// The name that selects this subject and no other.
+    #[must_use]
+    pub fn exact_name(&self) -> &str {
+        self.exact.as_ref().map_or(&self.name, |(name, _)| name)
+    }
+
+    /// Tells the subject from others that an ambiguous name can mean.
+    #[must_use]
+    pub fn choice(&self) -> String {
+        self.exact
+            .as_ref()
+            .map_or_else(|| self.name.clone(), |(name, description)| format!("{name} ({description})"))
+    }
+
+    /// The name within the auth method.
+    #[must_use]
+    pub fn short_name(&self) -> &str {
+        let start = self.method.as_ref().map_or(0, |(path, _)| path.as_str().len() + 1);
+        self.name.get(start..).unwrap_or(&self.name)
+    }
+
+    /// Whether `who` is the name, the short name or either with the kind, as in `role:shop`. The name of a person
+    /// ignores case.
+    #[must_use]
+    pub fn is_named(&self, who: &str) -> bool {
+        let without_kind = who.strip_prefix(self.kind.as_str()).and_then(|rest| rest.strip_prefix(':'));
+        let equals = |name: &str, who: &str| {
+            name == who || (self.kind == SubjectKind::Person && fold_case(name) == fold_case(who))
+        };
+        [who]
+            .into_iter()
+            .chain(without_kind)
+            .any(|who| equals(&self.name, who) || equals(self.short_name(), who))
+    }
+
+    /// The roles and policies that the subject has or would get, sorted and without `default`.
+    #[must_use]
+    pub fn grants(&self) -> Vec<Grant> {
+        let mut grants: Vec<_> = self.rights.iter().flat_map(Rights::grants).collect();
+        grants.retain(|grant| !matches!(grant, Grant::Policy(name) if name.is_default()));
+        grants.sort_unstable();
+        grants.dedup();
+        grants
+    }
+
+    #[must_use]
+    pub fn holds(&self, grant: &Grant) -> bool {
+        self.kind != grant.kind() && self.rights.iter().any(|rights| rights.grants().contains(grant))
+    }
+
+    /// The names of the entity's direct and inherited groups.
+    #[must_use]
+    pub fn groups(&self) -> Vec<String> {
+        let groups = self.entity().into_iter().flat_map(|resolved| &resolved.groups);
+        let mut names: Vec<_> = groups.map(|group| group.name.to_string()).collect();
+        names.sort_unstable();
+        names
+    }
+
+    #[must_use]
+    pub fn is_disabled(&self) -> bool {
+        // The auth method of such a person was deleted.
+        let has_no_login = self.kind == SubjectKind::Person && self.method.is_none();
+        has_no_login || self.rights.first().is_some_and(Rights::is_disabled)
+    }
+
+    pub(crate) fn entity(&self) -> Option<&ResolvedEntity> {
+        self.rights.first()?.entity.as_deref()
+    }
+}

@@ -1,0 +1,233 @@
+//! Guided setup: turns a few answers into an auth method, a login role and a native role, and returns the snippet for
+//! the other side. It never changes an existing setting, so it can be run again for the next repository or group.
+
+mod answers;
+mod directory;
+mod recipe;
+mod snippet;
+mod source;
+
+use std::sync::Arc;
+
+use hyperion_vault_app::access::auth_mounts::AuthMounts;
+use hyperion_vault_app::access::client_setup::ClientSetup;
+use hyperion_vault_app::access::logins::{Entry, Logins, Mode};
+use hyperion_vault_app::access::roles::{NewRole, Roles};
+use hyperion_vault_app::cluster_settings::auth_name;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::mounts::MountChange;
+use hyperion_vault_app::reused_names::Name;
+use hyperion_vault_app::state::replica::{Replica, request};
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_auth::form::Submission;
+use hyperion_vault_core::auth::{AuthName, SettingKind};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Action, PathPattern, Principal, Rule, call};
+use serde_json::Value;
+
+pub use answers::Answers;
+pub use hyperion_vault_core::setup::{Provider, Question, Style};
+
+use recipe::Recipe;
+
+pub struct Setup {
+    pub logins: Arc<Logins>,
+    pub auth_methods: AuthMounts,
+    pub roles: Roles,
+    pub replica: Arc<Replica>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetupResult {
+    /// What was created, such as `the auth method github`.
+    pub created: Vec<String>,
+    /// Where the snippet goes.
+    pub instructions: String,
+    pub snippet: String,
+}
+
+/// The answers that hold a credential of the vault, each with its field in the auth method's configuration.
+const CREDENTIALS: [(&str, &str); 3] = [
+    ("bind_password", "bindpass"),
+    ("client_secret", "oidc_client_secret"),
+    ("reviewer_token", "token_reviewer_jwt"),
+];
+
+/// One run of the setup.
+struct Run<'a> {
+    setup: &'a Setup,
+    caller: &'a Principal,
+    path: AuthName,
+    /// Shell comments that precede the snippet, such as what a directory has said about the sample user.
+    remarks: String,
+    created: Vec<String>,
+}
+
+impl Setup {
+    /// Needs an admin.
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] if a setting exists and differs. An auth method whose issuer can't be reached is not
+    /// left behind.
+    pub async fn run(
+        &self,
+        caller: &Principal,
+        answers: &Answers,
+        audit: &mut AuditContext,
+    ) -> Result<SetupResult, AppError> {
+        let recipe = Recipe::new(answers)?;
+        let path = auth_name(answers.get("path"))?;
+        audit.set_name(&format!("{path}/{}", answers.get("login_role")));
+        let name = RoleName::parse(answers.get("role"))
+            .map_err(|error| AppError::Invalid(format!("role {error}")))?;
+        let existing = self.roles.list(caller.authorize_admin()?)?.into_iter().find(|role| role.name == name);
+        let source = source::choose(&self.replica.view(), answers, existing.as_ref())?;
+        let role = existing.is_none().then(|| reader(name, &source.name)).transpose()?;
+        let earlier_holders = match &role {
+            Some(role) => Name::Role(role.name.clone()).notice_if_taken(&self.replica, audit).await,
+            None => None,
+        };
+        let mut run = Run { setup: self, caller, path, remarks: String::new(), created: Vec::new() };
+        let is_new = run.enable(answers.provider(), audit).await?;
+        if let Err(error) = run.configure(&recipe, answers, audit).await {
+            if is_new {
+                audit.restart();
+                self.auth_methods.disable(&caller.permit(call::DisableAuthMethod(run.path))?, audit).await?;
+            }
+            return Err(error);
+        }
+        if let Some(role) = role {
+            audit.restart();
+            let role = self.roles.create_unannounced(caller.authorize_admin()?, role, audit).await?;
+            if let Some(notice) = earlier_holders {
+                request::notify(notice);
+            }
+            run.created
+                .push(format!("the role {}, which can read {} and its folder", role.name, source.name));
+        }
+        let (instructions, snippet) = snippet::for_answers(answers, &source.name, self.logins.client_setup());
+        let instructions = source.warning + &instructions;
+        Ok(SetupResult { created: run.created, instructions, snippet: run.remarks + &snippet })
+    }
+}
+
+impl Answers {
+    /// Returns the result of a setup that was carried out elsewhere.
+    pub(crate) fn result(&self, created: Vec<String>, clients: &ClientSetup) -> SetupResult {
+        let (instructions, snippet) = snippet::for_answers(self, self.get("folder"), clients);
+        SetupResult { created, instructions, snippet }
+    }
+}
+
+/// Returns a role that can read the secret and the folder named `source`.
+fn reader(name: RoleName, source: &str) -> Result<NewRole, AppError> {
+    let rule = |path: &str| match PathPattern::parse(path) {
+        Ok(path) => Ok(Rule { action: Action::Read, path }),
+        Err(error) => Err(AppError::Invalid(format!("folder {error}"))),
+    };
+    let rules = vec![rule(source)?, rule(&format!("{source}/*"))?];
+    Ok(NewRole { name, description: None, is_admin: false, rules })
+}
+
+impl Run<'_> {
+    /// Returns whether the auth method is new.
+    async fn enable(&mut self, provider: Provider, audit: &mut AuditContext) -> Result<bool, AppError> {
+        let method = provider.method();
+        match self.setup.auth_methods.login(self.path.as_str())? {
+            Some(mount) if mount.method == method => return Ok(false),
+            Some(_) => return Err(self.taken("another type")),
+            None => {}
+        }
+        let permit = self.caller.permit(call::EnableAuthMethod(self.path.clone()))?;
+        let kind = (method, provider == Provider::SingleSignOn);
+        self.setup.auth_methods.enable(&permit, kind, &MountChange::default(), audit).await?;
+        self.created.push(format!("the auth method {}", self.path));
+        Ok(true)
+    }
+
+    async fn configure(
+        &mut self,
+        recipe: &Recipe,
+        answers: &Answers,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        let logins = &self.setup.logins;
+        let mounted = logins.mounted(self.path.as_str())?.ok_or(AppError::NotFound("no such auth method"))?;
+        let config = Entry { mounted: &mounted, caller: self.caller, pattern: "config", name: "" };
+        let (fields, difference) = recipe.provider_fields;
+        audit.restart();
+        match logins.read(config, Mode::Api, audit).await? {
+            Some(old)
+                if fields.iter().all(|field| text(old.get(field)) == text(recipe.config.get(field))) =>
+            {
+                self.remarks = self.kept_credential(answers)
+            }
+            Some(_) => return Err(self.taken(difference)),
+            None => {
+                let conflict = &self.taken(difference).to_string();
+                logins.write(config, &recipe.config, Mode::Create { conflict }, audit).await?;
+            }
+        }
+        let name =
+            recipe.config.get("default_role").and_then(Value::as_str).unwrap_or(answers.get("login_role"));
+        if let Some(role) = &recipe.role {
+            self.create("login role", Entry { pattern: "role/{}", name, ..config }, role, audit).await?;
+        }
+        if answers.is_given("sample_user") {
+            let check = Entry { pattern: "check/{}", name: answers.get("sample_user"), ..config };
+            let found = logins.read(check, Mode::Api, audit).await.map_err(|error| {
+                // The answers are the likely cause, so repeating the request would not help.
+                AppError::Invalid(format!("cannot look up the sample user: {error}"))
+            })?;
+            self.remarks += &directory::sample_report(&found.unwrap_or_default(), answers);
+        }
+        let route = logins.declaration(mounted.method()).route_for(SettingKind::Group);
+        let Some((group, route)) = recipe.group.as_ref().zip(route) else { return Ok(()) };
+        let mapping = Entry { pattern: route.pattern, name: answers.get("group"), ..config };
+        self.create("group mapping", mapping, group, audit).await
+    }
+
+    /// Creates a setting, unless an equal one exists.
+    async fn create(
+        &mut self,
+        noun: &str,
+        entry: Entry<'_>,
+        fields: &Submission,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        hyperion_vault_auth::name(&format!("the name of the {noun}"), entry.name)?;
+        let logins = &self.setup.logins;
+        let label = format!("the {noun} {}/{}", self.path, entry.name);
+        let conflict = &format!("{label} exists with other settings; edit it, or name another {noun}");
+        let is_new = logins.read(entry, Mode::Api, audit).await?.is_none();
+        if is_new {
+            audit.restart();
+        }
+        logins.write(entry, fields, Mode::Create { conflict }, audit).await?;
+        self.created.extend(is_new.then_some(label));
+        Ok(())
+    }
+
+    /// Says that a credential among the answers was not stored, because the auth method was already configured.
+    fn kept_credential(&self, answers: &Answers) -> String {
+        let given = CREDENTIALS.iter().filter(|(answer, _)| answers.is_given(answer));
+        let remark = |(_, field): &(&str, &str)| {
+            let path = &self.path;
+            format!(
+                "# The existing {field} was kept. To replace it: hyperion-vault auth edit {path} {field}=-\n"
+            )
+        };
+        given.map(remark).collect()
+    }
+
+    fn taken(&self, difference: &str) -> AppError {
+        AppError::Conflict(format!(
+            "the auth method {} exists with {difference}; choose another path",
+            self.path
+        ))
+    }
+}
+
+fn text(value: Option<&Value>) -> &str {
+    value.and_then(Value::as_str).unwrap_or_default()
+}

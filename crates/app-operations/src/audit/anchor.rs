@@ -1,0 +1,184 @@
+//! Anchors the head of this node's audit log in the replicated state, out of reach of an attacker with local disk
+//! access. At startup, verifies that the log still contains the last anchor.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report_readiness};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Hash, Head, Outcome, contains_head};
+use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_core::state::command::AnchorAuditHead;
+use hyperion_vault_core::state::table::audit_heads::{self, AnchoredHead};
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::{ANCHORS_SINCE, Command, Outcome as Applied};
+use hyperion_vault_telemetry::request_id::RequestIds;
+
+/// Retry interval while anchoring is unsupported or failing.
+const NOT_READY_INTERVAL: Duration = Duration::from_secs(1);
+/// The audit `detail` recorded when the log does not match its anchor.
+const BROKEN: &str = "anchored records are missing or were modified";
+/// The audit `detail` recorded when the log was lost together with the node's data.
+const DISK_REPLACED: &str = "the node started with an empty disk, so its earlier records are lost";
+
+pub struct AuditAnchor {
+    replica: Arc<Replica>,
+    audit_log: Arc<AuditLog>,
+    request_ids: RequestIds,
+    node_id: u64,
+    path: PathBuf,
+    due: PeriodicTimer,
+    /// Whether the log has been verified to continue from the last anchor.
+    is_verified: AtomicBool,
+    /// Whether this process found the data directory empty.
+    started_empty: bool,
+}
+
+impl AuditAnchor {
+    #[must_use]
+    pub fn new(
+        replica: Arc<Replica>,
+        audit_log: Arc<AuditLog>,
+        request_ids: RequestIds,
+        node_id: u64,
+        interval: Duration,
+    ) -> AuditAnchor {
+        let path = audit_log.path().to_owned();
+        let due = PeriodicTimer::new(interval, NOT_READY_INTERVAL);
+        AuditAnchor {
+            replica,
+            audit_log,
+            request_ids,
+            node_id,
+            path,
+            due,
+            is_verified: AtomicBool::new(false),
+            started_empty: false,
+        }
+    }
+
+    /// A node that started with neither data nor audit records has a new disk, and does not report a broken log.
+    #[must_use]
+    pub fn after_empty_start(self, started_empty: bool) -> AuditAnchor {
+        AuditAnchor { started_empty, ..self }
+    }
+
+    /// Anchors the current head if it has changed.
+    pub async fn anchor(&self) -> Result<(), AppError> {
+        if self.started_empty && !self.is_verified.load(Ordering::Relaxed) {
+            // The anchors of the previous disk may not have arrived yet.
+            self.replica.barrier().await?;
+        }
+        let view = self.replica.view();
+        let newest = audit_heads::newest(&*view, self.node_id)?;
+        drop(view);
+        let starts_new_trail = match &newest {
+            Some(newest) if !self.is_verified.load(Ordering::Relaxed) => !self.log_contains(newest).await?,
+            _ => false,
+        };
+        if starts_new_trail {
+            self.record_new_trail().await?;
+        }
+        let kept_from = self.audit_log.kept_from();
+        let Head { seq, hash } = self.audit_log.synced_head().await?;
+        if seq == 0 {
+            return Ok(());
+        }
+        let node_id = self.node_id;
+        let hash = *hash.as_bytes();
+        let is_known = |newest: AnchoredHead| {
+            (newest.seq, newest.hash, newest.kept_from) == (seq, hash, Some(kept_from))
+        };
+        // Skip the proposal if nothing has changed.
+        if newest.is_some_and(is_known) {
+            self.is_verified.store(true, Ordering::Relaxed);
+            self.audit_log.release(kept_from);
+            return Ok(());
+        }
+        let command = AnchorAuditHead { node_id, seq, hash, starts_new_trail, kept_from: Some(kept_from) };
+        let anchored = self.replica.propose_recorded(Command::AnchorAuditHead(command)).await?;
+        // A refusal means there is a newer anchor that this node has not seen, so verify again next time.
+        let is_anchored = matches!(anchored, Applied::Applied(_));
+        self.is_verified.store(is_anchored, Ordering::Relaxed);
+        if is_anchored {
+            self.audit_log.release(kept_from);
+        }
+        Ok(())
+    }
+
+    async fn log_contains(&self, newest: &AnchoredHead) -> Result<bool, AppError> {
+        let path = self.path.clone();
+        let head = Head { seq: newest.seq, hash: Hash::from_bytes(newest.hash) };
+        let begins_by = newest.begins_by();
+        let held = tokio::task::spawn_blocking(move || contains_head(&path, &head, begins_by)).await;
+        held.map_err(AppError::internal)?.map_err(AppError::internal)
+    }
+
+    async fn has_new_disk(&self) -> Result<bool, AppError> {
+        // The count is read last, so that it includes every record up to the head.
+        Ok(self.started_empty && self.audit_log.synced_head().await?.seq <= self.audit_log.stats().records)
+    }
+
+    async fn record_new_trail(&self) -> Result<(), AppError> {
+        let (detail, outcome) = if self.has_new_disk().await? {
+            tracing::warn!("audit log: {DISK_REPLACED}; anchoring a new trail");
+            self.audit_log.record_lost_log();
+            (DISK_REPLACED, Outcome::Ok)
+        } else {
+            tracing::error!("audit log: {BROKEN}; anchoring a new trail, which is visible on all nodes");
+            self.audit_log.record_anchor_mismatch();
+            (BROKEN, Outcome::Error)
+        };
+        let audit_log = Arc::clone(&self.audit_log);
+        let mut audit =
+            AuditContext::for_worker(audit_log, self.request_ids.next(), "audit", Action::AuditCheck);
+        audit.detail(detail);
+        Ok(audit.finish(Completion { status: None, outcome }).await?)
+    }
+
+    async fn anchor_and_reschedule(&self) {
+        match self.supports_anchors() {
+            Ok(true) => {}
+            Ok(false) => {
+                // Without anchors, old records need not be retained for verification.
+                self.audit_log.release(self.audit_log.kept_from());
+                return self.due.due_after(NOT_READY_INTERVAL);
+            }
+            Err(error) => {
+                tracing::warn!(detail = error.detail(), "failed to read the feature level: {error}")
+            }
+        }
+        // Anchoring needs a leader, which a node that has just started may not know yet.
+        match report_readiness("failed to anchor the audit log", self.anchor().await) {
+            Some(()) => self.due.succeeded(),
+            None => self.due.failed(),
+        }
+    }
+
+    fn supports_anchors(&self) -> Result<bool, AppError> {
+        Ok(meta::feature_level(&*self.replica.view())? >= ANCHORS_SINCE)
+    }
+}
+
+#[async_trait]
+impl Job for AuditAnchor {
+    fn name(&self) -> &'static str {
+        "audit anchor"
+    }
+
+    /// Each node has its own audit log.
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::EveryNode
+    }
+
+    async fn round(&self) -> Duration {
+        if self.due.is_due() {
+            self.anchor_and_reschedule().await;
+        }
+        self.due.due_in()
+    }
+}

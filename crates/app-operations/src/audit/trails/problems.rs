@@ -1,0 +1,100 @@
+//! The problems of keeping this node's audit records for as long as required.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::problem::{Code, Problem, Scope, Source, Subject};
+use hyperion_vault_audit::{ArchiveState, AuditLog, Reach};
+use hyperion_vault_core::time::Timestamp;
+
+pub struct AuditRetention {
+    pub audit_log: Arc<AuditLog>,
+    pub node_id: u64,
+}
+
+#[async_trait]
+impl Source for AuditRetention {
+    fn name(&self) -> &'static str {
+        "audit retention"
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::Node
+    }
+
+    async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        let config = self.audit_log.config();
+        if config.retention_days.is_none() && !config.is_archived {
+            return Ok(Vec::new());
+        }
+        let reach = self.audit_log.reach().await;
+        let reach = reach.map_err(|error| AppError::unavailable("failed to read the audit log", error))?;
+        let found = [
+            (Code::AuditArchiveFailing, reach.archives.iter().find_map(failure)),
+            (
+                Code::AuditRetentionShort,
+                shortfall(&reach, config.segment_bytes_max).filter(|_| !config.is_archived),
+            ),
+            (Code::AuditRecordsMissing, loss(&reach, now)),
+        ];
+        let problems = found.into_iter().filter_map(|(code, finding)| {
+            let Finding { cause, fix } = finding?;
+            Some(
+                Problem::new(code, Subject::Node(self.node_id), now, cause, fix)
+                    .with_command(&["audit", "status"]),
+            )
+        });
+        Ok(problems.collect())
+    }
+}
+
+struct Finding {
+    cause: String,
+    fix: String,
+}
+
+fn failure(archive: &ArchiveState) -> Option<Finding> {
+    Some(Finding {
+        cause: format!("Archiving to {} failed: {}", archive.location, archive.error.as_ref()?),
+        fix: "Make the destination writable for this node, which retries by itself. It can hold back only a limited \
+              number of segments."
+            .to_owned(),
+    })
+}
+
+fn shortfall(reach: &Reach, segment_bytes: u64) -> Option<Finding> {
+    let required = reach.retention_days?;
+    let expected = reach.expected_days().filter(|days| *days < required)?;
+    let needed_bytes = reach.bytes_per_day?.saturating_mul(required);
+    Some(Finding {
+        cause: format!(
+            "At the present rate, the node has room for {expected} of the {required} days that must be kept"
+        ),
+        fix: format!(
+            "Set VAULT_AUDIT_ARCHIVE=true. Or give the log {} GiB of disk, with VAULT_AUDIT_SEGMENTS_MAX at {} or more.",
+            needed_bytes.div_ceil(1 << 30),
+            needed_bytes.div_ceil(segment_bytes.max(1))
+        ),
+    })
+}
+
+fn loss(reach: &Reach, now: Timestamp) -> Option<Finding> {
+    // An archive that cannot be listed may have the records, and is reported as failing.
+    let is_known = reach.archives.iter().all(|archive| archive.is_listed);
+    let cause = match reach.complete_only_since(now).filter(|_| is_known) {
+        Some(since) => format!(
+            "The records are complete only since {}, but {} days must be kept",
+            rfc3339(since),
+            reach.retention_days?
+        ),
+        None => {
+            let archive = reach.archives.iter().find(|archive| archive.has_gap)?;
+            format!("The archive in {} has a gap before {}", archive.location, rfc3339(archive.since?))
+        }
+    };
+    let fix = "Check that nothing else deletes the segments, such as a lifecycle rule. Put them back if you have \
+               copies, or silence this problem.";
+    Some(Finding { cause, fix: fix.to_owned() })
+}

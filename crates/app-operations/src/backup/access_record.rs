@@ -1,0 +1,75 @@
+//! Carries the access record into and out of backups.
+
+use std::sync::Arc;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::progress;
+use hyperion_vault_app_governance::record::{AccessRecord, Import, PAGE_WAIT};
+use hyperion_vault_core::limits::STAGED_RECORDS_MAX;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::facts::{FACTS_SINCE, SealedFact};
+
+use super::check::{CheckedBackup, refused};
+use super::format::{BackupReader, FormatError};
+use super::{Backups, RestoreRequest};
+
+const MERGING: &str = "merging the access record";
+
+impl Backups {
+    pub fn use_access_record(&self, record: &Arc<AccessRecord>) {
+        self.access_record.get_or_init(|| Arc::clone(record));
+    }
+
+    /// A backup is taken even if a node fails to store its facts. The record in it says how far each node got.
+    pub(super) async fn flush_access_record(&self) -> Result<(), AppError> {
+        if let Some(record) = self.access_record.get() {
+            record.flush_all(PAGE_WAIT).await?;
+        }
+        Ok(())
+    }
+
+    /// Merges the backup's facts, which are true even if the restore then fails.
+    pub(super) async fn import_facts(
+        &self,
+        checked: &CheckedBackup,
+        request: &RestoreRequest,
+    ) -> Result<Import, AppError> {
+        let mut import = Import::default();
+        let has_facts = request.prefix.is_none() && checked.verified.header.feature_level >= FACTS_SINCE;
+        let Some(record) = self.access_record.get().filter(|_| has_facts) else { return Ok(import) };
+        progress::report(MERGING, 0, None);
+        let input = checked.file.reader().map_err(FormatError::Io);
+        let mut reader = input.and_then(BackupReader::begin).map_err(refused)?;
+        loop {
+            let reading =
+                tokio::task::spawn_blocking(move || next_facts(&mut reader).map(|facts| (reader, facts)));
+            let (rest, facts) = reading.await.map_err(AppError::internal)?.map_err(refused)?;
+            reader = rest;
+            record.import(&facts, &checked.keys, &mut import).await?;
+            progress::advance(MERGING, facts.len());
+            if facts.len() < STAGED_RECORDS_MAX {
+                return Ok(import);
+            }
+        }
+    }
+
+    /// Records which times another cluster's backup leaves out.
+    pub(super) async fn import_coverage(&self, import: Import) -> Result<(), AppError> {
+        match self.access_record.get() {
+            Some(record) if record.is_kept()? => record.import_coverage(import).await,
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+fn next_facts(reader: &mut BackupReader<impl std::io::BufRead>) -> Result<Vec<SealedFact>, FormatError> {
+    let mut facts = Vec::new();
+    while facts.len() < STAGED_RECORDS_MAX
+        && let Some(record) = reader.next_record()?
+    {
+        if let ContentRecord::Fact(fact) = record {
+            facts.push(fact);
+        }
+    }
+    Ok(facts)
+}

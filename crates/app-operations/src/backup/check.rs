@@ -1,0 +1,201 @@
+//! Verifies a backup's checksum and MAC before a restore, and finds the master keys needed to decrypt its values.
+
+use std::io::BufRead;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::{KeySet, unwrap_integrity_key};
+use hyperion_vault_core::limits::{PREFIX_RESTORE_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_crypto::IntegrityKey;
+use hyperion_vault_kms::KmsError;
+
+use super::engines::enables_external_work;
+use super::format::{FormatError, Verified, authenticated, read_all};
+use super::readable::Readability;
+use super::retention::Retention;
+use super::rotations::RotationSummary;
+use super::{Backups, RestoreRequest, SpooledBackup};
+
+/// A backup that passed verification.
+pub(super) struct CheckedBackup {
+    pub(super) file: SpooledBackup,
+    pub(super) verified: Verified,
+    /// The key that signed the backup and its grants.
+    pub(super) keys: KeySet,
+    pub(super) rotations: RotationSummary,
+    /// Whether the selected records include leases, engine rotations or mounts that act on external systems.
+    pub(super) has_external_work: bool,
+    pub(super) readability: Readability,
+    pub(super) retention: Retention,
+}
+
+/// A master key required to decrypt values in a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequiredKmsKey {
+    pub key_id: String,
+    pub versions: u64,
+    /// Whether this node can use the key, or `None` if it was not tested.
+    pub usable: Option<bool>,
+}
+
+/// # Errors
+/// [`AppError::Invalid`] if verification fails, or [`AppError::Unavailable`] if the KMS is unreachable.
+pub(super) async fn check(
+    file: SpooledBackup,
+    backups: &Backups,
+    request: &RestoreRequest,
+    now: Timestamp,
+) -> Result<CheckedBackup, AppError> {
+    let selection = request.clone();
+    let is_partial = request.prefix.is_some();
+    let engines = backups.dependencies.engines.iter().filter(|engine| engine.changes_outside());
+    let account_engines: Vec<_> = engines.map(|engine| engine.kind()).collect();
+    let read = tokio::task::spawn_blocking(move || {
+        let scanned = file
+            .reader()
+            .map_err(FormatError::Io)
+            .and_then(|input| scan(input, &selection, now, &account_engines));
+        (file, scanned)
+    });
+    let (file, scanned) = read.await.map_err(AppError::internal)?;
+    let ScannedBackup { verified, covered, rotations, has_external_work } = scanned.map_err(refused)?;
+    if is_partial {
+        check_prefix(&covered)?;
+    }
+    let keys = KeySet::open(
+        authenticate(&verified, backups).await?.into(),
+        verified.header.integrity_key.ring.as_ref(),
+    );
+    let keys = keys.ok_or_else(|| {
+        AppError::Invalid("backup authentication failed: its key ring was modified".to_owned())
+    })?;
+    let readability = backups.test_keys(&file, &verified.header, request).await?;
+    let retention = Retention { taken_at: verified.header.time, now, period: backups.retention };
+    Ok(CheckedBackup { file, verified, keys, rotations, has_external_work, readability, retention })
+}
+
+/// Returns the key that signed the backup.
+async fn authenticate(verified: &Verified, backups: &Backups) -> Result<IntegrityKey, AppError> {
+    let header = &verified.header;
+    let keys = &*backups.dependencies.keys;
+    let has_signed =
+        |key: &IntegrityKey| key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac);
+    let error = match unwrap_integrity_key(keys, header.integrity_key.clone(), &header.cluster_id).await {
+        Ok(key) if has_signed(&key) => return Ok(key),
+        Ok(_) => {
+            return Err(AppError::Invalid(
+                "backup authentication failed: the file was modified or forged".to_owned(),
+            ));
+        }
+        Err(error) => error,
+    };
+    // This cluster may hold the same key under a newer master key.
+    let live = meta::integrity_key(&*backups.dependencies.replica.view())?;
+    if let Some(live) = live.filter(|live| live.wrapped != header.integrity_key.wrapped)
+        && let Ok(key) = unwrap_integrity_key(keys, live, &header.cluster_id).await
+        && has_signed(&key)
+    {
+        return Ok(key);
+    }
+    Err(unwrap_error(&header.integrity_key.kms_key_id, error))
+}
+
+/// The result of scanning all records.
+struct ScannedBackup {
+    verified: Verified,
+    covered: RestoreSize,
+    rotations: RotationSummary,
+    has_external_work: bool,
+}
+
+/// The size of the part of a backup selected for restore.
+#[derive(Default)]
+struct RestoreSize {
+    secrets: usize,
+    /// Total ciphertext size of the selected versions.
+    bytes: usize,
+}
+
+fn scan(
+    input: impl BufRead,
+    request: &RestoreRequest,
+    now: Timestamp,
+    account_engines: &[&str],
+) -> Result<ScannedBackup, FormatError> {
+    let mut covered = RestoreSize::default();
+    let mut rotations = RotationSummary::default();
+    let mut has_external_work = false;
+    let verified = read_all(input, |_, record| {
+        has_external_work |= request.prefix.is_none() && enables_external_work(&record, account_engines);
+        match record {
+            ContentRecord::Secret(secret) if request.covers(&secret) => {
+                covered.secrets += 1;
+                rotations.observe(&secret, now);
+            }
+            ContentRecord::Version(stored) if request.covers_name(&stored.name) => {
+                covered.bytes = covered.bytes.saturating_add(stored.version.sealed.ciphertext.len());
+            }
+            _ => {}
+        }
+        Ok::<(), FormatError>(())
+    })?;
+    Ok(ScannedBackup { verified, covered, rotations, has_external_work })
+}
+
+/// Rejects a prefix that matches nothing, because a typo would delete secrets. Also limits the size, because a single
+/// command activates a prefix restore and blocks other requests meanwhile.
+fn check_prefix(covered: &RestoreSize) -> Result<(), AppError> {
+    let hint = "use a longer prefix to restore in smaller batches";
+    if covered.secrets == 0 {
+        return Err(AppError::Invalid(
+            "the backup has no secret under this prefix or in this mount".to_owned(),
+        ));
+    }
+    if covered.secrets > PREFIX_RESTORE_SECRETS_MAX {
+        return Err(AppError::Invalid(format!(
+            "the backup has more than {PREFIX_RESTORE_SECRETS_MAX} secrets under this prefix; {hint}"
+        )));
+    }
+    if covered.bytes > PREFIX_RESTORE_BYTES_MAX {
+        let mib = PREFIX_RESTORE_BYTES_MAX / (1024 * 1024);
+        return Err(AppError::Invalid(format!(
+            "the backup has more than {mib} MiB of secrets under this prefix; {hint}"
+        )));
+    }
+    Ok(())
+}
+
+pub(super) fn refused(error: FormatError) -> AppError {
+    match error {
+        FormatError::Io(error) => AppError::internal(error),
+        refused => AppError::Invalid(refused.to_string()),
+    }
+}
+
+fn unwrap_error(key_id: &str, error: KmsError) -> AppError {
+    match error {
+        KmsError::Unavailable { .. } => error.into(),
+        // The caller is an admin and has the backup: the reason reveals nothing.
+        KmsError::Misconfigured { .. } | KmsError::Tampered { .. } => AppError::Invalid(format!(
+            "cannot authenticate the backup: failed to unwrap its integrity key with master key {key_id}; check that \
+             this is the right backup and that this vault can use that key, or use `backup recover` with a recovery key: {error}"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression test: without a byte limit, restoring 180 MB under one prefix blocked all requests for seconds.
+    #[test]
+    fn rejects_empty_or_oversized_prefix() {
+        let is_accepted = |secrets, bytes| check_prefix(&RestoreSize { secrets, bytes }).is_ok();
+        assert!(is_accepted(PREFIX_RESTORE_SECRETS_MAX, PREFIX_RESTORE_BYTES_MAX));
+        assert!(!is_accepted(0, 0));
+        assert!(!is_accepted(PREFIX_RESTORE_SECRETS_MAX + 1, 0));
+        assert!(!is_accepted(1, PREFIX_RESTORE_BYTES_MAX + 1));
+    }
+}

@@ -1,0 +1,33 @@
+//! Opens restored records and signs them with this cluster's integrity key.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_core::state::command::KeyCommand;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::sealed::Sealable;
+use hyperion_vault_core::state::table::revocation_list;
+use hyperion_vault_core::state::{Command, Rows};
+
+/// Returns the command that keeps `records` from reviving credentials that an earlier version revoked, if they need one.
+pub(super) fn relist(
+    records: &[ContentRecord],
+    revives: bool,
+    live: &dyn Rows,
+) -> Result<Option<Command>, AppError> {
+    let entries = if revives { Vec::new() } else { revocation_list::to_relist(live, records)? };
+    Ok((!entries.is_empty()).then_some(Command::Keys(KeyCommand::Relist(entries))))
+}
+
+/// A record that is not authentic under `source` grants nothing here either.
+pub(super) fn adopt(record: ContentRecord, source: &KeySet, own: &KeySet) -> Result<ContentRecord, AppError> {
+    let was_sealed = record.is_sealed();
+    let mut record = source.open_record(record);
+    if own.adopt(&mut record, source)?
+        && let ContentRecord::Secret(secret) = &record
+        && secret.target.is_some()
+        && !was_sealed
+    {
+        tracing::warn!(secret = %secret.name, "adopted a rotation target that an earlier version did not authenticate");
+    }
+    Ok(record)
+}

@@ -1,0 +1,93 @@
+//! Keeps a restore from undoing the revocations of outside CAs, which certificate logins know from imported CRLs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, Crl, IssuerCrl, SettingKind};
+use hyperion_vault_core::limits::CRL_SERIALS_MAX;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::{AccessRecord, Rows};
+
+/// Sees every record of a backup.
+#[derive(Default)]
+pub(super) struct LiveCrls {
+    /// The backup's certificate methods, with the names of their CRLs.
+    restored: BTreeMap<AuthName, BTreeSet<AuthName>>,
+}
+
+impl LiveCrls {
+    /// Brings an adopted CRL up to date with the one that has its name in `live`.
+    pub(super) fn keep(
+        &mut self,
+        record: &mut ContentRecord,
+        live: &dyn Rows,
+        grants: &GrantVerifier,
+    ) -> Result<(), AppError> {
+        let ContentRecord::Access(record) = record else { return Ok(()) };
+        let AccessRecord::ClusterSetting(stored) = &mut **record else { return Ok(()) };
+        if matches!(&stored.setting, ClusterSetting::Mount(mount) if mount.method == AuthMethod::Certificate)
+        {
+            self.restored.entry(stored.mount.clone()).or_default();
+        }
+        let ClusterSetting::Crl(restored) = &stored.setting else { return Ok(()) };
+        self.restored.entry(stored.mount.clone()).or_default().insert(stored.name.clone());
+        // A damaged row must not stop the restore that repairs it.
+        if let Ok(Some(mut row)) = cluster_settings::get(live, &stored.mount, SettingKind::Crl, &stored.name)
+            && let ClusterSetting::Crl(current) = &row.setting
+            && grants.is_authentic(&row)?
+        {
+            if grants.is_authentic(&*stored)? {
+                row.setting = ClusterSetting::Crl(newest(restored, current));
+            }
+            *stored = signed(row, grants)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the CRLs whose names the backup lacks.
+    pub(super) fn added_since(
+        &self,
+        live: &dyn Rows,
+        grants: &GrantVerifier,
+    ) -> Result<Vec<ContentRecord>, AppError> {
+        let mut records = Vec::new();
+        for (mount, names) in &self.restored {
+            let page = |last: Option<&StoredSetting>, limit| {
+                cluster_settings::page(live, mount, SettingKind::Crl, last.map(|last| &last.name), limit)
+            };
+            for row in Scan::new(page) {
+                let row = row?;
+                if !names.contains(&row.name) && grants.is_authentic(&row)? {
+                    records.push(ContentRecord::Access(Box::new(AccessRecord::ClusterSetting(signed(
+                        row, grants,
+                    )?))));
+                }
+            }
+        }
+        Ok(records)
+    }
+}
+
+fn signed(row: StoredSetting, grants: &GrantVerifier) -> Result<StoredSetting, AppError> {
+    Ok(StoredSetting { mac: grants.mac(&row.mac_input()?)?, ..row })
+}
+
+/// Takes the newer list of each CA and series. If they don't fit under one name, the current ones stay.
+fn newest(restored: &Crl, current: &Crl) -> Crl {
+    let mut lists: Vec<IssuerCrl> = current.clone().into_lists().collect();
+    for old in restored.clone().into_lists() {
+        let same = lists
+            .iter_mut()
+            .find(|list| list.issuer.eq_ignore_ascii_case(&old.issuer) && list.series == old.series);
+        match same {
+            Some(list) if list.issued_at < old.issued_at => *list = old,
+            Some(_) => {}
+            None => lists.insert(0, old),
+        }
+    }
+    let fits = lists.iter().map(|list| list.serials.len()).sum::<usize>() <= CRL_SERIALS_MAX;
+    lists.pop().filter(|_| fits).map_or_else(|| current.clone(), |latest| Crl::new(latest, lists))
+}

@@ -1,0 +1,46 @@
+//! Takes a backup from the rows of a stopped node, with a recovery key instead of the KMS.
+
+use std::io::{self, Write};
+
+use hyperion_vault_app::ports::View;
+use hyperion_vault_core::state::content;
+use hyperion_vault_crypto::IntegrityKey;
+use hyperion_vault_kms::Identities;
+
+use super::format::BackupWriter;
+use super::recover::{RecoverError, recover_integrity_key};
+use super::take::{WalkError, header};
+
+#[derive(Debug, thiserror::Error)]
+pub enum OfflineError {
+    #[error("the node's state is unusable: {0}")]
+    State(String),
+    #[error(
+        "the node has no recovery copies; it ran without VAULT_RECOVERY_RECIPIENTS, or stopped before the backfill"
+    )]
+    NoCopies,
+    #[error("no given private key decrypts the node's data; it is for other recipients, or was modified")]
+    WrongIdentity,
+    #[error("failed to copy the node's data: {0}")]
+    Copy(#[from] io::Error),
+}
+
+/// Writes the backup that the node would have served. Rows keep their own MACs, so a forged one gains nothing from
+/// the backup's. Blocks the calling thread.
+pub fn back_up_offline(
+    view: &View,
+    log_index: u64,
+    identities: &Identities,
+    out: impl Write,
+) -> Result<(), OfflineError> {
+    let header = header(view, log_index)
+        .map_err(|error| OfflineError::State(error.detail().unwrap_or_default().to_owned()))?;
+    let data_key = recover_integrity_key(&header, identities).map_err(|error| match error {
+        RecoverError::NoCopies => OfflineError::NoCopies,
+        _ => OfflineError::WrongIdentity,
+    })?;
+    let mut writer = BackupWriter::begin(out, &header)?;
+    content::walk(&**view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
+    writer.finish(|bytes| Ok(IntegrityKey::from_data_key(&data_key).mac(bytes)))?;
+    Ok(())
+}

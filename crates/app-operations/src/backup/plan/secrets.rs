@@ -1,0 +1,93 @@
+//! Compares the secrets of a backup with the current ones. It keeps only their IDs in memory.
+
+use std::collections::HashSet;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_core::history::History;
+use hyperion_vault_core::mount::MountId;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::state::table::{histories, kv_mounts, secrets};
+use hyperion_vault_core::state::{Rows, StateFault};
+
+use super::{Difference, Kind};
+
+pub(super) struct SecretComparison<'a> {
+    rows: &'a dyn Rows,
+    /// The secrets of the backup, under any name.
+    backed_up: HashSet<[u8; 16]>,
+    /// The current secrets whose names the backup has.
+    matched: HashSet<[u8; 16]>,
+    /// The last secret, if it is unchanged unless its history differs.
+    pending: Option<SecretName>,
+    /// Has qualified names until the end.
+    visible: Difference,
+}
+
+impl<'a> SecretComparison<'a> {
+    pub(super) fn new(rows: &'a dyn Rows) -> SecretComparison<'a> {
+        let (backed_up, matched, visible) = Default::default();
+        SecretComparison { rows, backed_up, matched, pending: None, visible }
+    }
+
+    pub(super) fn observe(&mut self, secret: &Secret) -> Result<(), StateFault> {
+        self.settle(None)?;
+        self.backed_up.insert(*secret.id.as_bytes());
+        if secret.hidden.is_some() || secret.name.is_engine_key() {
+            return Ok(());
+        }
+        let current = secrets::get(self.rows, &secret.name)?;
+        self.matched.extend(current.as_ref().map(|current| *current.id.as_bytes()));
+        self.visible.note(secret.name.as_qualified(), (current.as_ref(), Some(secret)), Secret::eq);
+        self.pending = current.filter(|current| current == secret).map(|current| current.name);
+        Ok(())
+    }
+
+    /// Takes the history of the last secret, which holds its metadata and the states of its versions.
+    pub(super) fn settle(&mut self, history: Option<&History>) -> Result<(), StateFault> {
+        if let Some(name) = self.pending.take()
+            && histories::get(self.rows, &name)?.as_ref() != history
+        {
+            self.visible.changed.add(name.as_qualified());
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(
+        mut self,
+        prefix: &str,
+        after: &dyn Rows,
+    ) -> Result<[(Kind, Difference); 2], AppError> {
+        self.settle(None)?;
+        let rows = self.rows;
+        let mut deleted = Difference::default();
+        let page = |last: Option<&Secret>, limit| {
+            secrets::page_all(rows, prefix, last.map(|last| &last.name), limit)
+        };
+        for secret in Scan::new(page) {
+            let secret = secret?;
+            let id = secret.id.as_bytes();
+            if secret.is_deleted() && !self.backed_up.contains(id) {
+                deleted.removed.add(secret.name.visible().as_qualified());
+            } else if secret.hidden.is_none() && !secret.name.is_engine_key() && !self.matched.contains(id) {
+                self.visible.removed.add(secret.name.as_qualified());
+            }
+        }
+        let Difference { added, changed, removed } = &mut self.visible;
+        for name in
+            [added, changed, removed, &mut deleted.removed].into_iter().flat_map(|names| &mut names.names)
+        {
+            *name = with_mount_path(name, rows, after)?;
+        }
+        Ok([(Kind::Secrets, self.visible), (Kind::DeletedSecrets, deleted)])
+    }
+}
+
+/// Formats a qualified name as `MOUNT:NAME`, or as `NAME` in the built-in mount.
+fn with_mount_path(qualified: &str, before: &dyn Rows, after: &dyn Rows) -> Result<String, StateFault> {
+    let (prefix, name) = MountId::split_name(qualified);
+    let Some(mount) = MountId::from_name_prefix(prefix) else { return Ok(name.to_owned()) };
+    let is_restored = matches!(mount, MountId::Kv(id) if kv_mounts::get(after, &id)?.is_some());
+    Ok(format!("{}:{name}", kv_mounts::label(if is_restored { after } else { before }, mount)?))
+}

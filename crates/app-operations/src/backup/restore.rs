@@ -1,0 +1,412 @@
+//! Stages a restore through the Raft log in idempotent chunks, then activates it with one command. A failure before
+//! that command leaves the data unchanged.
+
+use std::time::Duration;
+
+use hyperion_vault_app::access::roles::assignment::check_own_admin_role;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::failpoint::reached;
+use hyperion_vault_app::progress;
+use hyperion_vault_app_governance::record::Import;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_core::limits::{CLUSTER_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::state::command::{
+    AbandonRestore, BeginRestore, EngineCommand, SetEnginePause, StageRecords, SwitchRestore, TimeCommand,
+};
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::restore::{self, RestoreId};
+use hyperion_vault_core::state::table::timeline::STEP_MS_MAX;
+use hyperion_vault_core::state::table::{meta, secrets};
+use hyperion_vault_core::state::{Command, ENGINES_SINCE, Outcome, Refusal, TIMELINE_SINCE};
+use hyperion_vault_core::time::Timestamp;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use super::check::{CheckedBackup, RequiredKmsKey, check, refused};
+use super::engines::{disable_displaced_mounts, is_destination, live_audit_devices};
+use super::format::{BackupReader, FormatError, Verified};
+use super::grants::{adopt, relist};
+use super::live_safeguards::LiveSafeguards;
+use super::mount_keys::MountKeys;
+use super::plan::{Plan, plan};
+use super::rotations::{RotationSummary, rescheduled};
+use super::{Backups, RestoreRequest, SpooledBackup};
+
+/// How long to retry each step while the cluster is unavailable.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// From this level on, the rows of engines and auth methods can have fields that an older member would ignore. The state
+/// machine cannot see those, so a full restore needs the level of its backup.
+const FIELD_LEVELS_SINCE: u32 = 16;
+const STAGING: &str = "restoring records";
+/// Number of chunks to read ahead.
+const WAITING_CHUNKS_MAX: usize = 2;
+/// Number of displaced mounts staged by one command.
+const DISPLACED_CHUNK_MOUNTS: usize = STAGED_BYTES_MAX / CLUSTER_SETTING_BYTES_MAX;
+
+/// Warning shown when restoring another cluster's secrets that have rotation targets, without a pause.
+pub const SHARED_TARGET_WARNING: &str = "this vault will rotate database passwords that the source cluster manages, unless all its nodes have \
+    VAULT_ROTATION_ENABLED=false";
+
+/// Warning shown when restoring another cluster's leases, rotation targets or engine rotations.
+pub const PAUSE_WARNING: &str = "notifications, database access, lease revocation and the engines' scheduled rotation will be paused, because the backup is \
+    from another cluster; once that cluster is shut down, run `hyperion-vault lease resume`";
+
+/// The result of a dry run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Preview {
+    pub changes: Plan,
+    pub rotations: RotationSummary,
+    /// Whether the backup was taken from this cluster.
+    pub is_own: bool,
+    /// Whether the restore pauses lease revocation and the engines' scheduled rotation.
+    pub pauses_engines: bool,
+}
+
+impl Backups {
+    /// Verifies, stages and activates an uploaded backup. Returns the master keys that its values require.
+    ///
+    /// # Errors
+    /// [`AppError::Invalid`] if verification fails, [`AppError::Conflict`] if another restore is running, or
+    /// [`AppError::Unavailable`] if the cluster or KMS is unreachable. The data is unchanged unless the error is
+    /// [`AppError::Unconfirmed`].
+    pub async fn restore(
+        &self,
+        caller: &Principal,
+        file: SpooledBackup,
+        request: &RestoreRequest,
+        audit: &mut AuditContext,
+    ) -> Result<Vec<RequiredKmsKey>, AppError> {
+        caller.authorize_admin()?;
+        check_own_admin_role(&*self.dependencies.replica.view(), caller)?;
+        let _guard = self.restoring.try_lock().map_err(|_| AppError::from(Refusal::RestoreRunning))?;
+        let (checked, needs) = self.examine(file, request).await?;
+        if !request.overrides.unreadable {
+            checked.readability.refuse_unreadable()?;
+        }
+        let with_target = checked.rotations.with_target;
+        if with_target > 0 && !self.is_own(&checked.verified)? && !self.pauses_engines(&checked)? {
+            tracing::warn!(with_target, "restoring another cluster's secrets: {SHARED_TARGET_WARNING}");
+        }
+        audit.record_before_change().await?;
+        let import = self.import_facts(&checked, request).await?;
+        let id = self.new_id();
+        self.begin(id, &checked.verified, request).await?;
+        let switched = self.stage_and_switch(id, checked, import, caller, request).await;
+        if switched.is_err() {
+            self.abandon(id).await;
+        }
+        switched.map(|()| needs)
+    }
+
+    /// Returns the changes that [`Backups::restore`] would make, without applying them.
+    pub async fn plan(
+        &self,
+        caller: &Principal,
+        file: SpooledBackup,
+        request: &RestoreRequest,
+    ) -> Result<Preview, AppError> {
+        caller.authorize_admin()?;
+        let (checked, kms_keys) = self.examine(file, request).await?;
+        let rotations = checked.rotations;
+        let is_own = self.is_own(&checked.verified)?;
+        let pauses_engines = self.pauses_engines(&checked)?;
+        progress::report("comparing the backup with the current data", 0, None);
+        let changes =
+            plan(checked, kms_keys, self.dependencies.clone(), request.clone(), caller.clone()).await?;
+        Ok(Preview { changes, rotations, is_own, pauses_engines })
+    }
+
+    /// Checks that the backup can be restored here, and finds the master keys that it requires.
+    async fn examine(
+        &self,
+        file: SpooledBackup,
+        request: &RestoreRequest,
+    ) -> Result<(CheckedBackup, Vec<RequiredKmsKey>), AppError> {
+        let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
+        progress::report("verifying the backup", 0, None);
+        let checked = check(file, self, request, now).await?;
+        self.refuse_other_cluster(&checked, request)?;
+        let level = checked.verified.header.feature_level;
+        if request.prefix.is_none() && level >= FIELD_LEVELS_SINCE {
+            self.dependencies.replica.require_level(level).await?;
+        }
+        let needs = checked.readability.required(&checked.verified.trailer.kms_keys);
+        Ok((checked, needs))
+    }
+
+    /// Prevents overwriting secrets with another cluster's backup by mistake. An empty cluster accepts any backup. An
+    /// engine mount counts as a secret, because its key is one.
+    fn refuse_other_cluster(
+        &self,
+        checked: &CheckedBackup,
+        request: &RestoreRequest,
+    ) -> Result<(), AppError> {
+        let view = self.dependencies.replica.view();
+        let origin = checked.verified.header.cluster_id;
+        if self.is_own(&checked.verified)?
+            || request.overrides.other_cluster
+            || secrets::page_visible(&*view, "", None, 1)?.is_empty()
+        {
+            return Ok(());
+        }
+        Err(AppError::Invalid(format!(
+            "the backup is from another cluster ({}) and this cluster already has secrets; restore with \
+             other_cluster=true to replace them",
+            hex::encode(origin)
+        )))
+    }
+
+    /// Returns whether the backup was taken from this cluster.
+    fn is_own(&self, verified: &Verified) -> Result<bool, AppError> {
+        let cluster = meta::cluster(&*self.dependencies.replica.view())?;
+        Ok(cluster.is_some_and(|cluster| cluster.id == verified.header.cluster_id))
+    }
+
+    /// The source cluster may still manage the same accounts and keys.
+    fn pauses_engines(&self, checked: &CheckedBackup) -> Result<bool, AppError> {
+        let can_pause = meta::feature_level(&*self.dependencies.replica.view())? >= ENGINES_SINCE;
+        Ok(can_pause && checked.has_external_work && !self.is_own(&checked.verified)?)
+    }
+
+    fn new_id(&self) -> RestoreId {
+        let mut id = RestoreId::default();
+        self.dependencies.entropy.fill(&mut id);
+        id
+    }
+
+    async fn begin(
+        &self,
+        id: RestoreId,
+        verified: &Verified,
+        request: &RestoreRequest,
+    ) -> Result<(), AppError> {
+        let RestoreRequest { prefix, revive_tokens, .. } = request.clone();
+        self.step(Command::BeginRestore(BeginRestore { id, prefix, revive_tokens })).await?;
+        let log_index = verified.header.log_index;
+        tracing::warn!(log_index, "restore started");
+        reached("restore", "begun").await;
+        Ok(())
+    }
+
+    async fn stage_and_switch(
+        &self,
+        id: RestoreId,
+        checked: CheckedBackup,
+        import: Import,
+        caller: &Principal,
+        request: &RestoreRequest,
+    ) -> Result<(), AppError> {
+        if self.pauses_engines(&checked)? {
+            self.step(Command::Engine(EngineCommand::SetPause(SetEnginePause::WithRestore(id)))).await?;
+            tracing::warn!("{PAUSE_WARNING}");
+        }
+        for import in checked.readability.branch_keys.imports() {
+            self.step(import).await?;
+        }
+        let is_own = self.is_own(&checked.verified)?;
+        let taken_at = checked.verified.header.time;
+        let mut chunks = self.stage(id, checked, request).await?;
+        self.rewind_staged(id, taken_at).await?;
+        if request.prefix.is_none() {
+            let view = self.dependencies.replica.view();
+            let displaced = disable_displaced_mounts(
+                &*view,
+                self.dependencies.replica.now(&view)?,
+                &self.dependencies.grants,
+            )?;
+            for records in displaced.chunks(DISPLACED_CHUNK_MOUNTS).map(<[_]>::to_vec) {
+                self.step(Command::StageRecords(StageRecords { id, chunk: chunks, records })).await?;
+                chunks += 1;
+            }
+        }
+        reached("restore", "staged").await;
+        if !is_own && request.prefix.is_none() {
+            self.import_coverage(import).await?;
+        }
+        let switch = SwitchRestore { id, chunks, caller: caller.fingerprint };
+        let switched = self.step(Command::SwitchRestore(switch)).await;
+        if switched.is_ok() {
+            tracing::warn!(chunks, "restore activated");
+        }
+        reached("restore", "switched").await;
+        match switched {
+            // The client must not retry on another node: a second restore would undo writes made since the first.
+            Err(error) if error.is_unavailability() && !self.is_switched(id)? => Err(AppError::Unconfirmed {
+                detail: format!("failed to confirm restore activation: {error}"),
+            }),
+            Err(error) if !error.is_unavailability() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Treats a backup from the future as a rewind would have treated its source.
+    async fn rewind_staged(&self, id: RestoreId, taken_at: Timestamp) -> Result<(), AppError> {
+        let replica = &self.dependencies.replica;
+        let ahead_ms = taken_at.ms_since(replica.now(&replica.view())?);
+        if ahead_ms > STEP_MS_MAX && meta::feature_level(&*replica.view())? >= TIMELINE_SINCE {
+            tracing::warn!(
+                ahead_secs = ahead_ms / 1_000,
+                "the backup is dated in the future, so it is rewound"
+            );
+            self.step(Command::Time(TimeCommand::RewindStaged { id, taken_at })).await?;
+        }
+        Ok(())
+    }
+
+    fn is_switched(&self, id: RestoreId) -> Result<bool, AppError> {
+        let last = restore::get(&*self.dependencies.replica.view())?.last;
+        Ok(last.is_some_and(|last| last.id == id))
+    }
+
+    /// Stages all records and returns the number of chunks.
+    async fn stage(
+        &self,
+        id: RestoreId,
+        checked: CheckedBackup,
+        request: &RestoreRequest,
+    ) -> Result<u64, AppError> {
+        let CheckedBackup { file, verified, keys, readability, retention, .. } = checked;
+        let own_keys = self.dependencies.grants.keys_for(&*self.dependencies.replica.view())?;
+        let mut mount_keys = MountKeys::new(&self.dependencies, request, &readability.branch_keys);
+        progress::report(STAGING, 0, request.prefix.is_none().then_some(verified.trailer.records));
+        let is_own = self.is_own(&verified)?;
+        let revives = request.revive_tokens;
+        let is_full = request.prefix.is_none();
+        let (sender, mut chunks) = mpsc::channel(WAITING_CHUNKS_MAX);
+        let request = request.clone();
+        let reading = tokio::task::spawn_blocking(move || read_chunks(&file, &request, &sender));
+        let mut count = 0;
+        let mut safeguards = LiveSafeguards::default();
+        while let Some(chunk) = chunks.recv().await {
+            progress::advance(STAGING, chunk.len());
+            let now = self.dependencies.replica.now(&self.dependencies.replica.view())?;
+            let records = chunk.into_iter().map(|record| rescheduled(readability.with_live_key(record), now));
+            let records = records.map(|record| adopt(record, &keys, &own_keys));
+            let records = records.map(|record| self.restart_retention(record?, retention));
+            let mut records = records.collect::<Result<Vec<_>, _>>()?;
+            records.retain(|record| !(is_own && is_destination(record)));
+            for record in records.iter_mut().filter(|_| !revives) {
+                let view = self.dependencies.replica.view();
+                safeguards.keep(record, &*view, &self.dependencies.grants)?;
+            }
+            let records = mount_keys.convert(records).await?;
+            let relisting = relist(&records, revives, &*self.dependencies.replica.view())?;
+            if let Some(command) = relisting {
+                self.step(command).await?;
+            }
+            self.step(Command::StageRecords(StageRecords { id, chunk: count, records })).await?;
+            if count == 0 {
+                reached("restore", "staging").await;
+            }
+            count += 1;
+        }
+        let read_again = reading.await.map_err(AppError::internal)?.map_err(refused)?;
+        match read_again {
+            Some(again) if again == verified => self.stage_newer(id, count, safeguards, is_full).await,
+            _ => Err(AppError::internal("the uploaded backup changed on disk during staging")),
+        }
+    }
+
+    /// Stages the newer CRLs and entities with second factors, starting at `chunk`. Returns the total number of chunks.
+    async fn stage_newer(
+        &self,
+        id: RestoreId,
+        mut chunk: u64,
+        safeguards: LiveSafeguards,
+        is_full: bool,
+    ) -> Result<u64, AppError> {
+        let view = self.dependencies.replica.view();
+        let grants = self.dependencies.grants.clone();
+        let finding = tokio::task::spawn_blocking(move || {
+            let devices = if is_full { live_audit_devices(&*view, &grants)? } else { Vec::new() };
+            Ok::<_, AppError>([safeguards.added_since(&*view, &grants)?, devices].concat())
+        });
+        let newer = finding.await.map_err(AppError::internal)??;
+        let mut largest = 1_usize;
+        for record in &newer {
+            largest = largest.max(record.encode()?.len());
+        }
+        for records in newer.chunks((STAGED_BYTES_MAX / largest).clamp(1, STAGED_RECORDS_MAX)) {
+            self.step(Command::StageRecords(StageRecords { id, chunk, records: records.to_vec() })).await?;
+            chunk += 1;
+        }
+        Ok(chunk)
+    }
+
+    /// Proposes an idempotent command, retrying transient failures until the step times out.
+    async fn step(&self, command: Command) -> Result<(), AppError> {
+        let until = Instant::now() + STEP_TIMEOUT;
+        loop {
+            let (error, is_retryable) =
+                match self.dependencies.replica.propose_recorded(command.clone()).await {
+                    Ok(Outcome::Applied(_)) => return Ok(()),
+                    // The leader may still be cleaning up after an earlier restore.
+                    Ok(Outcome::Refused(refusal)) => {
+                        (refusal.clone().into(), refusal == Refusal::RestoreSweeping)
+                    }
+                    Err(error) => {
+                        let is_retryable = error.is_unavailability();
+                        (error, is_retryable)
+                    }
+                };
+            if !is_retryable || Instant::now() >= until {
+                return Err(error);
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Best effort: if this fails, the leader aborts the restore once it notices the stall.
+    async fn abandon(&self, id: RestoreId) {
+        let command = Command::AbandonRestore(AbandonRestore { id });
+        if let Err(error) = self.dependencies.replica.propose_recorded(command).await {
+            tracing::warn!(detail = error.detail(), "failed to abort the restore: {error}");
+        }
+    }
+}
+
+/// Sends the selected records in chunks. Returns `None` if the receiver was dropped.
+fn read_chunks(
+    file: &SpooledBackup,
+    request: &RestoreRequest,
+    sender: &mpsc::Sender<Vec<ContentRecord>>,
+) -> Result<Option<Verified>, FormatError> {
+    let mut reader = BackupReader::begin(file.reader()?)?;
+    let mut chunk = Vec::new();
+    let mut bytes = 0;
+    while let Some(record) = reader.next_record()? {
+        if !is_restored(&record, request) {
+            continue;
+        }
+        let size = record.encode().map_err(std::io::Error::other)?.len();
+        if chunk.len() >= STAGED_RECORDS_MAX || (bytes + size > STAGED_BYTES_MAX && bytes > 0) {
+            if sender.blocking_send(std::mem::take(&mut chunk)).is_err() {
+                return Ok(None);
+            }
+            bytes = 0;
+        }
+        bytes += size;
+        chunk.push(record);
+    }
+    if !chunk.is_empty() && sender.blocking_send(chunk).is_err() {
+        return Ok(None);
+    }
+    reader.verified().map(Some)
+}
+
+pub(super) fn is_restored(record: &ContentRecord, request: &RestoreRequest) -> bool {
+    match record {
+        ContentRecord::Secret(secret) => request.covers(secret),
+        ContentRecord::History(history) => request.covers_name(&history.name),
+        ContentRecord::Version(stored) => request.covers_name(&stored.name),
+        ContentRecord::Fact(_) => false,
+        ContentRecord::Role(_)
+        | ContentRecord::Token(_)
+        | ContentRecord::Bootstrap(_)
+        | ContentRecord::Access(_)
+        | ContentRecord::EngineRow(_) => request.prefix.is_none(),
+    }
+}

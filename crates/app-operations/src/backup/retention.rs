@@ -1,0 +1,70 @@
+//! Restarts the retention period of disabled mounts, which an old backup would otherwise have purged at once.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::auth::{ClusterSetting, KvMount};
+use hyperion_vault_core::state::command::outlives_restore;
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::kv_mounts;
+use hyperion_vault_core::state::{AccessRecord, Rows, StateFault};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+
+use super::Backups;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Retention {
+    pub(super) taken_at: Timestamp,
+    pub(super) now: Timestamp,
+    pub(super) period: Seconds,
+}
+
+impl Retention {
+    /// Returns whether the record changed, which invalidates its MAC.
+    pub(super) fn restart(self, record: &mut ContentRecord, live: &dyn Rows) -> Result<bool, StateFault> {
+        let Some(StoredSetting { setting: ClusterSetting::KvMount(mount), .. }) = mount_record(record) else {
+            return Ok(false);
+        };
+        // A mount that had expired when the backup was taken may be partly purged.
+        let Some(purge_at) = mount.purge_at.filter(|at| *at > self.taken_at) else { return Ok(false) };
+        let mut restarted =
+            self.now.plus(self.period).max(self.now.plus_ms(purge_at.ms_since(self.taken_at)));
+        if let Some(current) = kv_mounts::get(live, &mount.id)?.as_ref().and_then(StoredSetting::engine_mount)
+            && !current.is_expired(self.now)
+            && outlives_restore(live, current, self.now)?
+        {
+            // The live mount takes the place of an expired one, so its keys and leases stay usable.
+            if mount.is_expired(self.now) {
+                return Ok(false);
+            }
+            // A restore must not shorten the life of keys.
+            restarted = restarted.max(current.purge_at.unwrap_or(KvMount::NEVER));
+        }
+        mount.purge_at = Some(restarted.min(KvMount::NEVER));
+        Ok(true)
+    }
+}
+
+impl Backups {
+    /// Applies [`Retention::restart`] to a record that this cluster has signed, and signs it again.
+    pub(super) fn restart_retention(
+        &self,
+        mut record: ContentRecord,
+        retention: Retention,
+    ) -> Result<ContentRecord, AppError> {
+        let grants = &self.dependencies.grants;
+        let Some(stored) = mount_record(&mut record) else { return Ok(record) };
+        if grants.is_authentic(&*stored)?
+            && retention.restart(&mut record, &*self.dependencies.replica.view())?
+            && let Some(stored) = mount_record(&mut record)
+        {
+            stored.mac = grants.mac(&stored.mac_input()?)?;
+        }
+        Ok(record)
+    }
+}
+
+fn mount_record(record: &mut ContentRecord) -> Option<&mut StoredSetting> {
+    let ContentRecord::Access(record) = record else { return None };
+    let AccessRecord::ClusterSetting(stored) = &mut **record else { return None };
+    stored.kv_mount().is_some().then_some(stored)
+}

@@ -1,0 +1,104 @@
+//! Brings cluster time back to the members' clocks, after those were ahead.
+
+pub mod settle;
+
+use std::sync::Arc;
+
+use hyperion_vault_app::engines::Engines;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
+use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::state::command::{
+    EngineCommand, QueueRevocations, Rewind, RewindReport, TimeCommand,
+};
+use hyperion_vault_core::state::table::engine_state;
+use hyperion_vault_core::state::{Command, Effect, Outcome, Refusal, ReserveUse, TIMELINE_SINCE, preview};
+use hyperion_vault_core::time::Timestamp;
+
+pub struct ClusterTime {
+    pub replica: Arc<Replica>,
+    pub engines: Arc<Engines>,
+}
+
+/// The times before a rewind, and its effect.
+pub struct TimeReport {
+    pub cluster_time: Timestamp,
+    pub present_time: Timestamp,
+    /// See [`Rewind::wrong_after`].
+    pub wrong_after: Option<Timestamp>,
+    /// `None` if cluster time is not ahead.
+    pub rewind: Option<RewindReport>,
+}
+
+struct Plan {
+    report: TimeReport,
+    /// The misdated leases of each mount, which only this node can recognize.
+    leases: Vec<([u8; 16], Vec<String>)>,
+    command: Command,
+}
+
+impl ClusterTime {
+    /// Reports what a rewind would do.
+    pub async fn preview(&self, _: AdminPermit) -> Result<TimeReport, AppError> {
+        Ok(self.plan().await?.report)
+    }
+
+    /// Rewinds cluster time, and reports it as the preview does.
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] if cluster time is not ahead.
+    pub async fn rewind(&self, _: AdminPermit, audit: &mut AuditContext) -> Result<TimeReport, AppError> {
+        self.replica.require_level(TIMELINE_SINCE).await?;
+        // Without the latest jump, the rewind would blame an earlier one.
+        if self.replica.time_ahead_ms()? > 0
+            && let Some(settled) = self.replica.settled_to_store()?
+        {
+            self.replica.change(Command::Time(TimeCommand::Settle(settled)), audit).await?;
+            audit.continue_change();
+        }
+        let Plan { mut report, leases, command } = self.plan().await?;
+        let planned = report.rewind.take().ok_or(Refusal::TimeNotAhead)?;
+        audit.set_reserve_use(ReserveUse::Administration);
+        audit.record_before_change().await?;
+        for (mount, ids) in leases {
+            for leases in ids.chunks(COMMAND_ITEMS_MAX).map(<[_]>::to_vec) {
+                let queue = EngineCommand::QueueRevocations(QueueRevocations { mount, leases });
+                self.replica.change(Command::Engine(queue), audit).await?;
+            }
+        }
+        let Effect::Rewound(done) = self.replica.change(command, audit).await? else {
+            return Err(AppError::internal("unexpected result from a rewind"));
+        };
+        tracing::warn!(
+            by_secs = report.cluster_time.since(report.present_time).get(),
+            "cluster time was rewound"
+        );
+        // Some of the queued leases may be gone already.
+        report.rewind = Some(RewindReport { leases: done.leases.max(planned.leases), ..*done });
+        Ok(report)
+    }
+
+    async fn plan(&self) -> Result<Plan, AppError> {
+        let view = self.replica.view();
+        let present_time = self.replica.present_time();
+        let command =
+            Command::Time(TimeCommand::Rewind { checked_revision: engine_state::revision(&*view)? });
+        let report = TimeReport {
+            cluster_time: self.replica.now(&view)?,
+            present_time,
+            wrong_after: None,
+            rewind: None,
+        };
+        let mut plan = Plan { report, leases: Vec::new(), command };
+        let Some(rewind) = Rewind::plan(&*view, present_time)? else { return Ok(plan) };
+        plan.report.wrong_after = Some(rewind.wrong_after());
+        plan.leases = self.engines.misdated_leases(rewind).await?;
+        if let Outcome::Applied(Effect::Rewound(mut effect)) = preview(&plan.command, present_time, &*view)? {
+            effect.leases += plan.leases.iter().map(|(_, ids)| ids.len() as u64).sum::<u64>();
+            plan.report.rewind = Some(*effect);
+        }
+        Ok(plan)
+    }
+}

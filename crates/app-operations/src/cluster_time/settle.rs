@@ -1,0 +1,58 @@
+//! Stores the settled time, so that a jump of the clocks is noticed across restarts and changes of leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::{Job, RunsOn, report};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::TimeCommand;
+use hyperion_vault_core::state::table::timeline::{self, Settled};
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+pub struct SettleTime {
+    pub replica: Arc<Replica>,
+}
+
+#[async_trait]
+impl Job for SettleTime {
+    fn name(&self) -> &'static str {
+        "settled time"
+    }
+
+    /// Each node measures the age of the stored time by itself.
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::EveryNode
+    }
+
+    async fn round(&self) -> Duration {
+        report("failed to store the settled time", self.store().await);
+        POLL_INTERVAL
+    }
+}
+
+impl SettleTime {
+    async fn store(&self) -> Result<(), AppError> {
+        if self.replica.settled_to_store()?.is_none() || !self.replica.is_leader() {
+            return Ok(());
+        }
+        // A new leader may not have applied the latest row yet.
+        self.replica.barrier().await?;
+        let Some(settled) = self.replica.settled_to_store()? else { return Ok(()) };
+        let skipped = |settled: Settled| settled.jump.map(|jump| jump.skipped);
+        let is_new_jump = timeline::settled(&*self.replica.view())?
+            .is_none_or(|stored| stored.hold.is_none() || skipped(stored) != skipped(settled));
+        self.replica.propose_recorded(Command::Time(TimeCommand::Settle(settled))).await?;
+        if is_new_jump && settled.hold.is_some() {
+            tracing::warn!(
+                jump_secs = self.replica.present_time().since(settled.at).get(),
+                "the clocks jumped forward, or the cluster was down; clean-up follows after VAULT_CLOCK_JUMP_HOLD_SECS"
+            );
+        }
+        Ok(())
+    }
+}

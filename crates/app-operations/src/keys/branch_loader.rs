@@ -1,0 +1,66 @@
+//! Keeps every branch key in each node's cache, so that an outage of the KMS finds none missing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_app::jobs::{Job, RunsOn};
+use hyperion_vault_app::keys::branch::BranchKeyProvider;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_core::state::table::branch_keys;
+use hyperion_vault_core::wrap::BranchKeyId;
+use hyperion_vault_kms::KmsError;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+const INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// The cache refreshes a key that is used in the last fifth of its TTL, at the latest.
+const ROUNDS_PER_TTL: u32 = 10;
+/// Pause for a key that the KMS has refused. The background sample reports it.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
+
+pub struct BranchKeyLoader {
+    replica: Arc<Replica>,
+    keys: Arc<BranchKeyProvider>,
+    interval: Duration,
+    refused_at: Mutex<BTreeMap<BranchKeyId, Instant>>,
+}
+
+impl BranchKeyLoader {
+    /// `cache_ttl` must not be zero.
+    #[must_use]
+    pub fn new(replica: Arc<Replica>, keys: Arc<BranchKeyProvider>, cache_ttl: Duration) -> BranchKeyLoader {
+        let interval = (cache_ttl / ROUNDS_PER_TTL).min(INTERVAL_MAX);
+        BranchKeyLoader { replica, keys, interval, refused_at: Mutex::default() }
+    }
+}
+
+#[async_trait]
+impl Job for BranchKeyLoader {
+    fn name(&self) -> &'static str {
+        "branch key loader"
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::EveryNode
+    }
+
+    async fn round(&self) -> Duration {
+        let stored = hyperion_vault_app::jobs::report(
+            "failed to read the branch keys",
+            branch_keys::all(&*self.replica.view()),
+        );
+        let mut refused_at = self.refused_at.lock().await;
+        refused_at.retain(|_, at| at.elapsed() < REFUSAL_PAUSE);
+        for key in stored.unwrap_or_default() {
+            if !refused_at.contains_key(&key.id)
+                && let Err(KmsError::Misconfigured { .. } | KmsError::Tampered { .. }) =
+                    self.keys.load(&key).await
+            {
+                refused_at.insert(key.id, Instant::now());
+            }
+        }
+        self.interval
+    }
+}

@@ -1,0 +1,188 @@
+//! The phases of the integrity key. The conversion of old rows is a replacement without a new key.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::{
+    GrantVerifier, KeySet, Phase, generate_integrity_key, unwrap_integrity_key,
+};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::state::command::{
+    Conditional, KeyCommand, KeyUse, ProtectedRecord, ProtectedRows, SetKeyRing,
+};
+use hyperion_vault_core::state::content::ContentRecord;
+use hyperion_vault_core::state::sealed::Sealable;
+use hyperion_vault_core::state::table::meta::{self, WrappedIntegrityKey};
+use hyperion_vault_core::state::table::receipts::Receipt;
+use hyperion_vault_core::state::table::rewrap;
+use hyperion_vault_core::state::{Command, Refusal, SEALED_ROWS_SINCE};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_kms::{EncryptionContext, WrappedDataKey};
+
+use super::{KeyReplacement, still_running};
+
+/// An older vault may be empty because its rows were deleted, and still have them in its files.
+const NEW_VAULT_AGE_MAX: Seconds = Seconds::new(600);
+
+/// Creates the key ring once every member supports it. Every write is sealed from then on.
+pub(crate) async fn begin_sealing(replica: &Replica, grants: &GrantVerifier) -> Result<(), AppError> {
+    let view = replica.view();
+    let keys = grants.keys_for(&*view)?;
+    let now = replica.now(&view)?;
+    let cluster = meta::cluster(&*view)?.filter(|cluster| cluster.feature_level >= SEALED_ROWS_SINCE);
+    let (Some(cluster), None) = (cluster, &keys.ring) else { return Ok(()) };
+    let if_empty = now < cluster.created_at.plus(NEW_VAULT_AGE_MAX) && SetKeyRing::is_vault_empty(&*view)?;
+    drop(view);
+    let ring = keys.next_ring(if if_empty { &Phase::Settled } else { &keys.phase }, None, now)?;
+    let command = SetKeyRing { ring, key: None, if_empty, compacts: false };
+    // After a refusal, either another node was faster or the worker tries again.
+    replica.propose_recorded(Command::Keys(KeyCommand::SetRing(Box::new(command)))).await?;
+    grants.check_current()
+}
+
+impl KeyReplacement {
+    /// Announces a new integrity key. It takes the place of an announced key that has not been used yet.
+    ///
+    /// # Errors
+    /// [`AppError::Conflict`] during an upgrade, a restore, a move to another master key or an earlier replacement.
+    pub async fn replace_integrity_key(
+        &self,
+        _: AdminPermit,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        self.replica.require_level(SEALED_ROWS_SINCE).await?;
+        let keys = self.grants.keys_for(&*self.replica.view())?;
+        if matches!(keys.phase, Phase::Converting | Phase::Replacing) {
+            return Err(still_running());
+        }
+        let phase = Phase::Announced(Box::new(self.generate().await?));
+        self.replica.change(Command::Keys(self.enter(&keys, &phase)?), audit).await?;
+        Ok(())
+    }
+
+    async fn generate(&self) -> Result<WrappedIntegrityKey, AppError> {
+        let view = self.replica.view();
+        let stored = meta::cluster(&*view)?.zip(meta::integrity_key(&*view)?);
+        let known = rewrap::get(&*view)?.map(|rewrap| rewrap.target);
+        drop(view);
+        let (cluster, stored) = stored.ok_or_else(|| AppError::internal("the integrity key is missing"))?;
+        let mut key = generate_integrity_key(&*self.keys, known, &cluster.id).await?;
+        // Only a rewrap checks that every member can use another master key.
+        if key.kms_key_id != stored.kms_key_id {
+            return Err(AppError::Conflict(
+                "the integrity key is under another master key than this node uses; run `kms rewrap` first"
+                    .to_owned(),
+            ));
+        }
+        let context = EncryptionContext::for_integrity_key(&cluster.id);
+        let wrapped = WrappedDataKey { key_id: key.kms_key_id.clone(), bytes: key.wrapped.clone() };
+        let unwrapped = self.keys.unwrap_data_key(&wrapped, &context).await?;
+        key.recovery = self
+            .recovery
+            .as_ref()
+            .map(|recovery| recovery.copy_integrity_key(&unwrapped, &context))
+            .transpose()?;
+        Ok(key)
+    }
+
+    /// Takes the next step, if one is due.
+    pub(super) async fn advance_integrity_key(&self, keys: &KeySet) -> Result<(), AppError> {
+        let Some(ring) = &keys.ring else { return begin_sealing(&self.replica, &self.grants).await };
+        let (command, detail) = match (&keys.phase, &keys.next) {
+            (Phase::Announced(key), Some(next)) if self.has_waited(keys.since)? => {
+                // Neither a rewrap nor a verification sees an announced key, so it could bring back a retired version.
+                let fresh = self.generate().await?;
+                if master_key_of(&fresh) != master_key_of(key) {
+                    let command = self.enter(keys, &Phase::Announced(Box::new(fresh)))?;
+                    return self
+                        .step(command, self.worker_audit("integrity key announced under a newer master key"))
+                        .await;
+                }
+                // During an outage the other nodes could not load the key, and its master key may have been retired since.
+                let cluster = meta::cluster(&*self.replica.view())?.ok_or(Refusal::ClusterNotInitialized)?;
+                unwrap_integrity_key(&*self.keys, (**key).clone(), &cluster.id).await?;
+                let ring =
+                    keys.next_ring(&Phase::Replacing, Some(next), self.replica.now(&self.replica.view())?)?;
+                let command =
+                    SetKeyRing { ring, key: Some((**key).clone()), if_empty: false, compacts: false };
+                (KeyCommand::SetRing(Box::new(command)), "new integrity key in use")
+            }
+            (Phase::Settled | Phase::Announced(_), _) => return Ok(()),
+            (Phase::Replacing, _) if ring.signing_generation_min < ring.generation => {
+                if !self.has_waited(keys.since)? {
+                    return Ok(());
+                }
+                (self.enter(keys, &Phase::Replacing)?, "old integrity key no longer signs")
+            }
+            (Phase::Converting | Phase::Replacing, _) => {
+                let used = Some(KeyUse { sealed: Some(keys.generation()), signed: None });
+                let guard = |command| Conditional { keys: used, ..command };
+                if !self
+                    .pass(ProtectedRows::of_integrity_key(), |stored| converted(stored, keys), guard)
+                    .await?
+                {
+                    return Ok(());
+                }
+                (self.enter(keys, &Phase::Settled)?, "all rows are under the current integrity key")
+            }
+        };
+        self.step(command, self.worker_audit(detail)).await?;
+        tracing::info!("{detail}");
+        self.grants.check_current()
+    }
+
+    fn enter(&self, keys: &KeySet, phase: &Phase) -> Result<KeyCommand, AppError> {
+        let ring = keys.next_ring(phase, None, self.replica.now(&self.replica.view())?)?;
+        Ok(KeyCommand::SetRing(Box::new(SetKeyRing {
+            ring,
+            key: None,
+            if_empty: false,
+            compacts: *phase == Phase::Settled,
+        })))
+    }
+}
+
+/// The rotation time stands in for a version that the provider hides.
+fn master_key_of(key: &WrappedIntegrityKey) -> (&str, Option<u64>, Option<Timestamp>) {
+    let wrapped = WrappedDataKey { key_id: key.kms_key_id.clone(), bytes: key.wrapped.clone() };
+    (&key.kms_key_id, wrapped.key_version(), key.wrapped_rotation_at)
+}
+
+/// Returns the record under the current key, or `None` if it is there already or is not authentic.
+fn converted(stored: &ProtectedRecord, keys: &KeySet) -> Result<Option<ProtectedRecord>, AppError> {
+    let mut record = keys.open_record(match stored.clone() {
+        ProtectedRecord::Role(role) => ContentRecord::Role(role),
+        ProtectedRecord::Token(token) => ContentRecord::Token(token),
+        ProtectedRecord::Access(record) => ContentRecord::Access(record),
+        ProtectedRecord::Secret(secret) => ContentRecord::Secret(secret),
+        ProtectedRecord::Receipt(receipt) => ContentRecord::Secret(Box::new(receipt.secret)),
+        ProtectedRecord::Revocation(listed, entry) => {
+            return Ok(entry.resealed(keys)?.map(|entry| ProtectedRecord::Revocation(listed, entry)));
+        }
+        ProtectedRecord::Fact(fact) => return Ok(fact.resealed(keys)?.map(ProtectedRecord::Fact)),
+        ProtectedRecord::EngineRow(_) => return Ok(None),
+    });
+    if !keys.adopt(&mut record, keys)? {
+        return Ok(None);
+    }
+    record.seal(keys)?;
+    let record = match (record, stored) {
+        (ContentRecord::Role(role), _) => ProtectedRecord::Role(role),
+        (ContentRecord::Token(token), _) => ProtectedRecord::Token(token),
+        (ContentRecord::Access(record), _) => ProtectedRecord::Access(record),
+        (ContentRecord::Secret(secret), ProtectedRecord::Receipt(receipt)) => {
+            ProtectedRecord::Receipt(Box::new(Receipt { secret: *secret, ..(**receipt).clone() }))
+        }
+        (ContentRecord::Secret(secret), _) => ProtectedRecord::Secret(secret),
+        (
+            ContentRecord::Bootstrap(_)
+            | ContentRecord::Version(_)
+            | ContentRecord::History(_)
+            | ContentRecord::Fact(_)
+            | ContentRecord::EngineRow(_),
+            _,
+        ) => return Ok(None),
+    };
+    Ok(Some(record).filter(|record| record != stored))
+}

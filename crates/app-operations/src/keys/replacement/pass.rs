@@ -1,0 +1,70 @@
+//! One pass over the rows under a key.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::failpoint::reached;
+use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_core::limits::{STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
+use hyperion_vault_core::state::command::{Conditional, KeyCommand, ProtectedRecord, ProtectedRows, Reseal};
+use hyperion_vault_core::state::sealed::Sealable;
+use hyperion_vault_core::state::{Command, Outcome};
+
+use super::KeyReplacement;
+
+impl KeyReplacement {
+    /// Stores every record that `convert` changes, under the conditions that `guard` adds. Returns whether there was none.
+    ///
+    /// The pass reads one view, because a secret that is renamed could otherwise escape it.
+    pub(super) async fn pass(
+        &self,
+        mut table: ProtectedRows,
+        convert: impl Fn(&ProtectedRecord) -> Result<Option<ProtectedRecord>, AppError>,
+        guard: impl Fn(Conditional) -> Conditional,
+    ) -> Result<bool, AppError> {
+        let view = self.replica.view();
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        let command = |batch| Command::Conditional(guard(Command::Keys(KeyCommand::Reseal(batch)).into()));
+        while let Some(page) = table.next_page(&*view)? {
+            for Reseal { replaces, record: stored } in page {
+                let Some(record) = convert(&stored)? else { continue };
+                self.report_adopted_target(&stored).await?;
+                let size = minicbor::to_vec(&record).map_err(AppError::internal)?.len();
+                if batch.len() >= STAGED_RECORDS_MAX || (bytes > 0 && bytes + size > STAGED_BYTES_MAX) {
+                    self.store(command(std::mem::take(&mut batch))).await?;
+                    bytes = 0;
+                }
+                bytes += size;
+                batch.push(Reseal { replaces, record });
+            }
+            if !self.replica.is_leader() {
+                return Ok(false);
+            }
+            tokio::task::yield_now().await;
+        }
+        if batch.is_empty() {
+            return Ok(true);
+        }
+        self.store(command(batch)).await.map(|()| false)
+    }
+
+    async fn store(&self, command: Command) -> Result<(), AppError> {
+        if let Outcome::Refused(refusal) = self.replica.propose_recorded(command).await? {
+            return Err(refusal.into());
+        }
+        reached("reencrypt", "batch").await;
+        Ok(())
+    }
+
+    /// Nothing shows whether an unsealed target is the one that its owner set, so an operator has to check it.
+    async fn report_adopted_target(&self, stored: &ProtectedRecord) -> Result<(), AppError> {
+        if let ProtectedRecord::Secret(secret) = stored
+            && !secret.is_sealed()
+        {
+            tracing::warn!(secret = %secret.name, "adopted a rotation target that an earlier version did not authenticate");
+            let mut audit = self.worker_audit("adopted rotation target");
+            audit.set_secrets(std::slice::from_ref(&secret.name));
+            audit.record_before_change().await?;
+        }
+        Ok(())
+    }
+}

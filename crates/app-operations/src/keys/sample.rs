@@ -1,0 +1,144 @@
+//! Unwraps a few stored keys in the background on every node, to notice a lost master key before a reader does.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_app::jobs::{Job, RunsOn};
+use hyperion_vault_app::keys::stored::{KeyOwner, cluster_keys};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_core::state::StateFault;
+use hyperion_vault_core::state::table::wraps::{self, Wrap};
+use hyperion_vault_core::wrap::WrapEpochId;
+use hyperion_vault_kms::{KeyProvider, KmsError};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+const INTERVAL: Duration = Duration::from_secs(30);
+/// Maximum number of failures that are remembered, and tested again in each round.
+const FAILURES_MAX: usize = 10;
+
+pub struct KeySample {
+    replica: Arc<Replica>,
+    keys: Arc<dyn KeyProvider>,
+    state: Mutex<State>,
+}
+
+struct State {
+    due_at: Instant,
+    rounds: usize,
+    /// The last version tested in each group. Groups take turns, so a master key with few versions is tested as often.
+    cursors: BTreeMap<WrapEpochId, Wrap>,
+    failures: Vec<(KeyOwner, KmsError)>,
+    has_integrity_key_failed: bool,
+    probe_failure: Option<String>,
+}
+
+impl KeySample {
+    /// `keys` must not cache the keys that it is asked for.
+    #[must_use]
+    pub fn new(replica: Arc<Replica>, keys: Arc<dyn KeyProvider>) -> KeySample {
+        let state = State {
+            due_at: Instant::now() + INTERVAL,
+            rounds: 0,
+            cursors: BTreeMap::new(),
+            failures: Vec::new(),
+            has_integrity_key_failed: false,
+            probe_failure: None,
+        };
+        KeySample { replica, keys, state: Mutex::new(state) }
+    }
+
+    /// Describes the keys that the KMS refused at their last test.
+    #[must_use]
+    pub fn failures(&self) -> Vec<String> {
+        self.state.lock().failures.iter().map(|(owner, error)| format!("{owner}: {error}")).collect()
+    }
+
+    /// Returns why the latest probe of the KMS failed.
+    pub(crate) fn probe_failure(&self) -> Option<String> {
+        self.state.lock().probe_failure.clone()
+    }
+
+    pub(crate) fn record_probe(&self, failure: Option<String>) {
+        self.state.lock().probe_failure = failure;
+    }
+
+    /// Returns whether the integrity key has failed a test since the last call, for any reason.
+    pub(crate) fn take_integrity_key_failure(&self) -> bool {
+        std::mem::take(&mut self.state.lock().has_integrity_key_failed)
+    }
+
+    /// Records the result of a test. An outage says nothing about the key.
+    pub(crate) fn record(&self, owner: &KeyOwner, result: &Result<(), KmsError>) {
+        let mut state = self.state.lock();
+        state.has_integrity_key_failed |= *owner == KeyOwner::IntegrityKey && result.is_err();
+        let failures = &mut state.failures;
+        match result {
+            Ok(()) => failures.retain(|(failed, _)| failed != owner),
+            Err(KmsError::Unavailable { .. }) => {}
+            Err(_)
+                if failures.len() >= FAILURES_MAX || failures.iter().any(|(failed, _)| failed == owner) => {}
+            Err(error) => {
+                tracing::error!("cannot unwrap {owner}; run `hyperion-vault kms verify`: {error}");
+                failures.push((owner.clone(), error.clone()));
+            }
+        }
+    }
+
+    async fn test_next(&self) -> Result<(), StateFault> {
+        for owner in self.choose()? {
+            let stored = owner.load(&*self.replica.view())?;
+            let result = match stored {
+                Some(key) => self.keys.unwrap_data_key(&key.wrapped, &key.context).await.map(drop),
+                None => Ok(()),
+            };
+            self.record(&owner, &result);
+        }
+        Ok(())
+    }
+
+    fn choose(&self) -> Result<Vec<KeyOwner>, StateFault> {
+        let view = self.replica.view();
+        let mut state = self.state.lock();
+        let groups: Vec<_> = wraps::epochs(&*view)?.iter().map(|counted| counted.group().id()).collect();
+        state.cursors.retain(|group, _| groups.contains(group));
+        state.rounds = state.rounds.wrapping_add(1);
+        let mut owners: Vec<_> = state.failures.iter().map(|(owner, _)| owner.clone()).collect();
+        owners.extend(cluster_keys(&*view)?);
+        if let Some(group) = state.rounds.checked_rem(groups.len()).and_then(|turn| groups.get(turn))
+            && let Some(next) = wraps::next_in_group(&*view, group, state.cursors.get(group))?
+        {
+            state.cursors.insert(*group, next.clone());
+            owners.push(next.into());
+        }
+        Ok(owners)
+    }
+}
+
+#[async_trait]
+impl Job for KeySample {
+    fn name(&self) -> &'static str {
+        "key sample"
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::EveryNode
+    }
+
+    async fn round(&self) -> Duration {
+        let left = self.state.lock().due_at.saturating_duration_since(Instant::now());
+        if !left.is_zero() {
+            return left;
+        }
+        // The rows of a node that is catching up can be under a version that has been retired since.
+        if self.replica.check_can_initialize().is_ok()
+            && let Err(fault) = self.test_next().await
+        {
+            tracing::error!(%fault, "failed to sample the stored keys");
+        }
+        self.state.lock().due_at = Instant::now() + INTERVAL;
+        INTERVAL
+    }
+}

@@ -1,0 +1,239 @@
+//! Decides from the members' findings which master key versions are safe to retire.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::keys::stored::RESCUE_ADVICE;
+use hyperion_vault_core::state::table::compaction::{self, COMPACTION_SINCE, Compaction};
+use hyperion_vault_core::state::table::{meta, restore, rewrap};
+use hyperion_vault_core::state::{Rows, StateFault};
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_core::wrap::KeyVersion;
+use hyperion_vault_kms::{ProviderKind, is_same_key};
+
+use super::run::{Findings, KeyUse};
+
+/// How many versions before the current one are listed even if nothing uses them.
+const EARLIER_VERSIONS_MAX: u64 = 20;
+const MANUAL_BACKUPS: &str =
+    "Manual backups and other users of these keys are unknown to the vault, and may need any version";
+const WHOLE_KEYS: &str = "AWS KMS retires only whole keys. Deleting any imported material of a key, or letting it \
+    expire, makes the whole key unusable";
+const EARLIER_MATERIAL: &str = "Some keys depend on earlier material of the current key; run `kms rewrap`";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Verification {
+    /// `None` if no member has a result.
+    pub started_at: Option<Timestamp>,
+    pub nodes: Vec<NodeVerdict>,
+    pub keys: Vec<KeyVerdict>,
+    /// While there are any, nothing is safe to retire.
+    pub blockers: Vec<String>,
+    /// What the verification cannot know, and what to do about unreadable keys.
+    pub notes: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeVerdict {
+    pub node_id: u64,
+    /// Whether the node is still unwrapping, reading backups or compacting.
+    pub is_running: bool,
+    /// Whether the node has unwrapped every stored key, and can wrap new ones.
+    pub is_verified: bool,
+    pub total: u64,
+    pub tested: u64,
+    pub unreadable: u64,
+    pub problems: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyVerdict {
+    pub key: KeyVersion,
+    pub retirement: Retirement,
+    /// The highest counts of any member.
+    pub stored: u64,
+    pub unreadable: u64,
+    /// The scheduled backups that retiring this version would break.
+    pub backups: BTreeSet<String>,
+    /// The number of keys that each key material wraps directly, by its ID. Empty if the KMS reports no IDs.
+    pub materials: BTreeMap<String, u64>,
+    /// The material that wraps new keys.
+    pub current_material: Option<String>,
+}
+
+impl KeyVerdict {
+    fn uses_earlier_material(&self) -> bool {
+        self.current_material.as_ref().is_some_and(|current| self.materials.keys().any(|id| id != current))
+    }
+}
+
+/// Whether a version can be retired, together with all earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Retirement {
+    Current,
+    InUse,
+    /// Nothing was seen to need it, but there is a blocker.
+    Unproven,
+    NeededByBackups,
+    Safe,
+}
+
+/// The replicated state that a verdict depends on.
+#[derive(Default)]
+pub(super) struct ClusterFacts {
+    compaction: Compaction,
+    lacks_compaction: bool,
+    is_staging: bool,
+    is_rewrapping: bool,
+}
+
+impl ClusterFacts {
+    pub(super) fn read(rows: &dyn Rows) -> Result<ClusterFacts, StateFault> {
+        Ok(ClusterFacts {
+            compaction: compaction::get(rows)?,
+            lacks_compaction: meta::feature_level(rows)? < COMPACTION_SINCE,
+            is_staging: restore::get(rows)?.staging.is_some(),
+            is_rewrapping: rewrap::get(rows)?.is_some_and(|state| state.pass.is_some()),
+        })
+    }
+}
+
+/// Whether retiring `retired` makes keys under `used` unreadable. Transit retires all earlier versions too.
+pub(super) fn retires(retired: &KeyVersion, used: &KeyVersion) -> bool {
+    is_same_key(&retired.key_id, &used.key_id)
+        && (retired.version.is_none() || used.version <= retired.version)
+}
+
+/// Returns the earlier versions of the current key, and the earlier keys.
+pub(super) fn candidates(current: &KeyVersion, known_keys: &[String]) -> BTreeSet<KeyVersion> {
+    let latest = current.version.unwrap_or(0);
+    let versions = latest.saturating_sub(EARLIER_VERSIONS_MAX).max(1)..latest;
+    let versions = versions.map(|version| (&current.key_id, Some(version)));
+    let keys =
+        known_keys.iter().filter(|key_id| !is_same_key(key_id, &current.key_id)).map(|key_id| (key_id, None));
+    versions.chain(keys).map(|(key_id, version)| KeyVersion { key_id: key_id.clone(), version }).collect()
+}
+
+/// `responses` has an entry for every member.
+pub(super) fn judge(
+    responses: &BTreeMap<u64, Result<Option<Findings>, String>>,
+    facts: &ClusterFacts,
+) -> Verification {
+    let latest = responses.values().flatten().flatten().map(|findings| findings.id).max();
+    let mut nodes = Vec::new();
+    let mut uses = Vec::new();
+    let mut blockers = cluster_blockers(facts);
+    for (&node_id, response) in responses {
+        let absent = |problem| NodeVerdict { node_id, problems: vec![problem], ..NodeVerdict::default() };
+        let node = match response {
+            Ok(Some(findings)) if Some(findings.id) == latest => {
+                uses.extend(&findings.uses);
+                blockers.extend(
+                    node_blockers(findings, facts).map(|blocker| format!("node {node_id} {blocker}")),
+                );
+                node_verdict(node_id, findings, facts)
+            }
+            Ok(_) => absent("it has restarted, or has not taken part; start a new verification".to_owned()),
+            Err(cause) => absent(format!("it is unreachable or runs an older version ({cause})")),
+        };
+        blockers.extend((!node.is_verified).then(|| format!("node {node_id} is not verified")));
+        nodes.push(node);
+    }
+    let listed = listed_keys(&uses, facts);
+    let verdicts = |erased| listed.iter().map(|key| key_verdict(key, &uses, erased)).collect::<Vec<_>>();
+    let mut keys = verdicts(blockers.is_empty().then_some(&facts.compaction.unused));
+    if blockers.is_empty() && keys.iter().any(|key| key.retirement == Retirement::Unproven) {
+        blockers.push(
+            "the keys in use have changed since the last compaction; start a new verification".to_owned(),
+        );
+        keys = verdicts(None);
+    }
+    let started_at = latest.map(|id| Timestamp::from_unix_ms(id.started_ms));
+    Verification { started_at, nodes, notes: notes(&keys), keys, blockers }
+}
+
+fn cluster_blockers(facts: &ClusterFacts) -> Vec<String> {
+    let blockers = [
+        (facts.lacks_compaction, "the logs cannot be compacted until all members run this version"),
+        (facts.is_staging, "a restore is being staged"),
+        (facts.is_rewrapping, "a rewrap pass is running"),
+    ];
+    blockers.into_iter().filter(|(applies, _)| *applies).map(|(_, blocker)| blocker.to_owned()).collect()
+}
+
+fn node_blockers(findings: &Findings, facts: &ClusterFacts) -> impl Iterator<Item = String> {
+    let replay = (findings.compacted < facts.compaction.requested).then(|| {
+        let cause = findings.compaction_obstacle.as_deref().unwrap_or("its compaction has not finished");
+        format!("could replay old keys from its log or snapshot: {cause}")
+    });
+    let backups =
+        findings.backup_problems.iter().map(|cause| format!("cannot read the scheduled backups in {cause}"));
+    backups.chain(replay).chain(findings.is_restoring.then(|| "is restoring a backup".to_owned()))
+}
+
+fn node_verdict(node_id: u64, findings: &Findings, facts: &ClusterFacts) -> NodeVerdict {
+    let is_compacting =
+        findings.compacted < facts.compaction.requested && findings.compaction_obstacle.is_none();
+    let is_verified = findings.is_done && findings.problems.is_empty();
+    NodeVerdict {
+        node_id,
+        is_running: !findings.is_done || (is_verified && is_compacting && !facts.is_staging),
+        is_verified,
+        total: findings.total,
+        tested: findings.uses.iter().map(|used| used.stored).sum(),
+        unreadable: findings.uses.iter().map(|used| used.unreadable).sum(),
+        problems: findings.problems.clone(),
+    }
+}
+
+fn listed_keys(uses: &[&KeyUse], facts: &ClusterFacts) -> BTreeSet<KeyVersion> {
+    let current = uses.iter().filter(|used| used.is_current);
+    let earlier = current.flat_map(|used| candidates(&used.key(), &facts.compaction.known_keys));
+    let earlier =
+        earlier.filter(|key| key.version.is_some() || uses.iter().all(|used| used.key_id != key.key_id));
+    earlier.chain(uses.iter().map(|used| used.key())).collect()
+}
+
+/// `erased` holds the versions that are in no member's files, or is `None` if there is a blocker.
+fn key_verdict(key: &KeyVersion, uses: &[&KeyUse], erased: Option<&BTreeSet<KeyVersion>>) -> KeyVerdict {
+    let affected: Vec<_> = uses.iter().filter(|used| retires(key, &used.key())).collect();
+    let own = || affected.iter().filter(|used| used.version == key.version);
+    let backups: BTreeSet<_> = affected.iter().flat_map(|used| used.backups.iter().cloned()).collect();
+    let retirement = if own().any(|used| used.is_current) {
+        Retirement::Current
+    } else if affected.iter().any(|used| used.is_current || used.stored > 0) {
+        Retirement::InUse
+    } else {
+        match erased {
+            Some(_) if !backups.is_empty() => Retirement::NeededByBackups,
+            Some(erased) if erased.contains(key) => Retirement::Safe,
+            _ => Retirement::Unproven,
+        }
+    };
+    let mut materials = BTreeMap::new();
+    for (id, stored) in own().flat_map(|used| &used.materials) {
+        let highest = materials.entry(id.clone()).or_default();
+        *highest = u64::max(*highest, *stored);
+    }
+    KeyVerdict {
+        key: key.clone(),
+        retirement,
+        stored: own().map(|used| used.stored).max().unwrap_or(0),
+        unreadable: own().map(|used| used.unreadable).max().unwrap_or(0),
+        backups,
+        materials,
+        current_material: own().find_map(|used| used.current_material.clone()),
+    }
+}
+
+fn notes(keys: &[KeyVerdict]) -> Vec<String> {
+    let notes = [
+        (keys.iter().any(|key| key.unreadable > 0), RESCUE_ADVICE),
+        (keys.iter().any(KeyVerdict::uses_earlier_material), EARLIER_MATERIAL),
+        (keys.iter().any(|key| ProviderKind::of(&key.key.key_id).hides_versions()), WHOLE_KEYS),
+        (true, MANUAL_BACKUPS),
+    ];
+    notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
+}

@@ -1,0 +1,231 @@
+//! Notifications: the destinations that admins manage, and the leader's job that delivers to them.
+//!
+//! `worker.rs` runs one `courier.rs` per destination. A courier turns problems (`announcements.rs`) and the change log
+//! (`changes.rs`) into messages (`event.rs`), stores them in the destination's row (`store.rs`), and then sends them.
+
+mod announcements;
+mod changes;
+mod courier;
+mod event;
+mod input;
+mod source;
+mod store;
+mod transport;
+mod worker;
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hyperion_vault_app::cluster_settings::ClusterSettings;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{ClusterSetting, GuardedBytes, SettingKind};
+use hyperion_vault_core::name::Author;
+use hyperion_vault_core::notification::{
+    Destination, Format, Incident, NOTIFICATIONS_SINCE, Progress, Subscription,
+};
+use hyperion_vault_core::policy::AdminPermit;
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_core::state::table::meta;
+use zeroize::Zeroizing;
+
+use self::announcements::Observation;
+use self::event::{Composer, Event};
+pub use self::input::NewDestination;
+use self::store::{DESTINATIONS_MAX, is_paused};
+pub use self::transport::{Outgoing, Transport, Undelivered};
+pub use self::worker::{Notifier, ProblemFeed};
+use crate::problems::ProblemList;
+
+const NO_SUCH_DESTINATION: AppError = AppError::NotFound("no such destination");
+const SIGNING_KEY_BYTES: usize = 32;
+
+#[derive(Clone)]
+pub struct Notifications {
+    pub replica: Arc<Replica>,
+    pub grants: Arc<GrantVerifier>,
+    pub entropy: Arc<dyn Entropy>,
+    pub transport: Arc<dyn Transport>,
+}
+
+/// A destination without its credentials.
+pub struct DestinationStatus {
+    pub name: String,
+    pub subscription: Subscription,
+    pub added_by: Option<Author>,
+    pub is_paused: bool,
+    pub failure: Option<Incident>,
+    pub gap: Option<Incident>,
+    /// The problem for which a heartbeat is not being called.
+    pub stop: Option<Incident>,
+}
+
+impl DestinationStatus {
+    /// Returns `paused`, `failing`, `gap`, `stopped` or `ok`, and the cause if there is one.
+    #[must_use]
+    pub fn state(&self) -> (&'static str, Option<&Incident>) {
+        match (&self.failure, &self.gap) {
+            _ if self.is_paused => ("paused", None),
+            (Some(failure), _) => ("failing", Some(failure)),
+            (None, Some(gap)) => ("gap", Some(gap)),
+            (None, None) if self.stop.is_some() => ("stopped", self.stop.as_ref()),
+            (None, None) => ("ok", None),
+        }
+    }
+}
+
+impl Notifications {
+    /// Returns the destinations, sorted by name.
+    pub fn list(
+        &self,
+        _: AdminPermit,
+        problems: Arc<ProblemList>,
+    ) -> Result<Vec<DestinationStatus>, AppError> {
+        let view = self.replica.view();
+        let is_paused = is_paused(&*view)?;
+        let rows = self.all(&*view)?;
+        let seen = Observation::new(problems, &rows);
+        let statuses = rows.into_iter().map(|row| {
+            let name = row.name.to_string();
+            let Destination { subscription, added_by, progress, .. } = row.destination;
+            let Progress { failure, gap, announced, .. } = progress;
+            let problem = subscription.interval.and_then(|_| seen.heartbeat_blocker(&announced));
+            let stop = problem.map(|problem| Incident {
+                since: problem.since,
+                cause: format!("{} ({})", problem.code, problem.subject),
+            });
+            DestinationStatus { name, subscription, added_by, is_paused, failure, gap, stop }
+        });
+        Ok(statuses.collect())
+    }
+
+    /// Returns the new signing key of a webhook, which cannot be read again.
+    pub async fn add(
+        &self,
+        _: AdminPermit,
+        name: &str,
+        new: &NewDestination<'_>,
+        audit: &mut AuditContext,
+    ) -> Result<Option<Zeroizing<String>>, AppError> {
+        let name = input::name(name, audit)?;
+        let url = new.checked_url(&*self.transport)?;
+        let subscription = new.subscription(&*self.replica.view())?;
+        self.replica.require_level(NOTIFICATIONS_SINCE).await?;
+        if meta::key_ring(&*self.replica.view())?.is_none() {
+            return Err(AppError::unavailable(
+                "stored settings are not encrypted yet; try again",
+                "no key ring",
+            ));
+        }
+        let signing_key = (subscription.format == Format::Webhook).then(|| self.new_signing_key());
+        let destination = Destination {
+            url,
+            signing_key,
+            subscription,
+            added_by: audit.author(),
+            progress: Progress::default(),
+        };
+        let make = |old| {
+            let progress = self.first_progress(old, &destination.subscription, new.replace)?;
+            Ok(ClusterSetting::Destination(Box::new(Destination { progress, ..destination.clone() })))
+        };
+        self.settings().put(&Destination::namespace(), SettingKind::Destination, &name, make, audit).await?;
+        Ok(destination.signing_key.as_ref().map(printed_key))
+    }
+
+    /// A replacement in the same format gets the messages that are still waiting.
+    fn first_progress(
+        &self,
+        old: Option<ClusterSetting>,
+        new: &Subscription,
+        may_replace: bool,
+    ) -> Result<Progress, AppError> {
+        let view = self.replica.view();
+        let fresh =
+            Progress { revision: self.new_revision(), cursor: changes::end(&*view)?, ..Progress::default() };
+        match old {
+            Some(_) if !may_replace => Err(AppError::Conflict(
+                "a destination with this name exists; replace it, or choose another name".to_owned(),
+            )),
+            Some(ClusterSetting::Destination(old)) if old.subscription.format == new.format => {
+                let cursor =
+                    if old.subscription.changes.is_some() { old.progress.cursor } else { fresh.cursor };
+                Ok(Progress { revision: fresh.revision, cursor, ..old.progress })
+            }
+            None if store::names(&*view)?.len() >= DESTINATIONS_MAX => Err(AppError::Conflict(format!(
+                "there are already {DESTINATIONS_MAX} destinations; remove one first"
+            ))),
+            _ => Ok(fresh),
+        }
+    }
+
+    /// Also removes a destination that fails its integrity check.
+    pub async fn remove(&self, _: AdminPermit, name: &str, audit: &mut AuditContext) -> Result<(), AppError> {
+        let name = input::name(name, audit)?;
+        if !store::names(&*self.replica.view())?.contains(&name) {
+            return Err(NO_SUCH_DESTINATION);
+        }
+        self.settings().remove(&Destination::namespace(), SettingKind::Destination, &name, audit).await
+    }
+
+    /// Sends a test from this node. If it arrives, waiting messages are retried at once and a gap is acknowledged.
+    pub async fn test(
+        &self,
+        _: AdminPermit,
+        name: &str,
+        audit: &mut AuditContext,
+    ) -> Result<Result<(), Undelivered>, AppError> {
+        let name = input::name(name, audit)?;
+        let row = self.find(&*self.replica.view(), &name)?.ok_or(NO_SUCH_DESTINATION)?;
+        if is_paused(&*self.replica.view())? {
+            return Err(AppError::Conflict(
+                "notifications are paused after a restore; once the original cluster is shut down, run \
+                 `hyperion-vault lease resume`"
+                    .to_owned(),
+            ));
+        }
+        audit.record_before_change().await?;
+        let message = Composer::new(self, &row).message(&Event::test(audit.author().as_ref()));
+        let sent = self.send(&row.destination, message.as_ref()).await;
+        if sent.is_ok() {
+            let revision = self.new_revision();
+            let acknowledge = |progress: &mut Progress| {
+                progress.revision = revision;
+                progress.gap = None;
+                // Otherwise the failure ends when the leader has delivered what is waiting.
+                if progress.next_message().is_none() {
+                    progress.failure = None;
+                }
+            };
+            self.update(&row, acknowledge).await?;
+        }
+        Ok(sent)
+    }
+
+    fn settings(&self) -> ClusterSettings {
+        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants))
+    }
+
+    fn new_signing_key(&self) -> GuardedBytes {
+        let mut key = vec![0; SIGNING_KEY_BYTES];
+        self.entropy.fill(&mut key);
+        GuardedBytes::new(key)
+    }
+
+    fn new_revision(&self) -> u64 {
+        let mut bytes = [0; 8];
+        self.entropy.fill(&mut bytes);
+        u64::from_be_bytes(bytes)
+    }
+}
+
+/// The form that the libraries of Standard Webhooks take.
+fn printed_key(key: &GuardedBytes) -> Zeroizing<String> {
+    let mut text = Zeroizing::new(String::with_capacity(2 * SIGNING_KEY_BYTES));
+    text.push_str("whsec_");
+    STANDARD.encode_string(key.as_bytes(), &mut text);
+    text
+}

@@ -1,0 +1,212 @@
+//! Decides when a destination hears that a problem has started or ended.
+//!
+//! The list tells the truth at once. A problem that a restart can cause is announced only if it lasts, and so is every
+//! end, because a new leader knows of failing work only after it has tried that work itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyperion_vault_app::problem::{Code, Problem, Severity, Subject};
+use hyperion_vault_core::notification::{Format, Progress};
+use tokio::time::Instant;
+
+use super::event::{Composer, Event};
+use super::store::Row;
+use crate::problems::ProblemList;
+
+/// With one message about changes, these two keep a destination within the size of a setting.
+const ANNOUNCED_BYTES_MAX: usize = 20_000;
+const NOTICES_BYTES_MAX: usize = 16_000;
+/// How long news is collected after a chat message, unless a new kind of problem starts.
+const CHAT_BATCH_PAUSE: Duration = Duration::from_secs(30);
+/// The first of a pair is not resolved by turning into the second.
+const ESCALATIONS: [(Code, Code); 5] = [
+    (Code::SecretExpiring, Code::SecretExpired),
+    (Code::CertificateExpiring, Code::CertificateExpired),
+    (Code::DiskSpaceLow, Code::DiskFull),
+    (Code::BackupOverdue, Code::BackupFailing),
+    (Code::RotationOverdue, Code::RotationFailing),
+];
+
+/// One look at the list of problems.
+pub(super) struct Observation {
+    list: Arc<ProblemList>,
+    pub at: Instant,
+    /// The names of the destinations that are heartbeats.
+    heartbeats: Vec<String>,
+    /// Whether a working destination gets messages about problems.
+    has_audience: bool,
+}
+
+impl Observation {
+    pub(super) fn new(list: Arc<ProblemList>, destinations: &[Row]) -> Observation {
+        let (heartbeats, others): (Vec<_>, Vec<_>) =
+            destinations.iter().partition(|row| row.destination.subscription.format == Format::Heartbeat);
+        let listens =
+            |row: &Row| row.destination.subscription.problems && row.destination.progress.failure.is_none();
+        Observation {
+            list,
+            at: Instant::now(),
+            heartbeats: heartbeats.iter().map(|row| row.name.to_string()).collect(),
+            has_audience: others.into_iter().any(listens),
+        }
+    }
+
+    /// A warning can last for weeks, in which a stopped heartbeat would hide an outage. It counts only if nobody else
+    /// hears of it.
+    pub(super) fn heartbeat_blocker(&self, announced: &[String]) -> Option<&Problem> {
+        let counts = |problem: &&Problem| problem.severity() == Severity::Critical || !self.has_audience;
+        self.list.problems.iter().filter(counts).find(|problem| announced.contains(&problem.id()))
+    }
+
+    /// A destination can't hear of its own failure in time, and a stopped heartbeat could never recover from one.
+    fn concerns(&self, problem: &Problem, to: &Composer<'_>) -> bool {
+        match (problem.code, &problem.subject) {
+            (Code::NotificationsFailing, Subject::Destination(name)) if to.format == Format::Heartbeat => {
+                !self.heartbeats.contains(name)
+            }
+            (Code::NotificationsFailing, Subject::Destination(name)) => name != to.name,
+            _ => true,
+        }
+    }
+
+    fn is_resolved(&self, id: &str) -> bool {
+        let (code, subject) = id.split_once(':').unwrap_or_default();
+        let worse = ESCALATIONS.iter().find(|(milder, _)| milder.as_str() == code);
+        self.list.has_ended(id)
+            && worse.is_none_or(|(_, worse)| self.list.has_ended(&format!("{worse}:{subject}")))
+    }
+}
+
+/// How long a problem has been listed. Short interruptions, as in a crash loop, don't reset it.
+struct Presence {
+    total: Duration,
+    last_seen: Instant,
+}
+
+/// What one leader remembers for one destination.
+#[derive(Default)]
+pub(super) struct Announcer {
+    observed_at: Option<Instant>,
+    queued_at: Option<Instant>,
+    presences: BTreeMap<String, Presence>,
+    /// Since when each announced problem has been over.
+    over_since: BTreeMap<String, Instant>,
+    /// The problems that were due, and for which there was no room.
+    held_back: BTreeSet<String>,
+}
+
+impl Announcer {
+    pub(super) fn queue(
+        &mut self,
+        seen: &Observation,
+        delay: Duration,
+        progress: &mut Progress,
+        composer: &Composer<'_>,
+    ) {
+        self.observe(seen, delay);
+        if std::mem::take(&mut self.held_back).iter().any(|id| seen.list.has_ended(id))
+            && composer.format != Format::Heartbeat
+        {
+            progress.note_gap(composer.now, "a problem started and ended while too many others were waiting");
+        }
+        let is_new = |problem: &&Problem| {
+            seen.concerns(problem, composer)
+                && self.is_due(problem, seen, delay)
+                && !progress.announced.contains(&problem.id())
+        };
+        let started: Vec<_> = seen.list.problems.iter().filter(is_new).collect();
+        let mut news = starts(&started, &progress.announced);
+        news.extend(self.ends(seen, delay, &progress.announced));
+        let known = codes(&progress.announced);
+        if composer.format.is_chat()
+            && self.queued_at.is_some_and(|at| seen.at - at < CHAT_BATCH_PAUSE)
+            && started.iter().all(|problem| known.contains(&problem.code))
+        {
+            return;
+        }
+        for News { ids, event } in if composer.format.is_chat() { merged(news) } else { news } {
+            let message = composer.message(&event);
+            let bytes: usize =
+                progress.notices.iter().chain(&message).map(|message| message.body.len()).sum();
+            if bytes > NOTICES_BYTES_MAX && !progress.notices.is_empty() {
+                break;
+            }
+            progress.notices.extend(message);
+            self.queued_at = Some(seen.at);
+            let (ended, started): (Vec<_>, Vec<_>) =
+                ids.into_iter().partition(|id| progress.announced.contains(id));
+            progress.announced.retain(|id| !ended.contains(id));
+            progress.announced.extend(started);
+        }
+        self.held_back =
+            started.into_iter().map(Problem::id).filter(|id| !progress.announced.contains(id)).collect();
+    }
+
+    fn observe(&mut self, seen: &Observation, delay: Duration) {
+        let previous = self.observed_at.replace(seen.at);
+        for problem in &seen.list.problems {
+            let new = Presence { total: Duration::ZERO, last_seen: seen.at };
+            let presence = self.presences.entry(problem.id()).or_insert(new);
+            if previous == Some(presence.last_seen) {
+                presence.total += seen.at - presence.last_seen;
+            }
+            presence.last_seen = seen.at;
+        }
+        self.presences.retain(|_, presence| seen.at - presence.last_seen <= delay);
+    }
+
+    fn is_due(&self, problem: &Problem, seen: &Observation, delay: Duration) -> bool {
+        // The start of these is replicated, so a new leader need not wait again.
+        let is_recorded = matches!(problem.code, Code::BackupFailing | Code::RotationFailing);
+        !problem.code.is_transient()
+            || (is_recorded && Duration::from_millis(seen.list.checked_at.ms_since(problem.since)) >= delay)
+            || self.presences.get(&problem.id()).is_some_and(|presence| presence.total >= delay)
+    }
+
+    fn ends(&mut self, seen: &Observation, delay: Duration, announced: &[String]) -> Vec<News> {
+        let over = announced.iter().filter(|id| seen.is_resolved(id));
+        self.over_since =
+            over.map(|id| (id.clone(), self.over_since.get(id).copied().unwrap_or(seen.at))).collect();
+        let lasting = self.over_since.iter().filter(|(_, since)| seen.at - **since >= delay);
+        lasting.map(|(id, _)| News { ids: vec![id.clone()], event: Event::ended(id) }).collect()
+    }
+}
+
+/// The content of one message, and the problems that it starts or ends.
+struct News {
+    ids: Vec<String>,
+    event: Event,
+}
+
+/// The first problem with each code always has room, so that a flood of one kind hides no other.
+fn starts(problems: &[&Problem], announced: &[String]) -> Vec<News> {
+    let mut bytes: usize = announced.iter().map(String::len).sum();
+    let mut codes = codes(announced);
+    let mut firsts = Vec::new();
+    let mut others = Vec::new();
+    for problem in problems {
+        let id = problem.id();
+        let is_first = codes.insert(problem.code);
+        if is_first || bytes + id.len() <= ANNOUNCED_BYTES_MAX {
+            bytes += id.len();
+            let group = if is_first { &mut firsts } else { &mut others };
+            group.push(News { ids: vec![id], event: Event::started(problem) });
+        }
+    }
+    firsts.extend(others);
+    firsts
+}
+
+fn codes(ids: &[String]) -> BTreeSet<Code> {
+    ids.iter().filter_map(|id| Code::parse(id.split_once(':')?.0)).collect()
+}
+
+fn merged(news: Vec<News>) -> Vec<News> {
+    Vec::from_iter(news.into_iter().reduce(|mut all, next| {
+        all.ids.extend(next.ids);
+        all.event.paragraphs.extend(next.event.paragraphs);
+        all
+    }))
+}

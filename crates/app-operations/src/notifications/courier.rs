@@ -1,0 +1,213 @@
+//! Serves one destination while this node leads: queues what is new, sends the next message, and records the result.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_backoff::Backoff;
+use hyperion_vault_calendar::{Instant, sleep};
+use hyperion_vault_core::auth::AuthName;
+use hyperion_vault_core::notification::{Destination, Incident, Message, Progress};
+use hyperion_vault_core::state::Rows;
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use tokio::sync::watch;
+
+use super::announcements::{Announcer, Observation};
+use super::event::{Composer, Event};
+use super::store::{Row, is_paused};
+use super::{Notifications, Undelivered, changes};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
+const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_secs(1), RETRY_PAUSE_MAX);
+/// Outlasts a weekend.
+const RETRIED_FOR: Seconds = Seconds::new(3 * 86_400);
+/// How long changes are collected. It also limits how often the cursor is stored.
+const BATCH_PAUSE: Duration = Duration::from_secs(1);
+/// How long changes are collected after a chat message about changes.
+const CHAT_BATCH_PAUSE: Duration = Duration::from_secs(30);
+/// Slack takes one message a second.
+const CHAT_SEND_PAUSE: Duration = Duration::from_secs(1);
+/// An older list does not show that all is well.
+const OBSERVATION_AGE_MAX: Duration = Duration::from_secs(30);
+const CAUSE_CHARS_MAX: usize = 300;
+
+pub(super) struct Courier<'a> {
+    notifications: &'a Notifications,
+    pub name: AuthName,
+    observations: watch::Receiver<Option<Arc<Observation>>>,
+    announcer: Announcer,
+    /// The [`Progress::revision`] to which `send_at` and `streak` apply.
+    revision: u64,
+    scan_at: Instant,
+    send_at: Instant,
+    streak: Option<Streak>,
+    /// The ID of the last message, if it arrived. It is not sent again while the cluster cannot record that.
+    delivered: Option<String>,
+}
+
+/// Consecutive failed attempts.
+struct Streak {
+    began: Instant,
+    since: Timestamp,
+    attempts: u32,
+}
+
+impl<'a> Courier<'a> {
+    pub(super) fn new(
+        notifications: &'a Notifications,
+        name: AuthName,
+        observations: watch::Receiver<Option<Arc<Observation>>>,
+    ) -> Courier<'a> {
+        Courier {
+            notifications,
+            name,
+            observations,
+            announcer: Announcer::default(),
+            revision: 0,
+            scan_at: Instant::now(),
+            send_at: Instant::now(),
+            streak: None,
+            delivered: None,
+        }
+    }
+
+    /// Does one step, and waits if there was nothing to do. A destination's failure is stored, and is not an error.
+    pub(super) async fn turn(mut self) -> (Courier<'a>, Result<(), AppError>) {
+        let worked = self.step().await;
+        if !matches!(worked, Ok(true)) {
+            sleep(POLL_INTERVAL).await;
+        }
+        (self, worked.map(drop))
+    }
+
+    async fn step(&mut self) -> Result<bool, AppError> {
+        let seen = self.observations.borrow().clone();
+        let Some((mut row, progress)) = self.plan(seen.as_deref())? else { return Ok(false) };
+        if progress != row.destination.progress && !self.notifications.store(&row, progress.clone()).await? {
+            return Ok(false);
+        }
+        row.destination.progress = progress;
+        let Destination { subscription, progress, .. } = &row.destination;
+        if std::mem::replace(&mut self.revision, progress.revision) != progress.revision {
+            self.send_at = Instant::now();
+            self.streak = None;
+        }
+        if !self.send_at.remaining().is_zero() {
+            return Ok(false);
+        }
+        let is_well = seen.is_some_and(|seen| {
+            seen.at.elapsed() < OBSERVATION_AGE_MAX && seen.heartbeat_blocker(&progress.announced).is_none()
+        });
+        let message = progress.next_message();
+        if message.is_none() && !(subscription.interval.is_some() && is_well) {
+            return Ok(false);
+        }
+        // A leader that has lost its quorum must neither say that all is well, nor send beside its successor.
+        self.notifications.replica.barrier().await?;
+        self.attempt(&row, message).await?;
+        Ok(true)
+    }
+
+    /// Returns the destination, and its progress with the new messages. Returns `None` if nothing may be sent.
+    fn plan(&mut self, seen: Option<&Observation>) -> Result<Option<(Row, Progress)>, AppError> {
+        let notifications = self.notifications;
+        let view = notifications.replica.view();
+        if !notifications.replica.is_leader() || is_paused(&*view)? {
+            return Ok(None);
+        }
+        let Some(row) = notifications.find(&*view, &self.name)? else { return Ok(None) };
+        let subscription = &row.destination.subscription;
+        let composer = Composer::new(notifications, &row);
+        let mut progress = row.destination.progress.clone();
+        if let Some(id) = &self.delivered {
+            progress.remove_message(id);
+            progress.failure = None;
+        }
+        if progress.next_message().is_none()
+            && let Some(gap) = progress.unsent_gap.take()
+        {
+            progress.notices.extend(composer.message(&Event::gap(&gap)));
+        }
+        if let Some(seen) = seen.filter(|_| subscription.problems) {
+            self.announcer.queue(seen, duration(subscription.delay), &mut progress, &composer);
+        }
+        if let Some(watched) = &subscription.changes {
+            self.scan(&*view, watched, &mut progress, &composer)?;
+        }
+        Ok(Some((row, progress)))
+    }
+
+    fn scan(
+        &mut self,
+        rows: &dyn Rows,
+        watched: &str,
+        progress: &mut Progress,
+        composer: &Composer<'_>,
+    ) -> Result<(), AppError> {
+        let had_room = progress.changes.is_none();
+        if self.scan_at.remaining().is_zero() || (had_room && changes::is_urgent(rows, progress.cursor)?) {
+            let has_more = changes::queue(rows, watched, progress, composer)?;
+            let pause = match had_room && progress.changes.is_some() {
+                true if composer.format.is_chat() => CHAT_BATCH_PAUSE,
+                true if has_more => Duration::ZERO,
+                _ => BATCH_PAUSE,
+            };
+            self.scan_at = Instant::now() + pause;
+        }
+        Ok(())
+    }
+
+    /// Sends `message`, or else a heartbeat. The next step stores a success, together with the next message.
+    async fn attempt(&mut self, row: &Row, message: Option<&Message>) -> Result<(), AppError> {
+        let subscription = &row.destination.subscription;
+        if let Err(undelivered) = self.notifications.send(&row.destination, message).await {
+            return self.record_failure(row, message, undelivered).await;
+        }
+        let pause = if subscription.format.is_chat() { CHAT_SEND_PAUSE } else { Duration::ZERO };
+        self.send_at = Instant::now() + subscription.interval.map_or(pause, duration);
+        self.streak = None;
+        self.delivered = message.map(|message| message.id.clone());
+        match message {
+            Some(_) => Ok(()),
+            None => self.notifications.update(row, |progress| progress.failure = None).await,
+        }
+    }
+
+    async fn record_failure(
+        &mut self,
+        row: &Row,
+        message: Option<&Message>,
+        undelivered: Undelivered,
+    ) -> Result<(), AppError> {
+        let subscription = &row.destination.subscription;
+        let replica = &self.notifications.replica;
+        let now = replica.present_time();
+        self.delivered = None;
+        let streak = self.streak.get_or_insert(Streak { began: Instant::now(), since: now, attempts: 0 });
+        streak.attempts = streak.attempts.saturating_add(1);
+        let pause =
+            RETRY_PAUSES.pause(streak.attempts).min(subscription.interval.map_or(RETRY_PAUSE_MAX, duration));
+        self.send_at =
+            Instant::now() + pause.max(undelivered.retry_after.unwrap_or_default()).min(RETRY_PAUSE_MAX);
+        if streak.began.elapsed() < duration(subscription.delay) {
+            return Ok(());
+        }
+        let since = row.destination.progress.failure.as_ref().map_or(streak.since, |failure| failure.since);
+        let failure = Incident { since, cause: undelivered.cause.chars().take(CAUSE_CHARS_MAX).collect() };
+        let settled = replica.settled_time()?;
+        let expired = message.filter(|message| message.queued_at.plus(RETRIED_FOR) <= settled);
+        let record = |progress: &mut Progress| {
+            progress.failure = Some(failure.clone());
+            if let Some(message) = expired {
+                progress.remove_message(&message.id);
+                progress.note_gap(message.queued_at, "a message was dropped after three days of retries");
+            }
+        };
+        self.notifications.update(row, record).await
+    }
+}
+
+fn duration(seconds: Seconds) -> Duration {
+    Duration::from_secs(seconds.get())
+}

@@ -1,0 +1,100 @@
+//! Validates a new destination. No error quotes the input, because a URL may have been pasted into any field.
+
+use hyperion_vault_app::cluster_settings::auth_name;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{AuthName, GuardedBytes};
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::mount::BUILT_IN_MOUNT;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::notification::{Format, Subscription};
+use hyperion_vault_core::state::Rows;
+use hyperion_vault_core::time::Seconds;
+
+use super::Transport;
+
+const URL_BYTES_MAX: usize = 2_048;
+/// Longer than a node takes to restart.
+const DELAY_SECS_DEFAULT: u64 = 120;
+const DELAY_SECS_MAX: u64 = 3_600;
+const INTERVAL_SECS_DEFAULT: u64 = 60;
+const INTERVAL_SECS_MAX: u64 = 86_400;
+
+/// A destination as an admin has entered it.
+#[derive(Default)]
+pub struct NewDestination<'a> {
+    pub url: &'a str,
+    /// `webhook` by default.
+    pub format: Option<&'a str>,
+    /// By default, true unless `changes` is set.
+    pub problems: Option<bool>,
+    pub changes: Option<&'a str>,
+    pub delay_secs: Option<u64>,
+    pub interval_secs: Option<u64>,
+    pub replace: bool,
+}
+
+impl NewDestination<'_> {
+    pub(super) fn checked_url(&self, transport: &dyn Transport) -> Result<GuardedBytes, AppError> {
+        let url = self.url.trim();
+        require(url.len() <= URL_BYTES_MAX, &format!("the URL exceeds {URL_BYTES_MAX} bytes"))?;
+        require(!url.contains(char::is_whitespace), "the URL must be one line without spaces")?;
+        transport.check_url(url).map_err(AppError::Invalid)?;
+        Ok(GuardedBytes::new(url.as_bytes().to_vec()))
+    }
+
+    pub(super) fn subscription(&self, rows: &dyn Rows) -> Result<Subscription, AppError> {
+        let format =
+            Format::ALL.into_iter().find(|format| format.as_str() == self.format.unwrap_or("webhook"));
+        let format = format.ok_or_else(|| {
+            AppError::Invalid("the format must be webhook, slack, teams or heartbeat".to_owned())
+        })?;
+        let is_heartbeat = format == Format::Heartbeat;
+        let problems = self.problems.unwrap_or(self.changes.is_none());
+        let delay = self.delay_secs.unwrap_or(DELAY_SECS_DEFAULT);
+        let interval = self.interval_secs.unwrap_or(INTERVAL_SECS_DEFAULT);
+        require(problems || self.changes.is_some(), "a destination must receive problems, changes or both")?;
+        require(!is_heartbeat || self.changes.is_none(), "a heartbeat cannot receive changes")?;
+        require(is_heartbeat || self.interval_secs.is_none(), "only a heartbeat has an interval")?;
+        require(delay <= DELAY_SECS_MAX, &format!("the delay must be at most {DELAY_SECS_MAX} seconds"))?;
+        require(
+            (1..=INTERVAL_SECS_MAX).contains(&interval),
+            &format!("the interval must be 1 to {INTERVAL_SECS_MAX} seconds"),
+        )?;
+        Ok(Subscription {
+            format,
+            problems,
+            changes: self.changes.map(|path| watched_path(rows, path)).transpose()?,
+            delay: Seconds::new(delay),
+            interval: is_heartbeat.then_some(Seconds::new(interval)),
+        })
+    }
+}
+
+/// Follows the rules of role names. Only a valid name enters the audit record.
+pub(super) fn name(text: &str, audit: &mut AuditContext) -> Result<AuthName, AppError> {
+    RoleName::parse(text).map_err(|error| AppError::Invalid(format!("the name {error}")))?;
+    require(text.starts_with(char::is_alphanumeric), "the name must start with a letter or digit")?;
+    audit.set_name(text);
+    auth_name(text)
+}
+
+fn watched_path(rows: &dyn Rows, text: &str) -> Result<String, AppError> {
+    require(!text.is_empty(), "the path of the changes is empty; use / for all secrets")?;
+    if text == "/" {
+        return Ok(text.to_owned());
+    }
+    let full = if FullPath::is_full(text) {
+        text.to_owned()
+    } else {
+        FullPath::of(BUILT_IN_MOUNT, text).to_string()
+    };
+    FullPath::parse(&full).map_err(|error| AppError::Invalid(format!("the path of the changes {error}")))?;
+    let is_kv = super::changes::is_mounted(rows, &full)?;
+    require(is_kv, "the path of the changes is not in a KV mount; use one such as /secret/shop/")?;
+    Ok(full)
+}
+
+fn require(is_met: bool, message: &str) -> Result<(), AppError> {
+    if is_met { Ok(()) } else { Err(AppError::Invalid(message.to_owned())) }
+}

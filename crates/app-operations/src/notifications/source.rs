@@ -1,0 +1,56 @@
+//! Lists dead destinations, gaps and the pause as problems.
+
+use async_trait::async_trait;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::problem::{Code, Problem, Scope, Source, Subject};
+use hyperion_vault_core::state::table::engine_state;
+use hyperion_vault_core::time::Timestamp;
+
+use super::{Notifications, store};
+
+const RESTORED: &str =
+    "this vault was restored from another cluster's backup, and sends no messages or heartbeats";
+const RESUME: &str = "Shut down the original cluster, and then resume this one.";
+const ALTERED: &str = "its stored record failed the integrity check";
+const ADD_AGAIN: &str = "Remove the destination, and add it again.";
+const REPAIR: &str = "Repair the receiver, or change the URL with `notify add --replace`. Then send a test.";
+const ACKNOWLEDGE: &str =
+    "Look up what was missed in the audit log. Then send a test, which acknowledges the gap.";
+
+#[async_trait]
+impl Source for Notifications {
+    fn name(&self) -> &'static str {
+        "notifications"
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::State
+    }
+
+    async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        let view = self.replica.view();
+        let names = store::names(&*view)?;
+        if let Some(since) = engine_state::paused_since(&*view)?.filter(|_| !names.is_empty()) {
+            let paused = Problem::new(Code::NotificationsPaused, Subject::Cluster, since, RESTORED, RESUME);
+            return Ok(vec![paused.with_command(&["lease", "resume"])]);
+        }
+        let mut problems = Vec::new();
+        for name in names {
+            let mut add = |code, since, cause: &str, fix: &str, verb: &str| {
+                let problem = Problem::new(code, Subject::Destination(name.to_string()), since, cause, fix);
+                problems.push(problem.with_command(&["notify", verb, name.as_str()]));
+            };
+            let Some(row) = self.find(&*view, &name)? else {
+                add(Code::NotificationsFailing, now, ALTERED, ADD_AGAIN, "remove");
+                continue;
+            };
+            if let Some(failure) = &row.destination.progress.failure {
+                add(Code::NotificationsFailing, failure.since, &failure.cause, REPAIR, "test");
+            }
+            if let Some(gap) = &row.destination.progress.gap {
+                add(Code::NotificationsLost, gap.since, &gap.cause, ACKNOWLEDGE, "test");
+            }
+        }
+        Ok(problems)
+    }
+}

@@ -1,0 +1,141 @@
+//! The leader's job. Its rounds watch the destinations and the problems, while the couriers run side by side, so that a
+//! dead destination delays no other.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, report_readiness};
+use hyperion_vault_app::ports::View;
+use hyperion_vault_core::auth::AuthName;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::announcements::Observation;
+use super::courier::Courier;
+use super::{Notifications, store};
+use crate::problems::{ProblemList, Problems};
+
+/// Delay without destinations. The supervisor caps it.
+const IDLE_DELAY: Duration = Duration::from_secs(3_600);
+const ROUND_DELAY: Duration = Duration::from_secs(1);
+const OBSERVATION_SECS_MAX: u64 = 10;
+
+/// Supplies the current problems of the whole cluster.
+#[async_trait]
+pub trait ProblemFeed: Send + Sync + 'static {
+    async fn current(&self) -> Arc<ProblemList>;
+}
+
+#[async_trait]
+impl ProblemFeed for Problems {
+    async fn current(&self) -> Arc<ProblemList> {
+        self.refresh().await
+    }
+}
+
+pub struct Notifier {
+    notifications: Notifications,
+    problems: Arc<dyn ProblemFeed>,
+    names: watch::Sender<Vec<AuthName>>,
+    observation: watch::Sender<Option<Arc<Observation>>>,
+}
+
+#[async_trait]
+impl Job for Notifier {
+    fn name(&self) -> &'static str {
+        "notifications"
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::Leader
+    }
+
+    async fn round(&self) -> Duration {
+        report_readiness("failed to read the destinations of notifications", self.observe().await)
+            .unwrap_or(ROUND_DELAY)
+    }
+
+    fn agenda(&self, view: &View) -> Result<Agenda, AppError> {
+        Ok(vec![store::names(&**view)?.len() as u64])
+    }
+
+    async fn run_queued(&self, term: &CancellationToken) {
+        // What this node saw in an earlier term is out of date.
+        self.observation.send_replace(None);
+        term.run_until_cancelled(self.run_couriers()).await;
+    }
+}
+
+impl Notifier {
+    #[must_use]
+    pub fn new(notifications: Notifications, problems: Arc<dyn ProblemFeed>) -> Notifier {
+        Notifier {
+            notifications,
+            problems,
+            names: watch::Sender::new(Vec::new()),
+            observation: watch::Sender::new(None),
+        }
+    }
+
+    async fn observe(&self) -> Result<Duration, AppError> {
+        let rows = self.notifications.all(&*self.notifications.replica.view())?;
+        self.names.send_replace(rows.iter().map(|row| row.name.clone()).collect());
+        let subscriptions = rows.iter().map(|row| &row.destination.subscription);
+        let delay_secs =
+            subscriptions.filter(|wanted| wanted.problems).map(|wanted| wanted.delay.get()).min();
+        // Otherwise the pause itself would be announced just after it has ended.
+        let is_paused = store::is_paused(&*self.notifications.replica.view())?;
+        let Some(delay_secs) = delay_secs.filter(|_| !is_paused) else {
+            self.observation.send_replace(None);
+            return Ok(if rows.is_empty() { IDLE_DELAY } else { ROUND_DELAY });
+        };
+        let previous = self.observation.borrow().clone();
+        let interval = Duration::from_secs((delay_secs / 4).min(OBSERVATION_SECS_MAX));
+        if previous.as_ref().is_none_or(|previous| previous.at.elapsed() >= interval) {
+            let list = self.problems.current().await;
+            self.observation.send_replace(Some(Arc::new(Observation::new(list, &rows))));
+        }
+        Ok(ROUND_DELAY)
+    }
+
+    async fn run_couriers(&self) {
+        let mut names = self.names.subscribe();
+        let mut served = BTreeSet::new();
+        let mut failing = BTreeSet::<String>::new();
+        let mut turns = FuturesUnordered::new();
+        loop {
+            let wanted = names.borrow_and_update().clone();
+            for name in &wanted {
+                if served.insert(name.to_string()) {
+                    turns.push(
+                        Courier::new(&self.notifications, name.clone(), self.observation.subscribe()).turn(),
+                    );
+                }
+            }
+            let (courier, result) = tokio::select! {
+                biased;
+                _ = names.changed() => continue,
+                Some(turn) = turns.next() => turn,
+            };
+            let name = courier.name.to_string();
+            failing.remove(&name);
+            let result = if wanted.contains(&courier.name) {
+                failing.extend(result.is_err().then_some(name));
+                turns.push(courier.turn());
+                result
+            } else {
+                served.remove(&name);
+                Ok(())
+            };
+            // One courier's success does not end the failure of another.
+            if result.is_err() || failing.is_empty() {
+                report_readiness("failed to queue notifications", result);
+            }
+        }
+    }
+}

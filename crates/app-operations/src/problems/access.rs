@@ -1,0 +1,224 @@
+//! Problems of access: no admin, expiring tokens, tokenless reads and nearly used quotas.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
+use hyperion_vault_app::access::tokenless_reads::has_policies;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_app::problem::{Code, Problem, Scope, Source, Subject, date};
+use hyperion_vault_app::state::grants::GrantVerifier;
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_app::state::scan::PAGE_ROWS;
+use hyperion_vault_core::limits::ONE_TIME_RESPONSES_MAX;
+use hyperion_vault_core::state::table::{meta, one_time, tokens};
+use hyperion_vault_core::time::{Seconds, Timestamp};
+use hyperion_vault_core::token::Token;
+use hyperion_vault_core::usage::Resource;
+use parking_lot::Mutex;
+
+use crate::quotas::{ResourceUsage, usage_of};
+
+const TOKEN_NOTICE_MS: u64 = 7 * 86_400_000;
+/// A token that was issued for at most this long is meant to expire.
+const SHORT_LIFETIME: Seconds = Seconds::new(86_400);
+/// Tokens have no index by expiry, so they are scanned this often, and after a change of settings.
+const SCAN_PERIOD_MS: u64 = 300_000;
+const USED_PERCENT_MAX: u64 = 80;
+
+pub struct AccessProblems {
+    replica: Arc<Replica>,
+    grants: Arc<GrantVerifier>,
+    scanned: Mutex<Option<Scan>>,
+}
+
+#[derive(Clone)]
+struct Scan {
+    /// The settings revision and the number of the period.
+    occasion: (u64, u64),
+    found: Vec<Problem>,
+}
+
+#[async_trait]
+impl Source for AccessProblems {
+    fn name(&self) -> &'static str {
+        "tokens"
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::State
+    }
+
+    async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        let view = self.replica.view();
+        let occasion = (meta::settings_revision(&*view)?, now.as_unix_ms() / SCAN_PERIOD_MS);
+        let known = self.scanned.lock().clone().filter(|scan| scan.occasion == occasion);
+        if let Some(scan) = known {
+            return Ok(scan.found);
+        }
+        let found = self.scan(&view, now).await?;
+        *self.scanned.lock() = Some(Scan { occasion, found: found.clone() });
+        Ok(found)
+    }
+}
+
+impl AccessProblems {
+    #[must_use]
+    pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>) -> AccessProblems {
+        AccessProblems { replica, grants, scanned: Mutex::default() }
+    }
+
+    async fn scan(&self, view: &View, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        let mut found = Vec::new();
+        let mut has_admin = false;
+        let mut page = tokens::page(&**view, None, PAGE_ROWS)?;
+        while let Some(last) = page.last().map(|token| token.name.clone()) {
+            found.extend(page.iter().filter_map(|token| expiring(token, now)));
+            page.retain(|token| token.is_live(now));
+            has_admin = has_admin || self.has_admin_token(view, &page)?;
+            tokio::task::yield_now().await;
+            page = tokens::page(&**view, Some(&last), PAGE_ROWS)?;
+        }
+        if !has_admin
+            && !RightsReader::new(IdentityReader::new(view, &self.grants))?.any_admin_login(|_| true)?
+        {
+            let cause = "there is no valid admin token, and no login gives admin access";
+            let fix =
+                "Restart a node with a new value in VAULT_BOOTSTRAP_TOKEN, which becomes an admin token.";
+            found.push(Problem::new(Code::NoAdmin, Subject::Cluster, now, cause, fix));
+        }
+        Ok(found)
+    }
+
+    fn has_admin_token(&self, view: &View, tokens: &[Token]) -> Result<bool, AppError> {
+        let identities = IdentityReader::new(view, &self.grants);
+        let mut refused = Vec::new();
+        for Token { permissions, .. } in tokens {
+            if !refused.contains(&permissions) {
+                if identities.roles().grant_admin(&permissions.roles, &permissions.policies)? {
+                    return Ok(true);
+                }
+                refused.push(permissions);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The notice is at most a third of the token's lifetime, so that a new token is no problem. A token that clients have
+/// used stays listed for a week after it expires, unless it is revoked.
+fn expiring(token: &Token, now: Timestamp) -> Option<Problem> {
+    let end = token.expires_at.filter(|end| *end > token.created_at.plus(SHORT_LIFETIME))?;
+    let since = end.minus_ms(TOKEN_NOTICE_MS.min(end.ms_since(token.created_at) / 3));
+    let until = end.plus_ms(token.last_used_at.map_or(0, |_| TOKEN_NOTICE_MS));
+    (token.revoked_at.is_none() && (since..until).contains(&now)).then(|| {
+        let used = token
+            .last_used_at
+            .map_or_else(|| "no use is recorded".to_owned(), |at| format!("was last used {}", date(at)));
+        let verb = if now < end { "expires" } else { "expired" };
+        let cause = format!("it {verb} {}, and {used}", date(end));
+        let fix = "Give its clients a new token, then revoke this one.";
+        Problem::new(Code::TokenExpiring, Subject::Token(token.name.to_string()), since, cause, fix)
+            .with_deadline(Some(end))
+            .with_command(&["token", "revoke", token.name.as_str()])
+    })
+}
+
+/// Registered on a node that serves reads without a token.
+pub struct TokenlessReads(pub Arc<Replica>);
+
+#[async_trait]
+impl Source for TokenlessReads {
+    fn name(&self) -> &'static str {
+        "policies"
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::Node
+    }
+
+    async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        let cause = "Policies do not restrict reads through the native API: any address in VAULT_ALLOWED_IPS can read \
+            every secret without a token.";
+        let fix = "Set VAULT_READ_AUTH=token on every node to enforce them.";
+        // A node that has not caught up would not know that the risk was accepted.
+        let applies = self.0.check_prepared().is_ok() && has_policies(&self.0)?;
+        Ok(Vec::from_iter(
+            applies.then(|| Problem::new(Code::TokenlessReads, Subject::Cluster, now, cause, fix)),
+        ))
+    }
+}
+
+pub struct QuotaProblems(pub Arc<Replica>);
+
+#[async_trait]
+impl Source for QuotaProblems {
+    fn name(&self) -> &'static str {
+        "quotas"
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::State
+    }
+
+    async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        let view = self.0.view();
+        let mut found = Vec::new();
+        let mut add = |resource: Resource, owner: Option<String>, (used, limit): (u64, u64), unit: &str| {
+            if used.saturating_mul(100) > limit.saturating_mul(USED_PERCENT_MAX) {
+                let subject = Subject::Quota { resource: resource.as_str().to_owned(), owner };
+                let cause = format!("{used} of {limit} {unit} are in use");
+                let fix = "Find the owner and fix its client. Then free what it holds with `usage free`, or raise its quota.";
+                found.push(
+                    Problem::new(Code::QuotaNearlyUsed, subject, now, cause, fix)
+                        .with_command(&["usage", "list"]),
+                );
+            }
+        };
+        add(Resource::OneTime, None, (one_time::totals(&*view)?.responses, ONE_TIME_RESPONSES_MAX), "values");
+        for resource in Resource::ALL {
+            let ResourceUsage { quota, total, holders, .. } = usage_of(&*view, resource)?;
+            if let Some(total) = total {
+                add(resource, None, total, resource.unit());
+            }
+            for holder in holders {
+                add(resource, Some(holder.owner.to_string()), (holder.amount, quota), resource.unit());
+            }
+        }
+        Ok(found)
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use hyperion_vault_core::name::TokenName;
+    use hyperion_vault_core::permissions::Permissions;
+    use hyperion_vault_core::token::TokenFingerprint;
+
+    use super::*;
+
+    /// Regression: the problem ended at the moment when the token's clients were locked out.
+    #[test]
+    fn used_token_stays_listed_after_it_expires() {
+        let day = |days: u64| Timestamp::from_unix_ms(days * 86_400_000);
+        let token = Token {
+            name: TokenName::parse("app").unwrap(),
+            fingerprint: TokenFingerprint::of(b"app"),
+            permissions: Permissions::parse(&["app".to_owned()], &[]).unwrap(),
+            created_at: day(0),
+            last_used_at: Some(day(20)),
+            revoked_at: None,
+            expires_at: Some(day(30)),
+            allowed_ips: None,
+            mac: None,
+            is_marked: None,
+        };
+        assert_eq!(
+            [22, 23, 30, 37].map(|days| expiring(&token, day(days)).is_some()),
+            [false, true, true, false]
+        );
+        assert_eq!(expiring(&Token { revoked_at: Some(day(30)), ..token }, day(30)), None);
+    }
+}

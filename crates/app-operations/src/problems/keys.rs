@@ -1,0 +1,62 @@
+//! Stored keys that lack a recovery copy, or that a rewrap has left behind.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::keys::recovery::{Coverage, RecoveryKeys};
+use hyperion_vault_app::problem::{Code, Problem, Scope, Source, Subject};
+use hyperion_vault_app::state::replica::Replica;
+use hyperion_vault_core::state::table::rewrap;
+use hyperion_vault_core::time::Timestamp;
+
+pub struct KeyProblems {
+    pub replica: Arc<Replica>,
+    /// `None` without recovery recipients.
+    pub recovery: Option<Arc<RecoveryKeys>>,
+}
+
+#[async_trait]
+impl Source for KeyProblems {
+    fn name(&self) -> &'static str {
+        "stored keys"
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::State
+    }
+
+    async fn check(&self, now: Timestamp) -> Result<Vec<Problem>, AppError> {
+        Ok(self.recovery(now)?.into_iter().chain(self.rewrap()?).collect())
+    }
+}
+
+impl KeyProblems {
+    fn recovery(&self, now: Timestamp) -> Result<Option<Problem>, AppError> {
+        let Some(keys) = self.recovery.as_deref() else {
+            let cause = "if the master key is lost, no secret or backup can be decrypted";
+            let fix = "Generate a key pair with age-keygen, and set VAULT_RECOVERY_RECIPIENTS to its public key on every node.";
+            return Ok(Some(Problem::new(Code::NoRecoveryKey, Subject::Cluster, now, cause, fix)));
+        };
+        let pending = Coverage::of(Some(keys), &*self.replica.view())?.pending();
+        Ok((pending > 0).then(|| {
+            let cause = format!("keys without a recovery copy: {pending}");
+            let fix = "The leader adds the copies. If the number does not fall, give all nodes the same VAULT_RECOVERY_RECIPIENTS.";
+            Problem::new(Code::RecoveryIncomplete, Subject::Cluster, now, cause, fix).with_command(&["kms", "status"])
+        }))
+    }
+
+    fn rewrap(&self) -> Result<Option<Problem>, AppError> {
+        let view = self.replica.view();
+        let incomplete = rewrap::get(&*view)?.and_then(|state| state.last).filter(|last| !last.complete);
+        let Some(last) = incomplete else { return Ok(None) };
+        let pending = rewrap::pending(&*view)?.count();
+        Ok((pending > 0).then(|| {
+            let cause = format!("the last rewrap left keys under an earlier master key: {pending}");
+            let fix =
+                "Keep that master key. Remove the cause that the leader's log gives, then rewrap again.";
+            Problem::new(Code::JobFailing, Subject::Job("rewrap".to_owned()), last.ended_at, cause, fix)
+                .with_command(&["kms", "rewrap"])
+        }))
+    }
+}

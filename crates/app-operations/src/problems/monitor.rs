@@ -1,0 +1,46 @@
+//! Keeps each node's list of problems current for the log, the metric and the notifications.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_app::jobs::{Job, RunsOn};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::Problems;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+const STARTUP_POLL: Duration = Duration::from_millis(100);
+
+pub struct ProblemMonitor {
+    problems: Arc<Problems>,
+    stop: CancellationToken,
+    created_at: Instant,
+}
+
+impl ProblemMonitor {
+    #[must_use]
+    pub fn new(problems: Arc<Problems>, stop: CancellationToken) -> ProblemMonitor {
+        ProblemMonitor { problems, stop, created_at: Instant::now() }
+    }
+}
+
+#[async_trait]
+impl Job for ProblemMonitor {
+    fn name(&self) -> &'static str {
+        "problems"
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::EveryNode
+    }
+
+    async fn round(&self) -> Duration {
+        if !self.problems.has_started() && self.created_at.elapsed() < INTERVAL {
+            return STARTUP_POLL;
+        }
+        self.stop.run_until_cancelled(self.problems.refresh()).await;
+        INTERVAL
+    }
+}

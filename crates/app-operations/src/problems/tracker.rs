@@ -1,0 +1,71 @@
+//! Remembers the listed problems between checks, and logs each when it starts and ends.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hyperion_vault_app::problem::Problem;
+use hyperion_vault_core::time::Timestamp;
+use tokio::time::Instant;
+
+use super::ProblemList;
+
+/// A transient problem is logged once it has lasted longer than an election.
+const LOG_DELAY: Duration = Duration::from_secs(5);
+
+/// By the problems' IDs.
+#[derive(Default)]
+pub(super) struct Tracker(BTreeMap<String, Tracked>);
+
+struct Tracked {
+    problem: Problem,
+    seen_at: Instant,
+    is_logged: bool,
+}
+
+impl Tracker {
+    /// Keeps the start of a problem, even if the node that found it has restarted.
+    pub(super) fn backdate(&self, findings: &mut [Problem], now: Timestamp) {
+        for problem in findings {
+            let known = self.0.get(&problem.id()).map_or(now, |tracked| tracked.problem.since);
+            problem.since = problem.since.min(known).min(now);
+        }
+    }
+
+    pub(super) fn log_changes(&mut self, list: &ProblemList) {
+        self.0.retain(|id, Tracked { problem, is_logged, .. }| {
+            let has_ended = list.has_ended(id);
+            if has_ended && *is_logged {
+                tracing::info!(
+                    code = problem.code.as_str(),
+                    subject = problem.subject.name(),
+                    "problem ended"
+                );
+            }
+            !has_ended
+        });
+        for problem in &list.problems {
+            let tracked = self.0.entry(problem.id()).or_insert_with(|| Tracked {
+                problem: problem.clone(),
+                seen_at: Instant::now(),
+                is_logged: false,
+            });
+            tracked.problem.since = problem.since;
+            if !tracked.is_logged && (!problem.code.is_transient() || tracked.seen_at.elapsed() >= LOG_DELAY)
+            {
+                tracked.is_logged = true;
+                log_start(problem);
+            }
+        }
+    }
+}
+
+fn log_start(Problem { code, subject, cause, fix, command, .. }: &Problem) {
+    tracing::warn!(
+        code = code.as_str(),
+        severity = code.severity().as_str(),
+        subject = subject.name(),
+        command = command.as_deref(),
+        "problem: {}. {cause} {fix}",
+        code.title()
+    );
+}

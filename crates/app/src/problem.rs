@@ -1,0 +1,212 @@
+//! One problem, and what it is about.
+
+mod code;
+mod source;
+
+use std::borrow::Cow;
+use std::fmt;
+
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+pub use self::code::{Code, Severity};
+pub use self::source::{Facts, Scope, Source};
+
+const CAUSE_CHARS_MAX: usize = 800;
+
+/// A condition that needs an operator. Its code and subject identify it. No field holds a secret value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    pub code: Code,
+    pub subject: Subject,
+    pub since: Timestamp,
+    /// When the subject expires. It only orders the list, and each node reads it from its own state.
+    pub deadline: Option<Timestamp>,
+    /// Sentences on one line. They may quote users and outside services.
+    pub cause: String,
+    /// What to do, as sentences.
+    pub fix: String,
+    /// A shell command that fixes the problem, or that is the next step after what `fix` describes.
+    pub command: Option<String>,
+}
+
+impl Problem {
+    /// A source that doesn't know when the problem began passes the present time. The earliest time is kept.
+    pub fn new(
+        code: Code,
+        subject: Subject,
+        since: Timestamp,
+        cause: impl AsRef<str>,
+        fix: impl Into<String>,
+    ) -> Problem {
+        let cause = sentence(cause.as_ref());
+        Problem { code, subject, since, deadline: None, cause, fix: fix.into(), command: None }
+    }
+
+    #[must_use]
+    pub fn with_deadline(self, deadline: Option<Timestamp>) -> Problem {
+        Problem { deadline, ..self }
+    }
+
+    /// Adds the `hyperion-vault` command with these arguments, quoted for a POSIX shell.
+    #[must_use]
+    pub fn with_command(self, arguments: &[&str]) -> Problem {
+        let words: Vec<_> = arguments.iter().map(|argument| quoted(argument)).collect();
+        Problem { command: Some(format!("hyperion-vault {}", words.join(" "))), ..self }
+    }
+
+    #[must_use]
+    pub fn severity(&self) -> Severity {
+        self.code.severity()
+    }
+
+    /// Identifies the problem on every node, for as long as it lasts.
+    #[must_use]
+    pub fn id(&self) -> String {
+        id(self.code, &self.subject)
+    }
+}
+
+pub fn id(code: Code, subject: &Subject) -> String {
+    format!("{code}:{}:{}", subject.kind(), subject.name())
+}
+
+/// What a problem is about. Nodes exchange it as JSON, so names of variants and fields must not change.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Subject {
+    Cluster,
+    Node(u64),
+    /// A KV secret, or one key of a map. `mount` is the mount's path without slashes around it.
+    Secret {
+        mount: String,
+        name: String,
+        key: Option<String>,
+    },
+    /// A route of a secrets engine, such as `static-roles/app`.
+    EngineItem {
+        mount: String,
+        path: String,
+    },
+    AuthMethod(String),
+    /// A path such as `auth/oidc/role/staff`.
+    LoginRole(String),
+    Token(String),
+    /// A resource of `usage list`, for one owner or for the whole cluster.
+    Quota {
+        resource: String,
+        owner: Option<String>,
+    },
+    Setting(String),
+    Job(String),
+    BackupStore(String),
+    /// A destination of notifications.
+    Destination(String),
+    /// A [`Source`](crate::problem::Source).
+    Check(String),
+}
+
+impl Subject {
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Subject::Cluster => "cluster",
+            Subject::Node(_) => "node",
+            Subject::Secret { .. } => "secret",
+            Subject::EngineItem { .. } => "engine_item",
+            Subject::AuthMethod(_) => "auth_method",
+            Subject::LoginRole(_) => "login_role",
+            Subject::Token(_) => "token",
+            Subject::Quota { .. } => "quota",
+            Subject::Setting(_) => "setting",
+            Subject::Job(_) => "job",
+            Subject::BackupStore(_) => "backup_store",
+            Subject::Destination(_) => "destination",
+            Subject::Check(_) => "check",
+        }
+    }
+
+    /// The name that people read, and that selects the subject of a silence.
+    #[must_use]
+    pub fn name(&self) -> String {
+        match self {
+            Subject::Cluster => "cluster".to_owned(),
+            Subject::Node(node) => format!("node {node}"),
+            Subject::Secret { mount, name, key: Some(key) } => format!("{}#{key}", FullPath::of(mount, name)),
+            Subject::Secret { mount, name: path, key: None } | Subject::EngineItem { mount, path } => {
+                FullPath::of(mount, path).to_string()
+            }
+            Subject::Quota { resource, owner: Some(owner) } => format!("{resource} of {owner}"),
+            Subject::Quota { resource: name, owner: None }
+            | Subject::AuthMethod(name)
+            | Subject::LoginRole(name)
+            | Subject::Token(name)
+            | Subject::Setting(name)
+            | Subject::Job(name)
+            | Subject::BackupStore(name)
+            | Subject::Destination(name)
+            | Subject::Check(name) => name.clone(),
+        }
+    }
+
+    /// The full path of a subject that lies in a mount.
+    #[must_use]
+    pub fn path(&self) -> Option<FullPath> {
+        match self {
+            Subject::Secret { mount, name: path, .. } | Subject::EngineItem { mount, path } => {
+                Some(FullPath::of(mount, path))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name())
+    }
+}
+
+/// Formats as `2026-01-02 03:04 UTC`.
+pub fn date(at: Timestamp) -> String {
+    format!("{:.16} UTC", rfc3339(at).replace('T', " "))
+}
+
+/// Turns an error message into a sentence of bounded length on one line.
+fn sentence(text: &str) -> String {
+    let characters = text.trim().chars().take(CAUSE_CHARS_MAX);
+    let mut text: String =
+        characters.map(|character| if character.is_control() { ' ' } else { character }).collect();
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    if !text.ends_with('.') {
+        text.push('.');
+    }
+    text
+}
+
+fn quoted(word: &str) -> Cow<'_, str> {
+    if !word.is_empty()
+        && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./:=@,+".contains(&byte))
+    {
+        return word.into();
+    }
+    format!("'{}'", word.replace('\'', r"'\''")).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_outside_messages_stay_text() {
+        let problem =
+            Problem::new(Code::RotationFailing, Subject::Cluster, Timestamp::EPOCH, "no\n\x1b[2J", "")
+                .with_command(&["rotate", "/secret/a'; $(b)"]);
+        assert_eq!(problem.cause, "No  [2J.");
+        assert_eq!(problem.command.as_deref(), Some(r"hyperion-vault rotate '/secret/a'\''; $(b)'"));
+    }
+}

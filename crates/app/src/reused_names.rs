@@ -1,0 +1,347 @@
+//! Tells the caller when something gets, or passes on, rights only because of its name.
+//!
+//! Records refer to roles, policies and paths by name, and may do so before those exist, as Terraform often does. So the
+//! change succeeds, with a [notice](request::notify). Rows are not verified here, because a notice grants nothing.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use hyperion_vault_audit::AuditContext;
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
+use hyperion_vault_core::identity::{IdentityKind, IdentityName};
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::state::StateFault;
+use hyperion_vault_core::state::table::cluster_settings;
+use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::roles;
+use hyperion_vault_core::time::Timestamp;
+
+use crate::error::AppError;
+use crate::ports::View;
+use crate::state::holders::{self, Holder, Order};
+use crate::state::replica::{Replica, request};
+use crate::state::scan::{Scan, TableRow};
+
+/// The most rows of each table that are examined.
+const ROWS_MAX: usize = 50_000;
+/// The most records that a notice names. It counts the others.
+const NAMED_MAX: usize = 8;
+
+/// A name to which other records can refer.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Name {
+    Role(RoleName),
+    Policy(PolicyName),
+    Group(IdentityName),
+    /// A user or an `AppRole`, with the alias that selects its entity.
+    Login {
+        kind: &'static str,
+        mount: AuthName,
+        name: AuthName,
+        alias: AuthName,
+    },
+    LoginRole {
+        mount: AuthName,
+        name: AuthName,
+    },
+    /// A leaver's name at an identity provider, which can give it to a new account without an admin of the vault.
+    Account {
+        mount: AuthName,
+        accessor: String,
+        name: String,
+    },
+    AuthMount(AuthName),
+    SecretsMount(String),
+}
+
+impl Name {
+    /// Returns the names that a setting occupies.
+    pub(crate) fn of_setting(mount: &AuthName, name: &AuthName, setting: &ClusterSetting) -> Vec<Name> {
+        let login = |kind, alias: &AuthName| Name::Login {
+            kind,
+            mount: mount.clone(),
+            name: name.clone(),
+            alias: alias.clone(),
+        };
+        let role = Name::LoginRole { mount: mount.clone(), name: name.clone() };
+        match setting {
+            ClusterSetting::User(_) => vec![login("user", name)],
+            ClusterSetting::AppRole(app) => vec![login("AppRole", &app.role_id), role],
+            // The token mount always exists, and gets a row when it is first tuned.
+            ClusterSetting::Mount(method) if method.method.role_kind().is_some() => {
+                vec![Name::AuthMount(mount.clone())]
+            }
+            ClusterSetting::KvMount(kv) if kv.purge_at.is_none() => {
+                vec![Name::SecretsMount(kv.path.to_string())]
+            }
+            ClusterSetting::TokenRole(_) => vec![role],
+            other => Vec::from_iter(other.token_settings().map(|_| role)),
+        }
+    }
+
+    /// Call it after the name has come into use.
+    pub(crate) async fn announce_taken(&self, replica: &Replica, audit: &mut AuditContext) {
+        if let Some(notice) = self.notice_if_taken(replica, audit).await {
+            request::notify(notice);
+        }
+    }
+
+    /// Describes what refers to the name now. A use case calls it before it adds references of its own.
+    pub async fn notice_if_taken(&self, replica: &Replica, audit: &mut AuditContext) -> Option<String> {
+        let found = Box::pin(self.describe_references(replica, audit.is_admin())).await?;
+        let (kind, name) = self.label();
+        Some(match self {
+            Name::Role(_) | Name::Policy(_) => {
+                format!("the new {kind} {name} applies at once to those that still name it: {found}")
+            }
+            Name::Login { .. } | Name::Account { .. } => {
+                format!("{kind} {name} inherits from the existing entity for that name: {found}")
+            }
+            Name::Group(_) | Name::LoginRole { .. } | Name::AuthMount(_) | Name::SecretsMount(_) => {
+                format!("existing rules name the {kind} {name}, and apply to it at once: {found}")
+            }
+        })
+    }
+
+    /// Call it after a role, policy or user was deleted, or a person has left.
+    pub(crate) async fn announce_freed(&self, replica: &Replica, audit: &mut AuditContext) {
+        let Some(found) = Box::pin(self.describe_references(replica, audit.is_admin())).await else { return };
+        let (kind, name) = self.label();
+        let verb =
+            if matches!(self, Name::Login { .. } | Name::Account { .. }) { "inherit" } else { "apply to" };
+        request::notify(format!("a new {kind} named {name} would {verb}: {found}"));
+    }
+
+    fn label(&self) -> (&'static str, &str) {
+        match self {
+            Name::Role(name) => ("role", name.as_str()),
+            Name::Policy(name) => ("policy", name.as_str()),
+            Name::Group(name) => ("group", name.as_str()),
+            Name::Login { kind, name, .. } => (*kind, name.as_str()),
+            Name::LoginRole { name, .. } => ("login role", name.as_str()),
+            Name::Account { name, .. } => ("account", name.as_str()),
+            Name::AuthMount(path) => ("auth method", path.as_str()),
+            Name::SecretsMount(path) => ("mount", path.as_str()),
+        }
+    }
+
+    /// The change has been made, so a failure becomes part of the notice.
+    async fn describe_references(&self, replica: &Replica, shows_names: bool) -> Option<String> {
+        let mut found = References { shows_names, ..References::default() };
+        if let Err(error) = self.find_references(replica, &mut found).await {
+            tracing::warn!(cause = error.cause(), "cannot check what refers to a name");
+            found.is_partial = true;
+        }
+        if found.is_partial {
+            let (kind, name) = self.label();
+            request::notify(format!("not all records could be checked for references to the {kind} {name}"));
+        }
+        found.describe()
+    }
+
+    async fn find_references(&self, replica: &Replica, found: &mut References) -> Result<(), AppError> {
+        let view = &replica.view();
+        match self {
+            Name::Role(_) | Name::Policy(_) => found.add_holders(view, self, replica.now(view)?).await?,
+            Name::Login { mount, alias, .. } => {
+                if let Some(accessor) = found.add_entity(view, mount, alias)? {
+                    let fields =
+                        ["id", "name", &format!("aliases.{mount}."), &format!("aliases.{accessor}.")]
+                            .map(str::to_owned);
+                    found.add_templates(view, &fields).await?;
+                }
+            }
+            Name::Account { mount, accessor, .. } => {
+                let fields = [mount.as_str(), accessor.as_str()]
+                    .map(|at| [format!("aliases.{at}.name"), format!("aliases.{at}.metadata.")]);
+                found.add_templates(view, fields.as_flattened()).await?;
+            }
+            Name::Group(name) => {
+                let placeholder = format!("identity.groups.names.{name}.");
+                found
+                    .add_policies(view, &[format!("identity/group/name/{name}")], Some(&placeholder))
+                    .await?;
+            }
+            Name::LoginRole { mount, name } => {
+                let paths =
+                    ["role", "roles", "certs", "create"].map(|route| format!("auth/{mount}/{route}/{name}"));
+                found.add_policies(view, &paths, None).await?;
+            }
+            Name::AuthMount(path) => {
+                let placeholder = format!("identity.entity.aliases.{path}.");
+                found.add_policies(view, &[format!("auth/{path}")], Some(&placeholder)).await?;
+            }
+            Name::SecretsMount(path) => {
+                for role in roles::all(&**view)? {
+                    if role.rules.iter().any(|rule| rule.path.is_full() && rule.path.within(path).is_some()) {
+                        found.add("role", &role.name);
+                    }
+                }
+                found.add_policies(view, std::slice::from_ref(path), None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_among(&self, roles: &[RoleName], policies: &PolicyNames) -> bool {
+        matches!(self, Name::Role(name) if roles.contains(name))
+            || matches!(self, Name::Policy(name) if policies.contains(name))
+    }
+
+    /// Returns what a setting is called, if it assigns this role or policy.
+    fn holder_kind(&self, setting: &ClusterSetting) -> Option<&'static str> {
+        let (kind, is_listed) = match setting {
+            ClusterSetting::Group(group) => ("group mapping", self.is_among(&group.roles, &group.policies)),
+            ClusterSetting::UserMapping(user) => {
+                ("user mapping", self.is_among(&user.rights.roles, &user.rights.policies))
+            }
+            ClusterSetting::TokenRole(role) => ("token role", self.is_among(&[], &role.allowed_policies)),
+            ClusterSetting::User(_) => ("user", false),
+            _ => ("login role", false),
+        };
+        let is_granted =
+            setting.token_settings().is_some_and(|token| self.is_among(&token.roles, &token.policies));
+        (is_listed || is_granted).then_some(kind)
+    }
+}
+
+#[derive(Default)]
+struct References {
+    /// Only an admin may list every kind of record. Others get numbers.
+    shows_names: bool,
+    named: Vec<String>,
+    counted: BTreeMap<&'static str, usize>,
+    is_partial: bool,
+}
+
+impl References {
+    fn add(&mut self, kind: &'static str, name: &dyn Display) {
+        if self.shows_names && self.named.len() < NAMED_MAX {
+            self.named.push(format!("{kind} {name}"));
+        } else {
+            self.count(kind);
+        }
+    }
+
+    fn count(&mut self, kind: &'static str) {
+        *self.counted.entry(kind).or_default() += 1;
+    }
+
+    fn describe(mut self) -> Option<String> {
+        self.named.extend(self.counted.iter().map(|(kind, count)| match kind.strip_suffix('y') {
+            _ if *count == 1 => format!("1 {kind}"),
+            Some(stem) => format!("{count} {stem}ies"),
+            None => format!("{count} {kind}s"),
+        }));
+        (!self.named.is_empty()).then(|| self.named.join(", "))
+    }
+
+    async fn add_holders(&mut self, view: &View, name: &Name, now: Timestamp) -> Result<(), AppError> {
+        let mut visit = |holder: Holder<'_>| match holder {
+            Holder::Setting(row) => {
+                if let Some(kind) = name.holder_kind(&row.setting) {
+                    self.add(kind, &format_args!("{}/{}", row.mount, row.name));
+                }
+            }
+            Holder::Identity(identity) => {
+                if name.is_among(identity.roles(), &identity.policies) {
+                    self.add(identity.kind.as_str(), &identity.name);
+                }
+            }
+            Holder::Token(token) => {
+                if name.is_among(&token.permissions.roles, &token.permissions.policies) {
+                    self.add("token", &token.name);
+                }
+            }
+            Holder::ServiceToken(token) => {
+                if name.is_among(&token.grant.roles, &token.grant.policies) {
+                    self.count("service token");
+                }
+            }
+        };
+        let extent = holders::visit_up_to(view, now, Order::SettingsFirst, ROWS_MAX, &mut visit).await?;
+        self.is_partial |= !extent.is_complete();
+        Ok(())
+    }
+
+    /// Adds the policies that have a rule for one of `paths` or below it, or that use `placeholder`.
+    async fn add_policies(
+        &mut self,
+        view: &View,
+        paths: &[String],
+        placeholder: Option<&str>,
+    ) -> Result<(), AppError> {
+        self.visit_policies(view, |found, StoredPolicy { name, text, .. }| {
+            if paths.iter().any(|path| quotes_path(text, path))
+                || placeholder.is_some_and(|it| text.contains(it))
+            {
+                found.add("policy", name);
+            }
+        })
+        .await
+    }
+
+    /// Adds the policies whose paths depend on one of these fields of an entity, as those of personal folders do.
+    async fn add_templates(&mut self, view: &View, fields: &[String]) -> Result<(), AppError> {
+        let placeholders = Vec::from_iter(fields.iter().map(|field| format!("identity.entity.{field}")));
+        self.visit_policies(view, |found, StoredPolicy { name, text, .. }| {
+            // Vault's default policy lets each entity read its own record.
+            let mut paths = text.split('"').filter(|quoted| !quoted.starts_with("identity/"));
+            if paths.any(|path| placeholders.iter().any(|placeholder| path.contains(placeholder))) {
+                found.add("personal path", &format_args!("in policy {name}"));
+            }
+        })
+        .await
+    }
+
+    /// Returns the mount's accessor if the alias has an entity.
+    fn add_entity(
+        &mut self,
+        view: &View,
+        mount: &AuthName,
+        alias: &AuthName,
+    ) -> Result<Option<String>, StateFault> {
+        let row = cluster_settings::get(&**view, mount, SettingKind::Mount, &AuthName::default())?;
+        let Some(ClusterSetting::Mount(mount)) = row.map(|row| row.setting) else { return Ok(None) };
+        let key = UniqueKey::AliasName { mount_accessor: &mount.api_accessor(), name: alias.as_str() };
+        let Some(stored) = identities::find(&**view, IdentityKind::Entity, key)? else { return Ok(None) };
+        let entity = stored.identity;
+        for id in &entity.groups {
+            let Some(group) = identities::get(&**view, IdentityKind::Group, *id)? else { continue };
+            let group = group.identity;
+            if group.roles.is_some() || group.policies.iter().next().is_some() || !group.groups.is_empty() {
+                self.add("group", &group.name);
+            }
+        }
+        entity.roles().iter().for_each(|name| self.add("role", name));
+        entity.policies.iter().for_each(|name| self.add("policy", name));
+        entity.aliases.iter().skip(1).for_each(|_| self.count("linked login"));
+        self.named.extend(entity.metadata.iter().next().map(|_| "metadata".to_owned()));
+        self.named.extend(entity.factors.is_some().then(|| "second-factor enrollment".to_owned()));
+        self.named.extend(entity.is_disabled.then(|| "disabled".to_owned()));
+        Ok(Some(mount.api_accessor()))
+    }
+
+    async fn visit_policies(
+        &mut self,
+        view: &View,
+        visit: impl Fn(&mut References, &StoredPolicy),
+    ) -> Result<(), AppError> {
+        let scan = Scan::new(|last, limit| StoredPolicy::page(&**view, last, limit));
+        let visit = |policy: StoredPolicy| {
+            visit(self, &policy);
+            Ok(())
+        };
+        let extent = scan.visit_yielding(ROWS_MAX, visit).await?;
+        self.is_partial |= !extent.is_complete();
+        Ok(())
+    }
+}
+
+/// A policy's paths are quoted in both HCL and JSON, so it need not be parsed.
+fn quotes_path(policy: &str, path: &str) -> bool {
+    let mut rests = policy.split('"').filter_map(|quoted| quoted.trim_start_matches('/').strip_prefix(path));
+    rests.any(|rest| rest.is_empty() || rest.starts_with(['/', '*']))
+}

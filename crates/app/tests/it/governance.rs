@@ -1,0 +1,3 @@
+//! The access record.
+
+mod record;

@@ -1,6 +1,0 @@
-//! Background jobs and their scheduling.
-
-mod rewrap;
-mod settle_time;
-mod stale_tokens;
-mod supervisor;
