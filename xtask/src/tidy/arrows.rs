@@ -35,14 +35,16 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("database", &["database-schema", "engine", "sql", "username"]),
     ("aws-engine", &["aws", "username"]),
     ("username", &["crypto"]),
-    ("native", &["pipeline"]),
-    ("compat", &["pipeline", "transit"]),
-    ("web", &["pipeline", "formats"]),
+    ("native", &["app-operations", "pipeline"]),
+    ("compat", &["app-operations", "pipeline", "transit"]),
+    ("web", &["app-operations", "pipeline", "formats"]),
     ("pipeline", &["app", "http"]),
     ("aws", &["backoff", "calendar", "engine", "outbound"]),
     ("auth-methods", &["auth", "aws", "api", "formats"]),
     ("auth", &["engine", "crypto"]),
-    ("app", &["backup-format", "auth", "cluster", "kms", "audit", "sql", "engine", "totp"]),
+    ("app-operations", &["app-governance", "backup-format"]),
+    ("app-governance", &["app"]),
+    ("app", &["auth", "cluster", "kms", "audit", "sql", "engine", "totp"]),
     ("engine", &["core"]),
     ("audit", &["api", "telemetry"]),
     ("sql", &["crypto", "dns", "trust"]),
@@ -71,8 +73,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
 /// Crates that may appear only in `[dev-dependencies]`.
 const FOR_TESTS: &[&str] = &["sim", "fixtures", "harness", DEV_FEATURES];
 
-/// Third-party crates and the workspace crates that may depend on them.
+/// Crates on which only the listed workspace crates may depend directly.
 const RESTRICTED: &[(&str, &[&str])] = &[
+    // Its `ProposeRecorded` would let a frontend change the state without an audit record.
+    ("hyperion-vault-cluster", &["app", "app-governance", "app-operations", "raft"]),
     ("openraft", &["raft"]),
     ("redb", &["raft"]),
     ("jsonwebtoken", &["auth-methods"]),
@@ -114,7 +118,8 @@ fn violations((file, own): (&TextFile, &str)) -> Vec<Finding> {
                     format!("`{own}` must not depend on `{ours}`: invert the dependency with a port");
                 findings.push(Finding::new(&file.path, line, message));
             }
-        } else if let Some((_, owners)) =
+        }
+        if let Some((_, owners)) =
             RESTRICTED.iter().find(|(name, owners)| *name == dependency && !owners.contains(&own))
         {
             let owners = owners.join("` and `");
@@ -140,6 +145,15 @@ mod tests {
     }
 
     #[test]
+    fn frontends_cannot_import_unaudited_proposals() {
+        let manifest = "[dependencies]\nhyperion-vault-cluster = { workspace = true }\n";
+        for frontend in ["pipeline", "native", "compat", "web"] {
+            assert_eq!(findings(frontend, manifest).len(), 1, "{frontend}");
+        }
+        assert!(findings("app-operations", manifest).is_empty());
+    }
+
+    #[test]
     fn accepts_allowed_dependencies() {
         for (from, to) in [("cli", "server"), ("server", "core"), ("kms", "core"), ("cli", "api")] {
             assert!(
@@ -154,6 +168,8 @@ mod tests {
         for (from, to) in [
             ("core", "crypto"),
             ("raft", "kms"),
+            ("app", "app-governance"),
+            ("app-governance", "app-operations"),
             ("app", "http"),
             ("app", "raft"),
             ("http", "app"),

@@ -46,6 +46,11 @@ const BOUNDARIES: &[Boundary] = &[
         advice: "only `dns` may look up a host name: use its `resolve`",
     },
     Boundary {
+        matches: |path| path.contains("propose_recorded"),
+        allowed_in: &["crates/app/", "crates/app-governance/", "crates/app-operations/", "crates/cluster/"],
+        advice: "only a use case may propose a command without an audit record: call one",
+    },
+    Boundary {
         matches: |path| path.starts_with(&["openraft"]),
         allowed_in: &["crates/raft/"],
         advice: "only `raft` may use openraft: use its `Node`",

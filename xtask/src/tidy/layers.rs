@@ -1,7 +1,7 @@
 //! Prevents import cycles within a crate: a module may import only from lower layers.
 
 use super::finding::Finding;
-use super::tree::{RustFile, Tree};
+use super::tree::{NamedPath, RustFile, Tree};
 
 /// The layering of a crate's top-level modules.
 struct Layers {
@@ -10,22 +10,55 @@ struct Layers {
     layers: &'static [&'static [&'static str]],
 }
 
-const CRATES: &[Layers] = &[Layers {
-    src: "crates/raft/src/",
-    layers: &[
-        &["executor", "fault", "identity", "limits", "log_throttle", "network", "stats", "tls"],
-        &["config", "types"],
-        &["encoding", "quorum"],
-        &["disk", "message"],
-        &["log_store", "snapshot"],
-        &["state", "transport"],
-        &["consensus", "storage"],
-        &["peers"],
-        &["proposal"],
-        &["membership"],
-        &["node"],
-    ],
-}];
+const CRATES: &[Layers] = &[
+    Layers {
+        src: "crates/raft/src/",
+        layers: &[
+            &["executor", "fault", "identity", "limits", "log_throttle", "network", "stats", "tls"],
+            &["config", "types"],
+            &["encoding", "quorum"],
+            &["disk", "message"],
+            &["log_store", "snapshot"],
+            &["state", "transport"],
+            &["consensus", "storage"],
+            &["peers"],
+            &["proposal"],
+            &["membership"],
+            &["node"],
+        ],
+    },
+    Layers {
+        src: "crates/app/src/",
+        layers: &[
+            // Base
+            &["failpoint", "ports", "progress"],
+            &["error"],
+            &["problem", "state"],
+            &["jobs", "reused_names"],
+            &["cluster_settings"],
+            &["limits", "mounts"],
+            &["keys"],
+            // Serving
+            &["secrets"],
+            &["access"],
+            &["engines"],
+        ],
+    },
+    Layers {
+        src: "crates/app-governance/src/",
+        layers: &[&["projects", "record", "setup"], &["review"], &["owners"], &["people"]],
+    },
+    Layers {
+        src: "crates/app-operations/src/",
+        layers: &[
+            &["admin_recovery", "cluster", "cluster_time", "grant_check", "quotas", "readiness"],
+            &["backup"],
+            &["audit", "keys"],
+            &["bootstrap", "problems"],
+            &["notifications"],
+        ],
+    },
+];
 
 /// Crate roots, which may import any module.
 const ROOTS: [&str; 2] = ["lib", "main"];
@@ -36,7 +69,8 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
 
 impl Layers {
     fn violations(&self, file: &RustFile) -> Vec<Finding> {
-        let Some(own) = file.path.strip_prefix(self.src).and_then(module) else { return Vec::new() };
+        let Some(relative) = file.path.strip_prefix(self.src) else { return Vec::new() };
+        let Some(own) = module(relative) else { return Vec::new() };
         if ROOTS.contains(&own) {
             return Vec::new();
         }
@@ -44,9 +78,9 @@ impl Layers {
             let message = format!("`{own}` has no layer: assign one in `xtask/src/tidy/layers.rs`");
             return vec![Finding::new(&file.path, 1, message)];
         };
-        let named = file.named.iter().filter(|path| path.starts_with(&["crate"]));
-        let wrong = named.filter_map(|path| {
-            let other = path.segments.get(1).filter(|other| *other != own)?;
+        let depth = relative.trim_end_matches("/mod.rs").split('/').count();
+        let wrong = file.named.iter().filter_map(|path| {
+            let other = root_item(path, depth).filter(|other| *other != own)?;
             let is_below = self.layer(other)? < own_layer;
             let message = format!("`{own}` must not import `{other}`, which is not in a lower layer");
             (!is_below).then(|| Finding::new(&file.path, path.line, message))
@@ -62,6 +96,12 @@ impl Layers {
 /// Returns a file's top-level module: `node` for both `node/start.rs` and `node.rs`.
 fn module(path: &str) -> Option<&str> {
     path.split('/').next()?.split('.').next()
+}
+
+/// Returns the item of the crate root that `path` names, in a module that is `depth` levels below that root.
+fn root_item(path: &NamedPath, depth: usize) -> Option<&str> {
+    let prefix = if path.starts_with(&["crate"]) { vec!["crate"] } else { vec!["super"; depth] };
+    path.segments.get(prefix.len()).filter(|_| path.starts_with(&prefix)).map(String::as_str)
 }
 
 #[cfg(test)]
@@ -93,6 +133,18 @@ mod tests {
             1,
             "same layer"
         );
+    }
+
+    #[test]
+    fn follows_super_to_the_crate_root() {
+        for (path, text, count) in [
+            ("crates/app/src/secrets.rs", "use super::{engines::Engines};", 1),
+            ("crates/app/src/secrets/read.rs", "fn f() { super::super::engines::g() }", 1),
+            ("crates/app/src/secrets/read.rs", "use super::engines::Sibling;", 0),
+            ("crates/app-operations/src/backup/mod.rs", "fn f() { super::problems::g() }", 1),
+        ] {
+            assert_eq!(findings(path, text).len(), count, "{path}: {text}");
+        }
     }
 
     #[test]
