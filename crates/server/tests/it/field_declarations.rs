@@ -52,9 +52,12 @@ fn a_new_field_has_the_newest_level_and_a_released_one_keeps_its_own() {
         let new = registered().into_iter().filter(|engine| engine.feature_level() == FEATURE_LEVEL);
         new.flat_map(|engine| engine.routes()).any(|route| route.action == operation)
     };
-    for (operation, field) in declared().into_iter().filter(|(operation, _)| !is_in_new_engine(operation)) {
+    for (operation, field) in declared() {
         let name = format!("{operation}: {}", field.name);
         removed.remove(&name);
+        if !released.contains_key(&name) && is_in_new_engine(&operation) {
+            continue;
+        }
         if field.since != released.get(&name).copied().unwrap_or(FEATURE_LEVEL) {
             wrong.insert(format!("{name}@{}", field.since));
         }
