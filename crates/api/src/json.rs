@@ -22,7 +22,7 @@ pub struct InvalidBody {
 /// Returns [`InvalidBody`] with the position and the expected input. Nesting is limited to 128 levels.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidBody> {
     serde_json::from_slice(body).map(|Object(value)| value).map_err(|error| InvalidBody {
-        reason: describe(&error, || field_at(body, &error, declared_fields::<T>())),
+        reason: describe(&error, &|| field_at(body, &error, declared_fields::<T>())),
         line: error.line(),
         column: error.column(),
     })
@@ -104,7 +104,7 @@ fn field_at(body: &[u8], error: &serde_json::Error, declared: &[&'static str]) -
 ///
 /// `serde` messages put the input before `, expected `, so only the text after it is safe. Names of missing and
 /// duplicate fields come from the type.
-fn describe(error: &serde_json::Error, locate: impl FnOnce() -> Option<&'static str>) -> String {
+fn describe(error: &serde_json::Error, locate: &dyn Fn() -> Option<&'static str>) -> String {
     if !error.is_data() {
         return format!("malformed JSON: {}", syntax_advice(error));
     }

@@ -133,7 +133,19 @@ impl ClusterSettings {
         mount: &AuthName,
         kind: SettingKind,
         name: &AuthName,
-        make: impl Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError>,
+        make: impl Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError> + Sync,
+        audit: &mut AuditContext,
+    ) -> Result<(), AppError> {
+        self.put_with(mount, kind, name, &make, audit).await
+    }
+
+    /// Not generic, so that its many callers share one copy.
+    async fn put_with(
+        &self,
+        mount: &AuthName,
+        kind: SettingKind,
+        name: &AuthName,
+        make: &(dyn Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError> + Sync),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let expected = request::take_expected_revision();

@@ -97,11 +97,15 @@ pub(crate) fn table<const N: usize>(
     header: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {
+    render_table(&header, &mut rows.into_iter().map(Vec::from))
+}
+
+fn render_table(header: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_style(comfy_table::presets::NOTHING).set_header(header);
-    rows.into_iter().for_each(|row| {
-        table.add_row(row.map(|cell| printable(&cell)));
-    });
+    for row in rows {
+        table.add_row(row.iter().map(|cell| printable(cell)));
+    }
     if let Some(width) = terminal::width() {
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
         // Never wrap names, so that they can be copied.

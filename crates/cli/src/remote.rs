@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
+use futures::future::LocalBoxFuture;
 use hyperion_vault_api::client::{Client, ClientConfig, ConfigError, PinnedCa};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -337,6 +338,11 @@ fn identity() -> anyhow::Result<Option<Zeroizing<Vec<u8>>>> {
 
 /// Runs a future on a single-threaded runtime.
 pub(crate) fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    block_on_boxed(Box::pin(work))
+}
+
+/// The runtime's scheduler would otherwise be compiled once for each command.
+fn block_on_boxed<T>(work: LocalBoxFuture<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let done = runtime.block_on(work);
     // Dropping the runtime would wait for DNS lookups, which cannot be cancelled.

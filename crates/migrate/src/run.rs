@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::destination::Destination;
@@ -73,7 +74,15 @@ impl<'a> Run<'a> {
     ) -> Result<Vec<T>, MigrationError> {
         let items = items.into_iter();
         self.progress.add_items(items.len() as u64);
-        let results = stream::iter(items).map(|item| process(item)).buffer_unordered(CONCURRENT_ITEMS_MAX);
+        self.run_steps(&mut items.map(|item| Box::pin(process(item)) as _)).await
+    }
+
+    /// The steps are boxed, so that their scheduling is not compiled once for each caller.
+    async fn run_steps<T>(
+        &self,
+        steps: &mut dyn Iterator<Item = LocalBoxFuture<'_, Step<T>>>,
+    ) -> Result<Vec<T>, MigrationError> {
+        let results = stream::iter(steps).buffer_unordered(CONCURRENT_ITEMS_MAX);
         let results = results.map(|step| {
             self.progress.finish_item();
             self.recover(step)

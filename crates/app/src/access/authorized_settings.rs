@@ -71,7 +71,7 @@ impl ClusterSettings {
         &self,
         permit: &Permit<call::WriteSetting<S>>,
         audit: &mut AuditContext,
-        change: impl Fn(Option<S>) -> Result<S, AppError>,
+        change: impl Fn(Option<S>) -> Result<S, AppError> + Sync,
     ) -> Result<(), AppError> {
         let change =
             move |old: Option<ClusterSetting>| Ok(change(old.and_then(S::from_setting))?.into_setting());
@@ -96,10 +96,10 @@ impl ClusterSettings {
     /// Like [`ClusterSettings::write`], for a route that an auth method declares.
     pub(crate) async fn change_row(
         &self,
-        permit: &Permit<impl ApiCall>,
+        permit: &Permit<impl ApiCall + Sync>,
         (mount, kind, name): RowKey<'_>,
         audit: &mut AuditContext,
-        change: impl Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError>,
+        change: impl Fn(Option<ClusterSetting>) -> Result<ClusterSetting, AppError> + Sync,
     ) -> Result<(), AppError> {
         meter::charge_path(|| permit.path())?;
         let make = |old: Option<ClusterSetting>| {

@@ -139,7 +139,7 @@ impl Identities {
     pub(crate) async fn update_entity<T>(
         &self,
         audit: &mut AuditContext,
-        plan: impl Fn(IdentityReader<'_>, Timestamp) -> Result<(Option<Identity>, T), AppError>,
+        plan: impl Fn(IdentityReader<'_>, Timestamp) -> Result<(Option<Identity>, T), AppError> + Sync,
     ) -> Result<T, AppError> {
         // Most calls change nothing, and need no lock.
         {
@@ -159,7 +159,7 @@ impl Identities {
             }
             Ok(result)
         };
-        let result = self.commit_as(None, audit, update).await?;
+        let result = self.commit_as(None, audit, &update).await?;
         audit.continue_change();
         Ok(result)
     }
@@ -169,7 +169,7 @@ impl Identities {
         &self,
         caller: &Principal,
         audit: &mut AuditContext,
-        plan: impl Fn(&mut Draft<'_>) -> Result<T, AppError>,
+        plan: impl Fn(&mut Draft<'_>) -> Result<T, AppError> + Sync,
     ) -> Result<T, AppError> {
         let admin = caller.authorize_admin().ok();
         // A directory can take seconds, so it is asked before the lock is taken.
@@ -180,7 +180,7 @@ impl Identities {
                 Box::pin(logins.reject_promoted(&entity)).await?;
             }
         }
-        self.commit_as(admin, audit, plan).await
+        self.commit_as(admin, audit, &plan).await
     }
 
     /// Drafts a delegated change without committing it.
@@ -200,7 +200,7 @@ impl Identities {
         &self,
         admin: Option<AdminPermit>,
         audit: &mut AuditContext,
-        plan: impl Fn(&mut Draft<'_>) -> Result<T, AppError>,
+        plan: &(dyn Fn(&mut Draft<'_>) -> Result<T, AppError> + Sync),
     ) -> Result<T, AppError> {
         let _lock = self.replica.lock_grants().await;
         let mut last = IdentityConflict::Changed;

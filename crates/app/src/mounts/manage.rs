@@ -219,7 +219,7 @@ impl SecretMounts {
     pub async fn configure(
         &self,
         permit: &Permit<call::WriteKvConfig>,
-        change: impl Fn(&mut SecretsMount),
+        change: impl Fn(&mut SecretsMount) + Sync,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let change = |settings: &mut SecretsMount| {
@@ -380,7 +380,7 @@ impl SecretMounts {
     async fn change_enabled(
         &self,
         mount: &Mount,
-        change: impl Fn(&mut KvMount) -> Result<(), AppError>,
+        change: impl Fn(&mut KvMount) -> Result<(), AppError> + Sync,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let Some(MountId::Kv(id)) = mount.id() else { return Err(Refusal::MountNotFound.into()) };
@@ -395,7 +395,7 @@ impl SecretMounts {
     async fn change(
         &self,
         id: &[u8; 16],
-        change: impl Fn(&mut KvMount) -> Result<(), AppError>,
+        change: impl Fn(&mut KvMount) -> Result<(), AppError> + Sync,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let make = |found| {
@@ -410,7 +410,7 @@ impl SecretMounts {
 
     async fn change_built_in(
         &self,
-        change: impl Fn(&mut SecretsMount) -> Result<(), AppError>,
+        change: impl Fn(&mut SecretsMount) -> Result<(), AppError> + Sync,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let make = |found| {

@@ -56,7 +56,7 @@ impl SecretMounts {
         &self,
         caller: &Principal,
         switch: Switch,
-        change: impl Fn(&mut SecretsMount) -> Result<(), AppError>,
+        change: impl Fn(&mut SecretsMount) -> Result<(), AppError> + Sync,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         caller.authorize_admin()?;

@@ -319,7 +319,21 @@ impl Replica {
 
     /// Previews, audits and proposes a command. A concurrent change can make the outcome differ from the preview, so
     /// the caller must finish the audit context with the actual result. A refused command changes nothing.
-    pub async fn change(&self, command: Command, audit: &mut AuditContext) -> Result<Effect, ChangeError> {
+    ///
+    /// The future is boxed, so that it is not compiled again in every crate and caller.
+    pub fn change<'a>(
+        &'a self,
+        command: Command,
+        audit: &'a mut AuditContext,
+    ) -> BoxFuture<'a, Result<Effect, ChangeError>> {
+        Box::pin(self.audit_and_propose(command, audit))
+    }
+
+    async fn audit_and_propose(
+        &self,
+        command: Command,
+        audit: &mut AuditContext,
+    ) -> Result<Effect, ChangeError> {
         let command = self.attributed(command, audit)?;
         let command = request::add_conditions(command)?;
         self.wait_for_level(command.level()).await?;

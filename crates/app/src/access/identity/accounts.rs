@@ -164,7 +164,7 @@ impl Identities {
         mappings: Mappings<'_>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.commit_as(None, audit, |draft| {
+        self.commit_as(None, audit, &|draft| {
             draft.is_delegated = false;
             let holders = link.holders(&draft.reader)?;
             if link.is_current(&holders)? {
@@ -192,7 +192,7 @@ impl Identities {
         mappings: Mappings<'_>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.commit_as(Some(admin), audit, |draft| {
+        self.commit_as(Some(admin), audit, &|draft| {
             let own = link
                 .find(&draft.reader, UniqueKey::AliasId(id))?
                 .ok_or_else(|| invalid("invalid alias ID provided"))?;

@@ -148,7 +148,7 @@ impl Identities {
     ) -> Result<Identity, AppError> {
         let input =
             AliasInput { name: Some(name.to_owned()), mount: Some(mount.clone()), ..AliasInput::default() };
-        self.commit_as(Some(admin), audit, |draft| {
+        self.commit_as(Some(admin), audit, &|draft| {
             let old = find_alias(draft, IdentityKind::Entity, None, &input)?.map(|(owner, _)| owner);
             let entity = if let Some(old) = &old {
                 old.identity.clone()

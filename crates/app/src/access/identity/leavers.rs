@@ -126,7 +126,7 @@ impl Identities {
         }
         let logins = IdentityReader::new(&self.replica.view(), &self.grants).leavers_for(mount, removed)?;
         for batch in logins.chunks(COMMAND_ITEMS_MAX) {
-            self.commit_as(None, audit, |draft| {
+            self.commit_as(None, audit, &|draft| {
                 draft.is_delegated = false;
                 batch.chunks(1).try_for_each(|login| draft.refuse(login))
             })

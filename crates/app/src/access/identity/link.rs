@@ -20,7 +20,7 @@ impl Identities {
         (kept, other): (IdentityId, IdentityId),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.commit_as(Some(admin), audit, |draft| {
+        self.commit_as(Some(admin), audit, &|draft| {
             let kept = entity(draft, kept)?;
             let other = entity(draft, other)?;
             draft.remove(&other)?;
@@ -35,7 +35,7 @@ impl Identities {
         (one, other): (IdentityId, IdentityId),
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        self.commit_as(Some(admin), audit, |draft| {
+        self.commit_as(Some(admin), audit, &|draft| {
             let old = entity(draft, one)?;
             let mut new = old.identity.clone();
             new.distinct_from.get_or_insert_default().insert(other);

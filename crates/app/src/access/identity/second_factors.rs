@@ -23,9 +23,9 @@ impl Identities {
         id: IdentityId,
         operator: Option<&Principal>,
         audit: &mut AuditContext,
-        change: impl Fn(&mut Identity, Timestamp) -> Result<T, AppError>,
+        change: impl Fn(&mut Identity, Timestamp) -> Result<T, AppError> + Sync,
     ) -> Result<T, AppError> {
-        self.commit_as(None, audit, |draft| {
+        self.commit_as(None, audit, &|draft| {
             // The restore may have copied the entity's factors already, and would undo this change.
             if restore::get(draft.reader.rows)?.staging.is_some_and(|staging| staging.prefix.is_none()) {
                 return Err(AppError::unavailable(
@@ -54,7 +54,7 @@ impl Identities {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         let login = EntityLogin::new(alias, mount, &TokenMetadata::default(), &[])?;
-        self.commit_as(None, audit, |draft| {
+        self.commit_as(None, audit, &|draft| {
             draft.is_delegated = false;
             match login.find(draft)? {
                 (None, entity) => draft.put(None, entity),

@@ -95,7 +95,7 @@ impl RateLimits {
     async fn change(
         &self,
         audit: &mut AuditContext,
-        edit: impl Fn(&mut Quotas) -> Result<(), AppError>,
+        edit: impl Fn(&mut Quotas) -> Result<(), AppError> + Sync,
     ) -> Result<(), AppError> {
         let (mount, name) = Quotas::setting_key();
         let make = |old| {

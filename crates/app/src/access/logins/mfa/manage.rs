@@ -239,7 +239,7 @@ impl Logins {
         &self,
         caller: &Principal,
         audit: &mut AuditContext,
-        change: impl Fn(&mut Config) -> Result<(), AppError>,
+        change: impl Fn(&mut Config) -> Result<(), AppError> + Sync,
     ) -> Result<(), AppError> {
         let mut preview = self.mfa_config()?;
         change(&mut preview)?;
