@@ -84,33 +84,12 @@ impl Secrets {
             _ if change.expiry.is_some() => Some(self.reserve_any_version(name).await?),
             _ => None,
         };
-        // Roles predate `cas_required`, and their clients send no version.
-        let lacks_version = change.is_unconditional_write() && !permit.is_update_by_role();
-        let replaced = match change.is_applied && change.payload.is_some() {
-            true => secrets::get(&*self.replica.view(), name)?.map(|secret| secret.current),
-            false => None,
-        };
-        let deadline = Instant::now() + CONFLICT_RETRY_TIMEOUT;
-        loop {
-            match self.lock_and_update(name, &change, lacks_version, audit).await {
-                Err(error) if error == AppError::from(Refusal::RotationRunning) => {}
-                result => return result,
-            }
-            self.wait_for_attempt(name, replaced, deadline).await?;
-        }
-    }
-
-    async fn lock_and_update(
-        &self,
-        name: &SecretName,
-        change: &SecretChange,
-        lacks_version: bool,
-        audit: &mut AuditContext,
-    ) -> Result<Secret, AppError> {
         let kms_timeout = KeyTimeout::begin();
         let _lock = kms_timeout.lock(&self.replica, name).await?;
-        let reminder = self.date_reminder(name, change)?;
-        let updated = self.update_with_metadata(name, change, lacks_version, kms_timeout, audit).await?;
+        // Roles predate `cas_required`, and their clients send no version.
+        let lacks_version = change.is_unconditional_write() && !permit.is_update_by_role();
+        let reminder = self.date_reminder(name, &change)?;
+        let updated = self.update_with_metadata(name, &change, lacks_version, kms_timeout, audit).await?;
         if let Some(reminder) = reminder {
             request::notify(reminder);
         }

@@ -4,10 +4,9 @@
 use std::time::Duration;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, SecretPermit};
 use hyperion_vault_core::rotation::RotationFault;
-use hyperion_vault_core::secret::{Secret, VersionNumber};
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::command::{ExpediteRotation, PrepareRotation};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Effect, Refusal};
@@ -125,29 +124,6 @@ impl Secrets {
         nonce: [u8; 24],
     ) -> Result<OpenedSecret, AppError> {
         self.wait_for_rotation(&Prepared { secret, nonce }).await
-    }
-
-    /// Waits until no attempt is running. If the caller supplies the database's password, `replaced` is the version
-    /// that was current then: an attempt that succeeds has made that password wrong.
-    pub(in crate::secrets) async fn wait_for_attempt(
-        &self,
-        name: &SecretName,
-        replaced: Option<VersionNumber>,
-        deadline: Instant,
-    ) -> Result<(), AppError> {
-        while Instant::now() < deadline {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            let view = self.replica.view();
-            let secret = secrets::get(&*view, name)?.ok_or(Refusal::SecretNotFound)?;
-            if replaced.is_some_and(|replaced| replaced != secret.current) {
-                return Err(AppError::Conflict(SUPERSEDED.to_owned()));
-            }
-            let now = self.replica.now(&view)?;
-            if secret.pending().is_none_or(|pending| !pending.is_being_applied(now)) {
-                return Ok(());
-            }
-        }
-        Err(Refusal::RotationRunning.into())
     }
 
     /// Polls the local state until the pending version is promoted or another attempt fails.

@@ -5,7 +5,6 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_app::error::AppError;
@@ -13,9 +12,7 @@ use hyperion_vault_app::secrets::{FailedAttempt, RotationDependencies};
 use hyperion_vault_audit::{Outcome, Query};
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::secret::Secret;
-use hyperion_vault_core::state::command::{
-    FailRotation, InitializeCluster, RaiseFeatureLevel, Setting, UpdateSecret,
-};
+use hyperion_vault_core::state::command::{InitializeCluster, RaiseFeatureLevel, Setting, UpdateSecret};
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::state::{Command, FEATURE_LEVEL};
 use hyperion_vault_core::target::{DatabaseIdentifier, Target, TargetText};
@@ -28,7 +25,6 @@ use hyperion_vault_telemetry::request_id::RequestIds;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::yield_now;
-use tokio::time::timeout;
 
 use crate::fixtures::vault::{Vault, name, user_pass};
 
@@ -384,30 +380,6 @@ async fn superseded_attempt_does_not_promote() {
     assert_eq!(first.unwrap_err().error.fault(), RotationFault::Changed);
     env.assert_in_sync().await;
     assert_eq!(env.secret().current.get(), 2);
-}
-
-/// Regression: storing the database's password was refused if it met one of the leader's failing retries.
-#[tokio::test]
-async fn supplied_password_waits_for_the_outcome_of_a_running_attempt() {
-    for succeeds in [false, true] {
-        let env = TestEnv::new().await;
-        env.database.set("app", "manual");
-        // The attempt counts as running until its failure is recorded.
-        let fault = env.fault().await;
-        let mut supply = Box::pin(env.vault.set_applied(NAME, user_pass(None, "manual")));
-        assert!(timeout(Duration::from_millis(200), &mut supply).await.is_err());
-        if succeeds {
-            env.database.set("app", "first");
-            env.attempt().await.unwrap();
-            assert!(supply.await.unwrap_err().to_string().contains("changed concurrently"));
-        } else {
-            let Secret { name, id, current: expected, .. } = env.secret();
-            let failure = FailRotation { name, id, expected, attempt: Some(1), fault, retry_after_ms: 1_000 };
-            env.vault.apply(Command::FailRotation(failure)).await;
-            supply.await.unwrap();
-        }
-        env.assert_in_sync().await;
-    }
 }
 
 /// Regression: a stale password supplied by a user permanently replaced the only working one.
