@@ -24,6 +24,7 @@ pub mod store;
 mod worker;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use hyperion_vault_audit::{AuditContext, AuditLog};
 use hyperion_vault_core::allowlist::Allowlist;
@@ -96,6 +97,7 @@ pub struct Engines {
     unchecked_issuers: Mutex<Vec<(String, String)>>,
     failures: problems::Failures,
     backlogs: leases::Backlogs,
+    is_stopping: AtomicBool,
     changes_outside: bool,
     readers: Allowlist,
     audit_log: Arc<AuditLog>,
@@ -122,6 +124,7 @@ impl Engines {
             unchecked_issuers: Mutex::default(),
             failures: Mutex::default(),
             backlogs: leases::Backlogs::default(),
+            is_stopping: AtomicBool::new(false),
             blocking: BlockingJobs::new(dependencies.executor, dependencies.blocking_jobs_max),
             replica: dependencies.replica,
             store: dependencies.store,
@@ -189,6 +192,11 @@ impl Engines {
         let found = self.secret_mounts.engine_containing(path)?.and_then(|record| self.describe(&record));
         let found = found.or_else(|| FixedMount::containing(path).map(EngineMount::from));
         found.filter(|mount| mount.path == path).ok_or(NO_SUCH_MOUNT)
+    }
+
+    /// Makes requests stop waiting for other work, so that they are answered before the node shuts down.
+    pub fn end_waits(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
     }
 
     pub fn pause(&self) -> Result<Option<Pause>, AppError> {

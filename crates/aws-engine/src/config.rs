@@ -74,6 +74,13 @@ pub(crate) fn load(host: &dyn Host) -> Result<Stored<Config>, EngineError> {
     find(host)?.ok_or_else(|| EngineError::invalid(NO_IDENTITY))
 }
 
+/// Like [`load`], after waiting for a running rotation.
+pub(crate) async fn load_idle(host: &dyn Host) -> Result<Stored<Config>, EngineError> {
+    Stored::load_when(host, ROOT, Rotation::check_idle)
+        .await?
+        .ok_or_else(|| EngineError::invalid(NO_IDENTITY))
+}
+
 pub(crate) fn read(host: &dyn Host) -> Result<Response, EngineError> {
     #[derive(Serialize)]
     struct Shown<'a> {

@@ -103,8 +103,7 @@ pub(crate) async fn rotate(context: Context<'_>) -> Result<Response, EngineError
 async fn finish_earlier(context: Context<'_>) -> Result<(Client<'_>, Stored<Config>, Progress), EngineError> {
     let host = context.host;
     loop {
-        Stored::<Config>::load_when(host, ROOT, Rotation::check_idle).await?;
-        let mut stored = config::load(host)?;
+        let mut stored = config::load_idle(host).await?;
         check_unshared(context, &key_of(&stored.value)?.id).await?;
         let client = Client::new(context, &stored.value).await?;
         host.audit_name(ROOT).await;

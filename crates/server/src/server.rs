@@ -90,6 +90,7 @@ pub struct Server {
     address: SocketAddr,
     drain: Arc<Drain>,
     stop: CancellationToken,
+    engines: Arc<Engines>,
     /// One for each listener.
     serve_tasks: Vec<JoinHandle<Drained>>,
     /// The background bootstrap task, or `None` if bootstrap finished before serving began.
@@ -259,6 +260,7 @@ impl Server {
             bootstrap.abort();
         }
         self.withdraw().await;
+        self.engines.end_waits();
         self.stop.cancel();
         for task in self.serve_tasks {
             match task.await {
@@ -478,6 +480,7 @@ impl Components {
             address,
             drain,
             stop,
+            engines: Arc::clone(&self.engines),
             serve_tasks,
             bootstrap,
             workers: worker_thread::WorkerThread::start(workers.into_tasks()),

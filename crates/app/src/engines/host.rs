@@ -1,6 +1,7 @@
 //! Implements the services that an engine uses, for one mount during one request or background task.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -31,6 +32,7 @@ use super::{EngineMount, Engines, NO_SUCH_MOUNT};
 use crate::engines::password_policies;
 use crate::error::AppError;
 use crate::ports::View;
+use crate::progress;
 use crate::state::pause::Pause;
 use crate::state::replica::request::{self, Basis};
 
@@ -425,11 +427,14 @@ impl Host for MountHost<'_> {
 
     async fn wait(&self) -> Result<bool, EngineError> {
         let waited = self.state.lock().first_wait_at.get_or_insert_with(Instant::now).elapsed();
-        if self.request.is_none() || waited >= WAIT_MAX {
+        if self.request.is_none() || waited >= WAIT_MAX || self.engines.is_stopping.load(Ordering::Relaxed) {
             return Ok(false);
         }
+        progress::report("waiting for a running rotation", waited.as_secs(), None);
+        let before = self.view();
         sleep(WAIT_INTERVAL).await;
         self.catch_up().await?;
+        self.check_caller_since(&before).map_err(|error| self.engine_error(error))?;
         Ok(true)
     }
 

@@ -47,7 +47,7 @@ pub(crate) async fn write(
     let pins_plugin = fields.text("plugin_version")?.is_some_and(|version| !version.is_empty());
     let is_same_server = change.same_server;
     let must_verify = change.verify_connection;
-    let (mut config, before) = load_or_create(host, name).await?;
+    let (mut config, before) = load_or_create(host, name, !change.password.is_empty()).await?;
     let sent_plaintext = config.value.sends_plaintext;
     config.value.apply(change, host.now());
     config.value.apply_details(fields)?;
@@ -98,8 +98,15 @@ pub(crate) async fn delete(host: &dyn Host, name: &str) -> Result<Response, Engi
 async fn load_or_create(
     host: &dyn Host,
     name: &str,
+    sets_password: bool,
 ) -> Result<(Stored<Config>, Option<Connection>), EngineError> {
+    let set_at = Stored::<Config>::load(host, name)?.map(|config| config.value.credential.set_at);
     if let Some(config) = rotation::load_idle::<Config>(host, name).await? {
+        if sets_password && set_at != Some(config.value.credential.set_at) {
+            return Err(EngineError::invalid(
+                "the password was rotated while this request waited; send it again without the password",
+            ));
+        }
         let before = config.value.current()?;
         return Ok((config, Some(before)));
     }

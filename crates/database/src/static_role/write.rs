@@ -39,10 +39,17 @@ pub(crate) async fn write(
     input::check_credential_type(fields)?;
     input::refuse_unsupported(fields, &UNSUPPORTED)?;
     let sent = StaticRoleChange::default().updated(fields)?;
-    match rotation::load_idle::<StaticRole>(context.host, name).await? {
-        Some(role) => change(context.host, role, &sent).await.map(|()| Response::empty()),
-        None => create(context, name, &sent).await,
+    let host = context.host;
+    // An invalid change is refused without waiting for a rotation.
+    if let Some(mut role) = Stored::load(host, name)? {
+        apply(host, &mut role, &sent)?;
     }
+    let Some(mut role) = rotation::load_idle::<StaticRole>(host, name).await? else {
+        return create(context, name, &sent).await;
+    };
+    apply(host, &mut role, &sent)?;
+    role.save(host, Transaction::default()).await?;
+    Ok(Response::empty())
 }
 
 /// The account keeps its current password.
@@ -116,11 +123,7 @@ async fn claim(
     Ok(transaction)
 }
 
-async fn change(
-    host: &dyn Host,
-    mut role: Stored<StaticRole>,
-    sent: &StaticRoleChange,
-) -> Result<(), EngineError> {
+fn apply(host: &dyn Host, role: &mut Stored<StaticRole>, sent: &StaticRoleChange) -> Result<(), EngineError> {
     let settings = &mut role.value;
     for (field, text, current) in
         [("username", &sent.username, &settings.username), ("db_name", &sent.db_name, &settings.db_name)]
@@ -140,7 +143,7 @@ async fn change(
         settings.reschedule(if is_period { settings.credential.set_at.min(host.now()) } else { host.now() });
     }
     password::account(&connection::load_for_role(host, &settings.db_name, &role.name)?.value, settings)?;
-    role.save(host, Transaction::default()).await
+    Ok(())
 }
 
 fn parse_timing(sent: &StaticRoleChange, current: Option<&Timing>) -> Result<Timing, EngineError> {

@@ -68,6 +68,24 @@ async fn changes_wait_for_a_running_attempt() {
     fixture.expect_error(Read, "config/db", Value::Null, "not found").await;
 }
 
+#[tokio::test]
+async fn a_waiting_write_does_not_replace_the_rotated_password() {
+    let (fixture, _server) = Fixture::with_postgres().await;
+    fixture.interrupt(Fault::CrashAfter, Write, "rotate-root/db", Value::Null).await;
+    let request = fixture.call(Write, "config/db", json!({"password": "old", "verify_connection": false}));
+    let result = fixture.host.during_wait(request, fixture.advance(ATTEMPT_SECONDS)).await;
+    assert!(result.err().unwrap().to_string().contains("was rotated while this request waited"));
+    fixture.write("static-roles/app", static_role("app")).await;
+}
+
+#[tokio::test]
+async fn an_invalid_change_does_not_wait() {
+    let (fixture, _server) = Fixture::with_postgres().await;
+    fixture.write("static-roles/app", static_role("app")).await;
+    fixture.interrupt(Fault::CrashAfter, Write, "rotate-role/app", Value::Null).await;
+    fixture.expect_error(Write, "static-roles/app", json!({"username": "other"}), "cannot update").await;
+}
+
 /// Regression test: `rotate-role` failed for 15 s after an outage, if the vault's own retry had come first.
 #[tokio::test]
 async fn rotation_waits_until_an_unanswered_statement_cannot_arrive() {

@@ -146,6 +146,11 @@ impl Vault {
         self.anonymous(line).bearer_auth(&self.token)
     }
 
+    async fn until_waiting(&self) {
+        let waits = || self.engine.waits.load(Ordering::Relaxed);
+        until("the request waits again", async || (waits() >= 2).then_some(())).await;
+    }
+
     /// Stops the server, and returns the actor and status of each audit record with this action.
     async fn stop(self, action: &str) -> Vec<String> {
         self.server.stop().await.unwrap();
@@ -200,12 +205,35 @@ async fn failed_public_writes_count_towards_lockout() {
 async fn a_waiting_request_sees_later_changes() {
     let vault = Vault::start().await;
     let issue = async {
-        let waits = || vault.engine.waits.load(Ordering::Relaxed);
-        until("the request waits again", async || (waits() >= 2).then_some(())).await;
+        vault.until_waiting().await;
         expect(vault.admin("POST toy/codes/a"), 204).await;
     };
     tokio::join!(expect(vault.admin("POST toy/await/a"), 204), issue);
     assert_eq!(vault.stop("toy.await").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_waiting_request_ends_when_its_token_is_revoked() {
+    let vault = Vault::start().await;
+    let created = expect(vault.admin("POST auth/token/create"), 200).await.json::<Value>().await.unwrap();
+    let token = created["auth"]["client_token"].as_str().unwrap();
+    let revoke = async {
+        vault.until_waiting().await;
+        expect(vault.anonymous("POST auth/token/revoke-self").bearer_auth(token), 204).await;
+    };
+    tokio::join!(expect(vault.anonymous("POST toy/await/a").bearer_auth(token), 403), revoke);
+    assert_eq!(vault.stop("toy.await").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_waiting_request_is_answered_when_the_node_stops() {
+    let vault = Vault::start().await;
+    let request = expect(vault.admin("POST toy/await/a"), 400);
+    let stop = async {
+        vault.until_waiting().await;
+        assert_eq!(vault.stop("toy.await").await.len(), 1);
+    };
+    tokio::join!(request, stop);
 }
 
 #[tokio::test]
