@@ -80,12 +80,14 @@ def trial_shares_machines_and_probes_follow_the_settings(release: Release) -> No
 
 
 def released_chart_is_upgraded_with_its_values(release: Release) -> None:
-    release.install({"service": {"type": "NodePort"}}, Path(CHART))
+    service = {"type": "NodePort", "externalTrafficPolicy": "Cluster", "drainSeconds": 0}
+    release.install({"separateMachines": False, "service": service}, Path(CHART))
     release.wait_for_rollout()
     release.wait_for_service()
     with release.without_downtime():
         proxy = {"HTTPS_PROXY": "http://127.0.0.1:3128", "no_proxy": ".svc"}
-        notes = release.upgrade({"settings": proxy, "service": {"drainSeconds": 0}})
+        defaults = {"separateMachines": "auto", "service": {"externalTrafficPolicy": ""}}
+        notes = release.upgrade({"settings": proxy, **defaults})
         release.wait_for_rollout()
     assert "may share a machine" in notes
     assert "service.externalTrafficPolicy=Local" in notes

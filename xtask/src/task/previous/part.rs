@@ -2,12 +2,14 @@
 
 use anyhow::Context;
 
-/// The tests that drive the CLI against a server. This leaves out those that need no server, or that are about other
+/// The main tests of the CLI against a server. This leaves out those that need no server, or that are about other
 /// programs, signals and the terminal. [`Part::Binary`] runs them all.
 const CLI_TESTS: &str = "\
 (test(/^(terminal|operator|usage|browser_login)::/) \
 - test(/^terminal::(migrate|admin::loaders|program|paste|shell|typo)::/) \
 - test(=terminal::generates_man_pages_and_completions)) \
+| test(/^cluster::(terminal|problems::commands)::/) \
+| test(/^(backup::snapshot|kms::rotation|engines::(aws|ssh|identity_tokens))::/) \
 | test(=terminal::migrate::native::moves_a_development_server) \
 | test(=kms::verify::announced_integrity_key_follows_a_rewrap) \
 | test(=notifications::a_restored_copy_sends_nothing_until_it_is_resumed) \

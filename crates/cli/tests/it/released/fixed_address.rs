@@ -11,17 +11,20 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Eight minutes, which is within nextest's limit for a test.
+const POLLS_MAX: u32 = 9_600;
 
 /// Waits until no other test on this machine uses `address`, and listens on it.
 #[expect(clippy::disallowed_methods, reason = "waits for another test to release the address")]
 pub(super) fn claim(address: &str) -> TcpListener {
-    loop {
+    for _ in 0..POLLS_MAX {
         match TcpListener::bind(address) {
             Ok(listener) => return listener,
             Err(error) if error.kind() == ErrorKind::AddrInUse => sleep(POLL_INTERVAL),
             Err(error) => panic!("{address}: {error}"),
         }
     }
+    panic!("the replay needs {address}; stop the program that listens on this port");
 }
 
 /// Forwards the connections to a fixed address until it is dropped. It needs a multi-threaded runtime.
