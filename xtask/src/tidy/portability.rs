@@ -8,12 +8,13 @@ use super::tree::Tree;
 /// The crates of the client-only build that may perform I/O, other than `platform`.
 const CLIENT: [&str; 8] = ["admin", "api", "aws", "backup-format", "cli", "migrate", "outbound", "trust"];
 const NODE_COMMANDS: [&str; 2] = ["crates/cli/src/node.rs", "crates/cli/src/node/"];
-const UNAVAILABLE: [&[&str]; 10] = [
+const UNAVAILABLE: [&[&str]; 11] = [
     &["std", "os"],
     &["tokio", "signal"],
     &["nix"],
     &["rustix"],
     &["hyperion_vault_app"],
+    &["hyperion_vault_app_governance"],
     &["hyperion_vault_app_operations"],
     &["hyperion_vault_audit"],
     &["hyperion_vault_kms"],

@@ -1,7 +1,7 @@
 //! Rewraps all data keys under the latest version of the current master key.
 //!
 //! The target key and the running pass are part of the replicated state. Any node can start a pass, and the leader's
-//! worker runs it (`worker/rewrap.rs`).
+//! worker runs it (`rewrap/worker.rs`).
 
 pub mod worker;
 
