@@ -16,7 +16,7 @@ use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
 use crate::state::replica::{ChangeError, Replica, request};
 use crate::state::revision;
-use crate::state::scan::Scan;
+use crate::state::scan::scan_settings;
 
 /// Maximum attempts at a write that conflicts with concurrent changes.
 const PUT_TRIES_MAX: usize = 5;
@@ -101,10 +101,7 @@ impl ClusterSettings {
     ) -> Result<Vec<T>, AppError> {
         let view = self.replica.view();
         let mut selected = Vec::new();
-        let page = |last: Option<&StoredSetting>, limit| {
-            cluster_settings::page(&*view, mount, kind, last.map(|last| &last.name), limit)
-        };
-        for row in Scan::new(page) {
+        for row in scan_settings(&*view, mount, kind) {
             selected.extend(select(row?)?);
         }
         Ok(selected)

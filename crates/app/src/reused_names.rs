@@ -12,17 +12,16 @@ use hyperion_vault_core::identity::{IdentityKind, IdentityName};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::state::StateFault;
-use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::roles;
+use hyperion_vault_core::state::table::{cluster_settings, roles};
 use hyperion_vault_core::time::Timestamp;
 
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::holders::{self, Holder, Order};
 use crate::state::replica::{Replica, request};
-use crate::state::scan::{Scan, TableRow};
+use crate::state::scan::visit_table;
 
 /// The most rows of each table that are examined.
 const ROWS_MAX: usize = 50_000;
@@ -329,12 +328,7 @@ impl References {
         view: &View,
         visit: impl Fn(&mut References, &StoredPolicy),
     ) -> Result<(), AppError> {
-        let scan = Scan::new(|last, limit| StoredPolicy::page(&**view, last, limit));
-        let visit = |policy: StoredPolicy| {
-            visit(self, &policy);
-            Ok(())
-        };
-        let extent = scan.visit_yielding(ROWS_MAX, visit).await?;
+        let extent = visit_table(view, ROWS_MAX, |policy| visit(self, &policy)).await?;
         self.is_partial |= !extent.is_complete();
         Ok(())
     }

@@ -3,9 +3,9 @@
 use hyperion_vault_app::access::identity::SsoUser;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_app::state::scan::scan_identities;
 use hyperion_vault_audit::Query;
-use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind, StoredIdentity};
+use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
@@ -124,10 +124,7 @@ fn earlier_entities(view: &View, entity: &Identity, enabled: &[String]) -> Resul
         alias.account_id().is_some_and(|id| accounts.contains(&id))
             && enabled.iter().all(|accessor| accessor != alias.mount_accessor.as_str())
     };
-    let page = |last: Option<&StoredIdentity>, limit| {
-        identities::page(&**view, IdentityKind::Entity, last.map(|last| last.identity.id), limit)
-    };
-    for stored in Scan::new(page) {
+    for stored in scan_identities(&**view, IdentityKind::Entity) {
         let identity = stored?.identity;
         if identity.id != entity.id && identity.aliases.iter().any(is_earlier) {
             found.extend(identity.merged.iter().chain([&identity.id]).copied());

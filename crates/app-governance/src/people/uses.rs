@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::Resolved;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_app::state::scan::scan_secrets;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SettingKind};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
@@ -181,12 +181,9 @@ impl Survey {
     }
 
     fn of_folder(&self, mount: &Mount, prefix: &str) -> Result<Uses, AppError> {
-        let page = |last: Option<&Secret>, limit| {
-            let scope = secrets::Scope { mount: mount.id(), prefix };
-            secrets::page(&*self.view, scope, last.map(|last| last.name.as_str()), limit)
-        };
+        let scope = secrets::Scope { mount: mount.id(), prefix };
         let mut items = Vec::new();
-        let extent = Scan::new(page).visit_up_to(FOLDER_SECRETS_MAX, |secret| {
+        let extent = scan_secrets(&*self.view, scope).visit_up_to(FOLDER_SECRETS_MAX, |secret| {
             if secret.is_readable(self.now) {
                 items.extend(self.of_secret(mount, secret.name.as_str())?.items);
             }
@@ -250,11 +247,8 @@ impl Survey {
         mut visit: impl FnMut(&Mount, &Secret) -> Result<(), AppError>,
     ) -> Result<(), AppError> {
         for mount in &self.mounts {
-            let page = |last: Option<&Secret>, limit| {
-                let scope = secrets::Scope { mount: mount.id(), prefix: "" };
-                secrets::page(&*self.view, scope, last.map(|last| last.name.as_str()), limit)
-            };
-            for secret in Scan::new(page) {
+            let scope = secrets::Scope { mount: mount.id(), prefix: "" };
+            for secret in scan_secrets(&*self.view, scope) {
                 let secret = secret?;
                 if secret.is_readable(self.now) {
                     visit(mount, &secret)?;

@@ -2,6 +2,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::scan::Extent;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::project::EnvironmentName;
@@ -23,11 +24,13 @@ pub(super) fn children(view: &View, folder: &SecretName) -> Result<Vec<Child>, A
     let prefix = format!("{folder}/");
     let mut children = Vec::<Child>::new();
     let mut last = None::<String>;
-    for _ in 0..ENTRIES_MAX {
+    for examined in 0..=ENTRIES_MAX {
         let scope = Scope { mount: folder.mount(), prefix: &prefix };
-        let Some(secret) = secrets::page(&**view, scope, last.as_deref(), 1)?.pop() else {
-            return Ok(children);
-        };
+        let Some(secret) = secrets::page(&**view, scope, last.as_deref(), 1)?.pop() else { break };
+        if examined == ENTRIES_MAX {
+            Extent::Truncated.warn_if_truncated(&format!("entries of the project {folder}"), ENTRIES_MAX);
+            break;
+        }
         let rest = secret.name.as_str().strip_prefix(&prefix).unwrap_or_default();
         let (name, is_folder) = rest.split_once('/').map_or((rest, false), |(name, _)| (name, true));
         last =
@@ -39,7 +42,6 @@ pub(super) fn children(view: &View, folder: &SecretName) -> Result<Vec<Child>, A
             children.push(Child { name, is_folder });
         }
     }
-    tracing::warn!(%folder, "only the first {ENTRIES_MAX} entries of a folder were examined for environments");
     Ok(children)
 }
 

@@ -7,7 +7,7 @@ use hyperion_vault_app::access::identity::{IdentityReader, Login, ResolveError, 
 use hyperion_vault_app::access::service_tokens::role_offers;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::scan::{Scan, scan_table};
+use hyperion_vault_app::state::scan::{scan_identities, scan_table};
 use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping};
 use hyperion_vault_core::identity::{
     Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
@@ -15,7 +15,7 @@ use hyperion_vault_core::identity::{
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{identities, roles, tokens};
+use hyperion_vault_core::state::table::{roles, tokens};
 use hyperion_vault_core::time::Timestamp;
 
 use super::AccessReview;
@@ -89,11 +89,9 @@ impl AccessReview {
                 collector.add_setting(row?)?;
             }
             for kind in [IdentityKind::Group, IdentityKind::Entity] {
-                let page = |last: Option<&StoredIdentity>, limit| {
-                    identities::page(&*view, kind, last.map(|last| last.identity.id), limit)
-                };
-                let extent =
-                    Scan::new(page).visit_up_to(ROWS_MAX, |StoredIdentity { identity, .. }| match kind {
+                let extent = scan_identities(&*view, kind).visit_up_to(
+                    ROWS_MAX,
+                    |StoredIdentity { identity, .. }| match kind {
                         IdentityKind::Group => collector.add_group(&identity),
                         IdentityKind::Entity
                             if identity.expires
@@ -103,7 +101,8 @@ impl AccessReview {
                             Ok(())
                         }
                         IdentityKind::Entity => collector.add_entity(identity.id),
-                    })?;
+                    },
+                )?;
                 is_complete &= extent.is_complete();
             }
         }

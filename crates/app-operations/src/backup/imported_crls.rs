@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::GrantVerifier;
-use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_app::state::scan::scan_settings;
 use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, Crl, IssuerCrl, SettingKind};
 use hyperion_vault_core::limits::CRL_SERIALS_MAX;
 use hyperion_vault_core::state::content::ContentRecord;
@@ -55,10 +55,7 @@ impl LiveCrls {
     ) -> Result<Vec<ContentRecord>, AppError> {
         let mut records = Vec::new();
         for (mount, names) in &self.restored {
-            let page = |last: Option<&StoredSetting>, limit| {
-                cluster_settings::page(live, mount, SettingKind::Crl, last.map(|last| &last.name), limit)
-            };
-            for row in Scan::new(page) {
+            for row in scan_settings(live, mount, SettingKind::Crl) {
                 let row = row?;
                 if !names.contains(&row.name) && grants.is_authentic(&row)? {
                     records.push(ContentRecord::Access(Box::new(AccessRecord::ClusterSetting(signed(

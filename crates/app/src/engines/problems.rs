@@ -17,6 +17,7 @@ use super::{EngineMount, Engines};
 use crate::error::AppError;
 use crate::problem::{Code, Problem, Scope, Source, Subject};
 use crate::state::pause::Pause;
+use crate::state::scan::Extent;
 
 const FAILURES_MAX: usize = 1_024;
 const HOUR_MS: u64 = 3_600_000;
@@ -124,9 +125,8 @@ impl Source for Deadlines {
             Ok(())
         };
         let scan = scan_due(|| Arc::clone(&view), Seconds::new(0), now);
-        if !scan.visit_yielding(REPORTED_ROWS_MAX, visit).await?.is_complete() {
-            tracing::warn!("checked only the oldest {REPORTED_ROWS_MAX} engine deadlines that are due");
-        }
+        let extent = scan.visit_yielding(REPORTED_ROWS_MAX, visit).await?;
+        extent.warn_if_truncated("engine deadlines that are due", REPORTED_ROWS_MAX);
         for (mount, (count, since, cause)) in revocations {
             found.push(unrevoked(&engines.mount(&mount)?.path, count, since, &cause));
         }
@@ -196,7 +196,8 @@ impl Source for PostponedWork {
                     REPORTED_ROWS_MAX + 1,
                 )?;
                 if keys.len() > REPORTED_ROWS_MAX {
-                    tracing::warn!(mount = %mount.path, "checking only {REPORTED_ROWS_MAX} rotations");
+                    Extent::Truncated
+                        .warn_if_truncated(&format!("rotations of {}", mount.path), REPORTED_ROWS_MAX);
                 }
                 for key in keys.into_iter().take(REPORTED_ROWS_MAX) {
                     let row = (mount.id, table.id, key);

@@ -4,7 +4,6 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SecretsMount};
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, KvVersion, Mount};
 use hyperion_vault_core::policy::{Acl, Attempt, Capability, CapabilitySet, Policy, Principal, Requirement};
-use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
@@ -16,7 +15,7 @@ use crate::error::AppError;
 use crate::ports::View;
 use crate::state::replica::request;
 use crate::state::revision;
-use crate::state::scan::{Scan, scan_table};
+use crate::state::scan::{scan_secrets, scan_table};
 
 /// The number of policies or secrets that a refusal names.
 const NAMES_MAX: usize = 50;
@@ -157,11 +156,8 @@ fn yields_to_roles(policy: &Policy) -> bool {
 /// Fails if a secret has a state that version 1 clients can neither see nor change.
 fn check_secrets(view: &View) -> Result<(), AppError> {
     let mut names = Vec::new();
-    let page = |last: Option<&Secret>, limit| {
-        let scope = secrets::Scope { mount: None, prefix: "" };
-        secrets::page(&**view, scope, last.map(|last| last.name.as_str()), limit)
-    };
-    for secret in Scan::new(page) {
+    let scope = secrets::Scope { mount: None, prefix: "" };
+    for secret in scan_secrets(&**view, scope) {
         let secret = secret?;
         let settings = histories::settings(&**view, &secret.name)?;
         if settings.requires_check_and_set

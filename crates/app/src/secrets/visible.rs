@@ -8,7 +8,7 @@ use hyperion_vault_core::state::table::secrets;
 
 use super::{DescribedSecret, Secrets};
 use crate::error::AppError;
-use crate::state::scan::Scan;
+use crate::state::scan::scan_secrets;
 
 /// Twice the largest state that is tested.
 pub const VISIBLE_SCANNED_MAX: usize = 2_000_000;
@@ -30,15 +30,13 @@ impl Secrets {
     pub fn visible(&self, principal: &Principal, prefix: &str) -> Result<Vec<Secret>, AppError> {
         let view = self.replica.view();
         let mut visible = Vec::new();
-        let page = |last: Option<&Secret>, limit| {
-            secrets::page(&*view, principal.scope(prefix), last.map(|last| last.name.as_str()), limit)
-        };
-        let extent = Scan::new(page).visit_up_to(VISIBLE_SCANNED_MAX - 1, |secret| {
-            if principal.may(Operation::List, &secret.name) {
-                visible.push(secret);
-            }
-            Ok(())
-        })?;
+        let extent =
+            scan_secrets(&*view, principal.scope(prefix)).visit_up_to(VISIBLE_SCANNED_MAX - 1, |secret| {
+                if principal.may(Operation::List, &secret.name) {
+                    visible.push(secret);
+                }
+                Ok(())
+            })?;
         if extent.is_complete() { Ok(visible) } else { Err(too_many_to_list()) }
     }
 

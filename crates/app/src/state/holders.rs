@@ -6,7 +6,7 @@ use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::Token;
 
-use super::scan::{Extent, Scan, TableRow};
+use super::scan::{Extent, visit_table};
 use crate::error::AppError;
 use crate::ports::View;
 
@@ -62,16 +62,4 @@ pub(crate) async fn visit_up_to(
     };
     extents.push(visit_table(view, rows_max, service).await?);
     Ok(if extents.contains(&Extent::Truncated) { Extent::Truncated } else { Extent::Complete })
-}
-
-async fn visit_table<T: TableRow>(
-    view: &View,
-    rows_max: usize,
-    mut visit: impl FnMut(T),
-) -> Result<Extent, AppError> {
-    let visit = |row| {
-        visit(row);
-        Ok(())
-    };
-    Scan::new(|last, limit| T::page(&**view, last, limit)).visit_yielding(rows_max, visit).await
 }

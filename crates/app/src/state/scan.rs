@@ -1,21 +1,29 @@
 //! Iterates over a table while holding only one page of it in memory.
 
-use hyperion_vault_core::auth::AppRoleSecretId;
-use hyperion_vault_core::identity::StoredIdentity;
+use std::sync::LazyLock;
+
+use hyperion_vault_core::auth::{AppRoleSecretId, AuthName, SettingKind};
+use hyperion_vault_core::engine_row::EngineRow;
+use hyperion_vault_core::identity::{IdentityKind, StoredIdentity};
 use hyperion_vault_core::policy::Role;
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::rotation_due::{self, RotationDue};
-use hyperion_vault_core::state::table::{identities, roles, secret_ids, service_tokens, tokens};
+use hyperion_vault_core::state::table::{
+    engine_rows, identities, roles, secret_ids, secrets, service_tokens, tokens,
+};
 use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::token::Token;
+use hyperion_vault_telemetry::throttle::LogThrottle;
 
 use crate::error::AppError;
+use crate::ports::View;
 
 pub const PAGE_ROWS: usize = 256;
 /// For rows that are large, or slow to process.
-pub(crate) const SMALL_PAGE_ROWS: usize = 128;
+pub const SMALL_PAGE_ROWS: usize = 128;
 
 pub(crate) type Page<T> = Result<Vec<T>, StateFault>;
 
@@ -31,6 +39,14 @@ impl Extent {
     pub fn is_complete(self) -> bool {
         self == Extent::Complete
     }
+
+    /// Logs a truncated scan at most once a minute, for a caller whose result cannot say so.
+    pub fn warn_if_truncated(self, subject: &str, rows_max: usize) {
+        static THROTTLE: LazyLock<LogThrottle> = LazyLock::new(LogThrottle::default);
+        if !self.is_complete() && THROTTLE.allows(subject) {
+            tracing::warn!("checked only the first {rows_max} {subject}");
+        }
+    }
 }
 
 /// An iterator over rows. It ends after the first error.
@@ -43,6 +59,47 @@ pub struct Scan<T, F> {
 /// Scans a whole table. The result is not `Send`, so use [`Scan::new`] to hold a scan across an `await`.
 pub fn scan_table<T: TableRow>(rows: &dyn Rows) -> Scan<T, impl Fn(Option<&T>, usize) -> Page<T>> {
     Scan::new(move |last: Option<&T>, limit| T::page(rows, last, limit))
+}
+
+pub fn scan_secrets(
+    rows: &dyn Rows,
+    scope: secrets::Scope<'_>,
+) -> Scan<Secret, impl Fn(Option<&Secret>, usize) -> Page<Secret>> {
+    Scan::new(move |last: Option<&Secret>, limit| {
+        secrets::page(rows, scope, last.map(|last| last.name.as_str()), limit)
+    })
+}
+
+pub fn scan_identities(
+    rows: &dyn Rows,
+    kind: IdentityKind,
+) -> Scan<StoredIdentity, impl Fn(Option<&StoredIdentity>, usize) -> Page<StoredIdentity>> {
+    Scan::new(move |last: Option<&StoredIdentity>, limit| {
+        identities::page(rows, kind, last.map(|last| last.identity.id), limit)
+    })
+}
+
+pub fn scan_settings(
+    rows: &dyn Rows,
+    mount: &AuthName,
+    kind: SettingKind,
+) -> Scan<StoredSetting, impl Fn(Option<&StoredSetting>, usize) -> Page<StoredSetting>> {
+    Scan::new(move |last: Option<&StoredSetting>, limit| {
+        cluster_settings::page(rows, mount, kind, last.map(|last| &last.name), limit)
+    })
+}
+
+/// Visits up to `rows_max` rows of a table, and lets other tasks run between pages.
+pub(crate) async fn visit_table<T: TableRow>(
+    view: &View,
+    rows_max: usize,
+    mut visit: impl FnMut(T),
+) -> Result<Extent, AppError> {
+    let visit = |row| {
+        visit(row);
+        Ok(())
+    };
+    Scan::new(|last, limit| T::page(&**view, last, limit)).visit_yielding(rows_max, visit).await
 }
 
 impl<T: Clone, F: Fn(Option<&T>, usize) -> Page<T>> Scan<T, F> {
@@ -182,6 +239,12 @@ impl TableRow for StoredIdentity {
 impl TableRow for AppRoleSecretId {
     fn page(rows: &dyn Rows, last: Option<&Self>, limit: usize) -> Page<Self> {
         secret_ids::page_all(rows, last, limit)
+    }
+}
+
+impl TableRow for EngineRow {
+    fn page(rows: &dyn Rows, last: Option<&Self>, limit: usize) -> Page<Self> {
+        engine_rows::page(rows, None, last.map(|last| &last.id), limit)
     }
 }
 

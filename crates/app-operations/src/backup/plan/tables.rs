@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hyperion_vault_app::access::app_role_paths::AppRolePaths;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::served_version;
-use hyperion_vault_app::state::scan::Scan;
+use hyperion_vault_app::state::scan::{TableRow, scan_table};
 use hyperion_vault_core::auth::{
     AppRoleSecretId, AuthMethod, AuthName, ClusterSetting, KvMount, MethodData, SettingKind,
 };
@@ -58,19 +58,18 @@ impl TableComparison<'_> {
     }
 
     /// Visits each record of a table that exists before or after the restore, with both of its forms.
-    fn each<T: Clone>(
+    fn each<T: TableRow>(
         &mut self,
-        page: impl Fn(&dyn Rows, Option<&T>, usize) -> Result<Vec<T>, StateFault>,
         counterpart: impl Fn(&dyn Rows, &T) -> Result<Option<T>, StateFault>,
         visit: impl Fn(&mut Self, &T, Pair<'_, T>) -> Result<(), StateFault>,
     ) -> Result<(), AppError> {
         let before = self.before;
         let after = self.after;
-        for old in Scan::new(|last, limit| page(before, last, limit)).small_pages() {
+        for old in scan_table::<T>(before).small_pages() {
             let old = old?;
             visit(self, &old, (Some(&old), counterpart(after, &old)?.as_ref()))?;
         }
-        for new in Scan::new(|last, limit| page(after, last, limit)).small_pages() {
+        for new in scan_table::<T>(after).small_pages() {
             let new = new?;
             if counterpart(before, &new)?.is_none() {
                 visit(self, &new, (None, Some(&new)))?;
@@ -86,7 +85,6 @@ impl TableComparison<'_> {
 
     fn grants(&mut self) -> Result<(), AppError> {
         self.each::<Role>(
-            |rows, last, limit| roles::page(rows, last.map(|last| &last.name), limit),
             |rows, role| roles::get(rows, &role.name),
             |this, role, pair| {
                 this.of(Kind::Roles).note(role.name.as_str(), pair, |old, new| {
@@ -96,7 +94,6 @@ impl TableComparison<'_> {
             },
         )?;
         self.each::<Token>(
-            |rows, last, limit| tokens::page(rows, last.map(|last| &last.name), limit),
             |rows, token| tokens::get(rows, &token.name),
             |this, token, pair| {
                 let state = |token: &Token| (token.mac_input(), token.revoked_at.is_some());
@@ -105,7 +102,6 @@ impl TableComparison<'_> {
             },
         )?;
         self.each::<StoredPolicy>(
-            |rows, last, limit| policies::page(rows, last.map(|last| &last.name), limit),
             |rows, policy| policies::get(rows, &policy.name),
             |this, policy, pair| {
                 this.of(Kind::Policies)
@@ -117,7 +113,6 @@ impl TableComparison<'_> {
 
     fn settings(&mut self) -> Result<(), AppError> {
         self.each::<StoredSetting>(
-            cluster_settings::page_all,
             |rows, stored| cluster_settings::get(rows, &stored.mount, stored.setting.kind(), &stored.name),
             |this, stored, (old, new)| {
                 // A mount that the restore disables is as good as removed.
@@ -138,7 +133,6 @@ impl TableComparison<'_> {
 
     fn service_tokens(&mut self) -> Result<(), AppError> {
         self.each::<ServiceToken>(
-            |rows, last, limit| service_tokens::page(rows, last.map(|last| &last.grant.accessor), limit),
             |rows, token| service_tokens::get(rows, &token.grant.accessor),
             |this, token, _| {
                 let works = |rows| leases::is_valid_owner(rows, &token.grant.fingerprint, this.now);
@@ -153,7 +147,6 @@ impl TableComparison<'_> {
         let old_roles = AppRolePaths::read(self.before)?;
         let new_roles = AppRolePaths::read(self.after)?;
         self.each::<AppRoleSecretId>(
-            secret_ids::page_all,
             |rows, id| secret_ids::get(rows, id.grant.role, &id.grant.accessor),
             |this, id, (old, new)| {
                 let [old, new] =
@@ -196,7 +189,6 @@ impl TableComparison<'_> {
 
     fn identities(&mut self) -> Result<(), AppError> {
         self.each::<StoredIdentity>(
-            identities::page_all,
             |rows, stored| identities::get(rows, stored.identity.kind, stored.identity.id),
             |this, stored, (old, new)| {
                 let kind = match stored.identity.kind {
@@ -218,7 +210,6 @@ impl TableComparison<'_> {
 
     fn engine_rows(&mut self) -> Result<(), AppError> {
         self.each::<EngineRow>(
-            |rows, last, limit| engine_rows::page(rows, None, last.map(|last| &last.id), limit),
             |rows, row| engine_rows::get(rows, &row.id.mount, row.id.table, &row.id.key),
             |this, row, pair| {
                 if row.public.lease.is_some() {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, StoredIdentity};
 use hyperion_vault_core::policy::fold_case;
-use hyperion_vault_core::state::table::identities::{self, UniqueKey};
+use hyperion_vault_core::state::table::identities::UniqueKey;
 
 use super::IdentityReader;
 use crate::error::AppError;
-use crate::state::scan::Scan;
+use crate::state::scan::scan_identities;
 
 impl IdentityReader<'_> {
     /// Returns the matching groups by folded name. Earlier versions allowed several with one name, and all of them apply.
@@ -30,10 +30,7 @@ impl IdentityReader<'_> {
         if names.iter().all(|name| name.is_ascii()) {
             return Ok(groups);
         }
-        let page = |last: Option<&StoredIdentity>, limit| {
-            identities::page(self.rows, IdentityKind::Group, last.map(|last| last.identity.id), limit)
-        };
-        for stored in Scan::new(page) {
+        for stored in scan_identities(self.rows, IdentityKind::Group) {
             let stored = stored?;
             let name = stored.identity.alias_at(mount_accessor).map(|alias| fold_case(alias.name.as_str()));
             if let Some(name) = name.filter(|name| folded.contains(name))

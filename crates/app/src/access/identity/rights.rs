@@ -15,7 +15,7 @@ use hyperion_vault_core::auth::{
     AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, TokenSettings, UserMapping,
 };
 use hyperion_vault_core::identity::{
-    Alias, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
+    Alias, Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity,
 };
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
@@ -29,7 +29,7 @@ use super::login::alias_name;
 use super::{IdentityReader, ResolveError};
 use crate::access::logins::{group_mappings, user_mapping, with_group_rights};
 use crate::error::AppError;
-use crate::state::scan::Scan;
+use crate::state::scan::{scan_identities, scan_settings};
 
 /// The name of the only login role of a directory, whose configuration has the token settings.
 const CONFIG_ROLE: &str = "config";
@@ -284,10 +284,7 @@ impl<'a> RightsReader<'a> {
         kind: IdentityKind,
         mut visit: impl FnMut(Identity) -> Result<(), AppError>,
     ) -> Result<(), AppError> {
-        let page = |last: Option<&StoredIdentity>, limit| {
-            identities::page(self.identities.rows, kind, last.map(|last| last.identity.id), limit)
-        };
-        for stored in Scan::new(page) {
+        for stored in scan_identities(self.identities.rows, kind) {
             visit(stored?.identity)?;
         }
         Ok(())
@@ -298,10 +295,7 @@ impl<'a> RightsReader<'a> {
             return Ok(Rc::clone(known));
         }
         let mut found = Settings::new();
-        let page = |last: Option<&StoredSetting>, limit| {
-            cluster_settings::page(self.identities.rows, path, kind, last.map(|last| &last.name), limit)
-        };
-        for row in Scan::new(page) {
+        for row in scan_settings(self.identities.rows, path, kind) {
             let row = row?;
             if let Some(StoredSetting { name, setting, .. }) = self.identities.grants.authentic(row)? {
                 found.insert(name, setting);

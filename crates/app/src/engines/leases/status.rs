@@ -56,9 +56,7 @@ impl Engines {
             status.overdue_for = status.overdue_for.max(now.since(due.at));
             Ok(())
         })?;
-        if !extent.is_complete() {
-            tracing::warn!("counted only the oldest {REPORTED_ROWS_MAX} overdue engine deadlines");
-        }
+        extent.warn_if_truncated("overdue engine deadlines", REPORTED_ROWS_MAX);
         Ok((status, by_mount))
     }
 
