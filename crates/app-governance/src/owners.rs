@@ -16,6 +16,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
@@ -86,7 +87,7 @@ impl Owners {
             Ok(Inviter::Owner { project, roles })
         };
         let about = audited_levels(permit, access)?;
-        Box::pin(self.logins.invite_as(permit.caller(), invitee, &inviter, about, audit)).await
+        Box::pin(self.logins.invite_as(InternalCall, permit.caller(), invitee, &inviter, about, audit)).await
     }
 }
 

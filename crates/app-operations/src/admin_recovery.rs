@@ -8,6 +8,7 @@ use std::path::Path;
 
 use hyperion_vault_app::access::tokens::new_token;
 use hyperion_vault_app::state::grants::unwrap_integrity_key;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::RecoverAdmin;
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
@@ -35,7 +36,7 @@ pub async fn write_admin_recovery(
     keys: &dyn KeyProvider,
     entropy: &dyn Entropy,
 ) -> Result<Zeroizing<String>, AdminRecoveryError> {
-    let key = unwrap_integrity_key(keys, wrapped, cluster_id).await?;
+    let key = unwrap_integrity_key(InternalCall, keys, wrapped, cluster_id).await?;
     let token = new_token(entropy);
     let mut order = RecoverAdmin { fingerprint: TokenFingerprint::of(token.as_bytes()), mac: None };
     order.mac = order.mac_input().map(|mac_input| key.mac(&mac_input));

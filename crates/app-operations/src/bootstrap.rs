@@ -9,11 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::keys::stored::RESCUE_ADVICE;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::{GrantVerifier, generate_integrity_key, unwrap_integrity_key};
 use hyperion_vault_app::state::replica::{ChangeError, Replica};
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Outcome};
 use hyperion_vault_backoff::Backoff;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::command::{
     BOOTSTRAP_TOKEN_NAME, Bootstrap, InitializeCluster, InstallIntegrityKey, RECOVERED_TOKEN_NAME,
@@ -144,7 +146,7 @@ impl ClusterBootstrap {
         }
         self.replica.mark_initialized();
         let ring = wrapped.ring.clone();
-        let opened = unwrap_integrity_key(&*self.keys, wrapped, &cluster_id).await;
+        let opened = unwrap_integrity_key(InternalCall, &*self.keys, wrapped, &cluster_id).await;
         self.grants.open_ring(
             opened.map_err(|error| self.unwrap_error(error))?,
             ring.as_ref(),
@@ -214,11 +216,7 @@ impl ClusterBootstrap {
                 BootstrapError::EphemeralMasterKey { key_id, advice: kind.setup_advice() }
             }
             KmsError::Misconfigured { .. } | KmsError::Tampered { .. } if kind.has_reusable_ids() => {
-                BootstrapError::OtherMasterKey {
-                    key_id,
-                    error,
-                    advice: hyperion_vault_app::keys::stored::RESCUE_ADVICE,
-                }
+                BootstrapError::OtherMasterKey { key_id, error, advice: RESCUE_ADVICE }
             }
             other => BootstrapError::KeyUnwrap(other),
         }

@@ -5,6 +5,7 @@ mod host_port;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyperion_vault_app::access::tokenless_reads::has_policies;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::{ClusterStatus, MemberChange, MemberStatus, Membership, MembershipError};
 use hyperion_vault_app::state::replica::Replica;
@@ -88,7 +89,7 @@ impl Cluster {
         Ok(ClusterOverview {
             feature_level: meta::feature_level(&*self.replica.view())?,
             status: self.membership.status(),
-            has_policies: hyperion_vault_app::access::tokenless_reads::has_policies(&self.replica)?,
+            has_policies: has_policies(&self.replica)?,
             time_ahead_ms: self.replica.time_ahead_ms()?,
         })
     }

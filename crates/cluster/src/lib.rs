@@ -3,17 +3,17 @@
 //! They have their own crate so that neither of those depends on the other.
 
 mod fitness;
+mod internal_call;
 mod kms;
 mod lineage;
 mod membership;
 mod proposal;
-mod recorded;
 mod status;
 
 pub use fitness::{Impairment, Standing};
+pub use internal_call::InternalCall;
 pub use kms::KmsFinding;
 pub use lineage::LineageId;
 pub use membership::{MemberChange, MembershipError, node_list};
 pub use proposal::{PROPOSE_TIMEOUT, ProposeError};
-pub use recorded::ProposeRecorded;
 pub use status::{ClusterStatus, CompactionStatus, MemberStatus, Role};

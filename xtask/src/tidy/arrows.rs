@@ -75,7 +75,7 @@ const FOR_TESTS: &[&str] = &["sim", "fixtures", "harness", DEV_FEATURES];
 
 /// Crates on which only the listed workspace crates may depend directly.
 const RESTRICTED: &[(&str, &[&str])] = &[
-    // Its `ProposeRecorded` would let a frontend change the state without an audit record.
+    // Its `InternalCall` would let a frontend change the state without an audit record.
     ("hyperion-vault-cluster", &["app", "app-governance", "app-operations", "raft"]),
     ("openraft", &["raft"]),
     ("redb", &["raft"]),

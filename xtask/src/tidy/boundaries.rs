@@ -46,9 +46,9 @@ const BOUNDARIES: &[Boundary] = &[
         advice: "only `dns` may look up a host name: use its `resolve`",
     },
     Boundary {
-        matches: |path| path.contains("propose_recorded"),
+        matches: |path| path.contains("InternalCall"),
         allowed_in: &["crates/app/", "crates/app-governance/", "crates/app-operations/", "crates/cluster/"],
-        advice: "only a use case may propose a command without an audit record: call one",
+        advice: "only a use case may skip an audit record or a permit: call one",
     },
     Boundary {
         matches: |path| path.starts_with(&["openraft"]),

@@ -5,6 +5,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::{RoleName, TokenName};
 use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::ProjectPermit;
@@ -65,13 +66,13 @@ impl Owners {
             let (project, role) = self.register(view, permit, new, CredentialRow::Token(name.clone()))?;
             let permissions = Permissions { roles: vec![role.clone()], ..Permissions::default() };
             let new = NewToken::parse(name.clone(), permissions, lifetime, allowed_ips.clone())?;
-            let (issue, token) = self.tokens.prepare(view, new)?;
+            let (issue, token) = self.tokens.prepare(InternalCall, view, new)?;
             let issued = ProjectToken { name: name.to_string(), role: role.to_string(), token };
             Ok((vec![issue, self.projects.put_command(view, &project)?], issued))
         };
         let mut issued = self.replica.try_change_all(plan, audit).await;
         if matches!(issued, Err(ChangeError::Refused(Refusal::TooManyTokens))) {
-            self.tokens.make_room().await?;
+            self.tokens.make_room(InternalCall).await?;
             issued = self.replica.try_change_all(plan, audit).await;
         }
         Ok(issued?)

@@ -5,6 +5,7 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::batch::batch;
 use hyperion_vault_app::state::replica::ChangeError;
 use hyperion_vault_audit::{AuditContext, Outcome as AuditOutcome};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::PROJECTS_SINCE;
@@ -69,7 +70,8 @@ impl Projects {
         };
         let first = self.replica.check_state(|view| self.rehearse(plan_from(view)?, view)).await?;
         let mount = &permit.caller().mount;
-        let prepared = self.secrets.prepare_steps(&first.secrets, mount, is_dry_run, audit).await?;
+        let prepared =
+            self.secrets.prepare_steps(InternalCall, &first.secrets, mount, is_dry_run, audit).await?;
         if is_dry_run {
             return Ok(self.report(permit, first)?);
         }

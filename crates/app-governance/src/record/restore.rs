@@ -2,6 +2,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::table::facts::SealedFact;
 use hyperion_vault_core::time::Timestamp;
 
@@ -24,6 +25,7 @@ impl AccessRecord {
     /// `keys` are those of the backup.
     pub async fn import(
         &self,
+        _: InternalCall,
         facts: &[SealedFact],
         keys: &KeySet,
         import: &mut Import,
@@ -46,7 +48,7 @@ impl AccessRecord {
     }
 
     /// For another cluster's backup, which can't know what that cluster disclosed afterwards.
-    pub async fn import_coverage(&self, import: Import) -> Result<(), AppError> {
+    pub async fn import_coverage(&self, _: InternalCall, import: Import) -> Result<(), AppError> {
         let Import { mut ledger, complete_until, is_damaged, last_stored_at } = import;
         let from = if is_damaged { Timestamp::EPOCH } else { complete_until.unwrap_or(last_stored_at) };
         ledger.gaps.push(Gap::new(from, self.parts.replica.present_time(), GapCause::OtherCluster));

@@ -12,7 +12,7 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::KeySet;
 use hyperion_vault_app::state::replica::request::{self, Basis};
 use hyperion_vault_app::state::scan::Scan;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::state::command::{ChangeFacts, Conditional, KeyUse};
 use hyperion_vault_core::state::table::facts::{self, SealedFact};
@@ -167,7 +167,7 @@ impl Store {
 impl AccessRecord {
     pub(super) fn store(&self) -> Result<Store, AppError> {
         let view = self.parts.replica.view();
-        let keys = self.parts.grants.keys_for(&*view)?;
+        let keys = self.parts.grants.keys_for(InternalCall, &*view)?;
         let mut store = Store { view, keys, salt: None, now: self.parts.replica.present_time() };
         if let Some(Row::Salt(salt)) = store.get(&store.id(Table::Salt))? {
             store.salt = Some(salt);
@@ -232,7 +232,7 @@ impl AccessRecord {
     async fn propose(&self, command: Command) -> Result<Outcome, AppError> {
         Box::pin(request::scope(async {
             request::set_basis(Basis::Current);
-            self.parts.replica.propose_recorded(command).await
+            self.parts.replica.propose_recorded(InternalCall, command).await
         }))
         .await
     }

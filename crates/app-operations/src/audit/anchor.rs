@@ -11,7 +11,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report_readiness};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Hash, Head, Outcome, contains_head};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::command::AnchorAuditHead;
 use hyperion_vault_core::state::table::audit_heads::{self, AnchoredHead};
 use hyperion_vault_core::state::table::meta;
@@ -100,7 +100,7 @@ impl AuditAnchor {
             return Ok(());
         }
         let command = AnchorAuditHead { node_id, seq, hash, starts_new_trail, kept_from: Some(kept_from) };
-        let anchored = self.replica.propose_recorded(Command::AnchorAuditHead(command)).await?;
+        let anchored = self.replica.propose_recorded(InternalCall, Command::AnchorAuditHead(command)).await?;
         // A refusal means there is a newer anchor that this node has not seen, so verify again next time.
         let is_anchored = matches!(anchored, Applied::Applied(_));
         self.is_verified.store(is_anchored, Ordering::Relaxed);

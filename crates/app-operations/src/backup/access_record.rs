@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::progress;
 use hyperion_vault_app_governance::record::{AccessRecord, Import, PAGE_WAIT};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::STAGED_RECORDS_MAX;
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::facts::{FACTS_SINCE, SealedFact};
@@ -45,7 +46,7 @@ impl Backups {
                 tokio::task::spawn_blocking(move || next_facts(&mut reader).map(|facts| (reader, facts)));
             let (rest, facts) = reading.await.map_err(AppError::internal)?.map_err(refused)?;
             reader = rest;
-            record.import(&facts, &checked.keys, &mut import).await?;
+            record.import(InternalCall, &facts, &checked.keys, &mut import).await?;
             progress::advance(MERGING, facts.len());
             if facts.len() < STAGED_RECORDS_MAX {
                 return Ok(import);
@@ -56,7 +57,7 @@ impl Backups {
     /// Records which times another cluster's backup leaves out.
     pub(super) async fn import_coverage(&self, import: Import) -> Result<(), AppError> {
         match self.access_record.get() {
-            Some(record) if record.is_kept()? => record.import_coverage(import).await,
+            Some(record) if record.is_kept()? => record.import_coverage(InternalCall, import).await,
             Some(_) | None => Ok(()),
         }
     }

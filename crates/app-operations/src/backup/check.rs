@@ -4,6 +4,7 @@ use std::io::BufRead;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::grants::{KeySet, unwrap_integrity_key};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{PREFIX_RESTORE_BYTES_MAX, PREFIX_RESTORE_SECRETS_MAX};
 use hyperion_vault_core::state::content::ContentRecord;
 use hyperion_vault_core::state::table::meta;
@@ -82,7 +83,14 @@ async fn authenticate(verified: &Verified, backups: &Backups) -> Result<Integrit
     let keys = &*backups.dependencies.keys;
     let has_signed =
         |key: &IntegrityKey| key.verify(&authenticated(&verified.trailer.digest), &verified.trailer.mac);
-    let error = match unwrap_integrity_key(keys, header.integrity_key.clone(), &header.cluster_id).await {
+    let error = match unwrap_integrity_key(
+        InternalCall,
+        keys,
+        header.integrity_key.clone(),
+        &header.cluster_id,
+    )
+    .await
+    {
         Ok(key) if has_signed(&key) => return Ok(key),
         Ok(_) => {
             return Err(AppError::Invalid(
@@ -94,7 +102,7 @@ async fn authenticate(verified: &Verified, backups: &Backups) -> Result<Integrit
     // This cluster may hold the same key under a newer master key.
     let live = meta::integrity_key(&*backups.dependencies.replica.view())?;
     if let Some(live) = live.filter(|live| live.wrapped != header.integrity_key.wrapped)
-        && let Ok(key) = unwrap_integrity_key(keys, live, &header.cluster_id).await
+        && let Ok(key) = unwrap_integrity_key(InternalCall, keys, live, &header.cluster_id).await
         && has_signed(&key)
     {
         return Ok(key);

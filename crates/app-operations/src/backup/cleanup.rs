@@ -8,7 +8,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, report};
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{AbandonRestore, SweepRestore};
 use hyperion_vault_core::state::table::restore::{self, Staging};
@@ -50,7 +50,7 @@ impl RestoreCleanup {
         let now = self.replica.now(&view)?;
         drop(view);
         if recorded_state.sweeping {
-            self.replica.propose_recorded(Command::SweepRestore(SweepRestore {})).await?;
+            self.replica.propose_recorded(InternalCall, Command::SweepRestore(SweepRestore {})).await?;
             return Ok(SWEEP_PAUSE);
         }
         let Some(Staging { id, last_chunk_at, .. }) = recorded_state.staging else {
@@ -61,7 +61,7 @@ impl RestoreCleanup {
             return Ok(Duration::from_millis(STALE_AFTER_MS - idle_ms));
         }
         tracing::warn!("aborting a stalled restore; nothing was changed");
-        self.replica.propose_recorded(Command::AbandonRestore(AbandonRestore { id })).await?;
+        self.replica.propose_recorded(InternalCall, Command::AbandonRestore(AbandonRestore { id })).await?;
         Ok(SWEEP_PAUSE)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::HealthCommand;
 use hyperion_vault_core::state::table::health::{self, BackupOutcomes, HEALTH_SINCE};
@@ -36,7 +36,7 @@ impl Backups {
         if self.outcomes()?.is_none() {
             return Ok(false);
         }
-        self.dependencies.replica.propose_recorded(Command::Health(command)).await?;
+        self.dependencies.replica.propose_recorded(InternalCall, Command::Health(command)).await?;
         Ok(true)
     }
 }

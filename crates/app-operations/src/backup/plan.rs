@@ -8,6 +8,7 @@ mod tables;
 use std::collections::BTreeMap;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{BeginRestore, StageRecords, SwitchRestore};
 use hyperion_vault_core::state::content::ContentRecord;
@@ -138,7 +139,7 @@ fn compute(
     while let Some(record) = reader.next_record().map_err(refused)? {
         if is_restored(&record, request) && !(is_own && is_destination(&record)) {
             let mut record = checked.keys.open_record(checked.readability.with_live_key(record));
-            dependencies.grants.keys()?.adopt(&mut record, &checked.keys)?;
+            dependencies.grants.current_keys(InternalCall)?.adopt(&mut record, &checked.keys)?;
             checked.retention.restart(&mut record, &*view)?;
             if !request.revive_tokens {
                 safeguards.keep(&mut record, &*view, &dependencies.grants)?;

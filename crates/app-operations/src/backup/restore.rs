@@ -9,7 +9,7 @@ use hyperion_vault_app::failpoint::reached;
 use hyperion_vault_app::progress;
 use hyperion_vault_app_governance::record::Import;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{CLUSTER_SETTING_BYTES_MAX, STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::command::{
@@ -269,7 +269,7 @@ impl Backups {
         request: &RestoreRequest,
     ) -> Result<u64, AppError> {
         let CheckedBackup { file, verified, keys, readability, retention, .. } = checked;
-        let own_keys = self.dependencies.grants.keys_for(&*self.dependencies.replica.view())?;
+        let own_keys = self.dependencies.grants.keys_for(InternalCall, &*self.dependencies.replica.view())?;
         let mut mount_keys = MountKeys::new(&self.dependencies, request, &readability.branch_keys);
         progress::report(STAGING, 0, request.prefix.is_none().then_some(verified.trailer.records));
         let is_own = self.is_own(&verified)?;
@@ -341,7 +341,7 @@ impl Backups {
         let until = Instant::now() + STEP_TIMEOUT;
         loop {
             let (error, is_retryable) =
-                match self.dependencies.replica.propose_recorded(command.clone()).await {
+                match self.dependencies.replica.propose_recorded(InternalCall, command.clone()).await {
                     Ok(Outcome::Applied(_)) => return Ok(()),
                     // The leader may still be cleaning up after an earlier restore.
                     Ok(Outcome::Refused(refusal)) => {
@@ -362,7 +362,7 @@ impl Backups {
     /// Best effort: if this fails, the leader aborts the restore once it notices the stall.
     async fn abandon(&self, id: RestoreId) {
         let command = Command::AbandonRestore(AbandonRestore { id });
-        if let Err(error) = self.dependencies.replica.propose_recorded(command).await {
+        if let Err(error) = self.dependencies.replica.propose_recorded(InternalCall, command).await {
             tracing::warn!(detail = error.detail(), "failed to abort the restore: {error}");
         }
     }

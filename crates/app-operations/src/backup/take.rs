@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::state::table::{branch_keys, meta};
 use hyperion_vault_core::state::{StateFault, content};
@@ -89,7 +90,7 @@ impl Backups {
         let (view, log_index) = self.dependencies.replica.view_at();
         let header = header(&view, log_index)?;
         let name = self.name_of(&view, log_index, reason)?;
-        let key = Arc::clone(&self.dependencies.grants.keys_for(&*view)?.current);
+        let key = Arc::clone(&self.dependencies.grants.keys_for(InternalCall, &*view)?.current);
         Ok(BackupSnapshot { view, header, name, key, _slot: slot })
     }
 }

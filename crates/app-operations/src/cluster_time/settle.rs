@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::TimeCommand;
 use hyperion_vault_core::state::table::timeline::{self, Settled};
@@ -46,7 +46,7 @@ impl SettleTime {
         let skipped = |settled: Settled| settled.jump.map(|jump| jump.skipped);
         let is_new_jump = timeline::settled(&*self.replica.view())?
             .is_none_or(|stored| stored.hold.is_none() || skipped(stored) != skipped(settled));
-        self.replica.propose_recorded(Command::Time(TimeCommand::Settle(settled))).await?;
+        self.replica.propose_recorded(InternalCall, Command::Time(TimeCommand::Settle(settled))).await?;
         if is_new_jump && settled.hold.is_some() {
             tracing::warn!(
                 jump_secs = self.replica.present_time().since(settled.at).get(),

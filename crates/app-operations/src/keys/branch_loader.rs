@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_app::jobs::{Job, RunsOn};
+use hyperion_vault_app::jobs::{Job, RunsOn, report};
 use hyperion_vault_app::keys::branch::BranchKeyProvider;
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::state::table::branch_keys;
@@ -47,10 +47,7 @@ impl Job for BranchKeyLoader {
     }
 
     async fn round(&self) -> Duration {
-        let stored = hyperion_vault_app::jobs::report(
-            "failed to read the branch keys",
-            branch_keys::all(&*self.replica.view()),
-        );
+        let stored = report("failed to read the branch keys", branch_keys::all(&*self.replica.view()));
         let mut refused_at = self.refused_at.lock().await;
         refused_at.retain(|_, at| at.elapsed() < REFUSAL_PAUSE);
         for key in stored.unwrap_or_default() {

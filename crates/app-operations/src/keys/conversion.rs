@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::failpoint::reached;
-use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn};
+use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report, report_readiness};
 use hyperion_vault_app::keys::envelope::Envelopes;
 use hyperion_vault_app::keys::stored::KeyOwner;
 use hyperion_vault_app::mounts::audit_mount_of;
@@ -90,10 +90,7 @@ impl Job for KeyConversion {
 
     async fn round(&self) -> Duration {
         let active_key = branch_keys::active_id(&*self.replica.view()).unwrap_or_default();
-        hyperion_vault_app::jobs::report_readiness(
-            "branch keys are neither converted nor replaced",
-            self.check_setting(active_key),
-        );
+        report_readiness("branch keys are neither converted nor replaced", self.check_setting(active_key));
         if self.timer.is_due(active_key) {
             let result = self.stop.run_until_cancelled(self.pass()).await.unwrap_or(Ok(()));
             match &result {
@@ -102,7 +99,7 @@ impl Job for KeyConversion {
                 }
                 Err(_) => self.timer.passes.failed(),
             }
-            hyperion_vault_app::jobs::report("failed to move versions to another key", result);
+            report("failed to move versions to another key", result);
         }
         POLL_INTERVAL
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn};
+use hyperion_vault_app::jobs::{Job, PeriodicTimer, RunsOn, report};
 use hyperion_vault_app::keys::recovery::{Coverage, RecoveryKeys};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
@@ -75,7 +75,7 @@ impl Job for RecoveryBackfill {
                 }
                 Err(_) => timer.failed(),
             }
-            hyperion_vault_app::jobs::report("recovery backfill is incomplete", result);
+            report("recovery backfill is incomplete", result);
         }
         timer.due_in()
     }

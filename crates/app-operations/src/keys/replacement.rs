@@ -19,6 +19,7 @@ use hyperion_vault_app::ports::Peers;
 use hyperion_vault_app::state::grants::{GrantVerifier, Phase};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::{AdminPermit, Permit, call};
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::Command;
@@ -79,7 +80,7 @@ pub struct CurrentKey {
 impl KeyReplacement {
     pub fn current_key(&self, _: &Permit<call::ReadKeyStatus>) -> Result<CurrentKey, AppError> {
         let view = self.replica.view();
-        let keys = self.grants.keys_for(&*view)?;
+        let keys = self.grants.keys_for(InternalCall, &*view)?;
         let generation = keys.generation();
         let installed_at = match meta::cluster(&*view)? {
             Some(cluster) if generation == 0 => cluster.created_at,
@@ -90,7 +91,7 @@ impl KeyReplacement {
 
     pub fn status(&self, _: AdminPermit) -> Result<ReplacementStatus, AppError> {
         let view = self.replica.view();
-        let keys = self.grants.keys_for(&*view)?;
+        let keys = self.grants.keys_for(InternalCall, &*view)?;
         Ok(ReplacementStatus {
             is_converted: keys.phase != Phase::Converting,
             generation: keys.generation(),

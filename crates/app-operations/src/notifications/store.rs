@@ -3,7 +3,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::replica::request::{self, Basis};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::notification::{Destination, Progress};
@@ -77,7 +77,7 @@ impl Notifications {
         let proposed = request::scope(async {
             request::set_basis(Basis::Current);
             put.mac = self.grants.mac(&put.mac_input()?)?;
-            self.replica.propose_recorded(Command::PutClusterSetting(put)).await
+            self.replica.propose_recorded(InternalCall, Command::PutClusterSetting(put)).await
         });
         match Box::pin(proposed).await? {
             Outcome::Applied(_) => Ok(true),

@@ -10,7 +10,7 @@ use hyperion_vault_app::jobs::{Agenda, Job, RunsOn, report};
 use hyperion_vault_app::limits::removal::SMALL_BATCH_ITEMS;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::UsageCommand;
 use hyperion_vault_core::state::held::{self, Item};
@@ -138,6 +138,6 @@ impl QuotaUpkeep {
     }
 
     async fn propose(&self, command: UsageCommand) -> Result<(), AppError> {
-        self.replica.propose_recorded(Command::Usage(command)).await.map(drop)
+        self.replica.propose_recorded(InternalCall, Command::Usage(command)).await.map(drop)
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::RemoveStaleTokens;
 use hyperion_vault_core::state::table::meta;
@@ -44,7 +44,9 @@ impl StaleTokens {
                 return Ok(());
             }
             let count = names.len();
-            self.replica.propose_recorded(Command::RemoveStaleTokens(RemoveStaleTokens { names })).await?;
+            self.replica
+                .propose_recorded(InternalCall, Command::RemoveStaleTokens(RemoveStaleTokens { names }))
+                .await?;
             tracing::info!(count, "removed tokens that were revoked or expired a month ago");
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::SWEPT_ACCESS_MAX;
 use hyperion_vault_core::state::command::{SweepAccess, UsageCommand};
 use hyperion_vault_core::state::table::{deadlines, entity_uses};
@@ -49,9 +49,11 @@ impl AccessSweep {
         if !is_due || !self.replica.is_leader() {
             return Ok(IDLE_DELAY);
         }
-        let outcome = self.replica.propose_recorded(Command::SweepAccess(SweepAccess {})).await;
+        let outcome = self.replica.propose_recorded(InternalCall, Command::SweepAccess(SweepAccess {})).await;
         if outcome.as_ref().is_err_and(AppError::is_disk_full) {
-            self.replica.propose_recorded(Command::Usage(UsageCommand::Sweep(SMALL_BATCH_ITEMS))).await?;
+            self.replica
+                .propose_recorded(InternalCall, Command::Usage(UsageCommand::Sweep(SMALL_BATCH_ITEMS)))
+                .await?;
             return Ok(Duration::ZERO);
         }
         let swept = match outcome? {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::TouchTokens;
 
@@ -36,7 +36,7 @@ impl Job for TokenUsage {
         let uses = self.uses.take();
         if !uses.is_empty()
             && let Err(error) =
-                self.replica.propose_recorded(Command::TouchTokens(TouchTokens { uses })).await
+                self.replica.propose_recorded(InternalCall, Command::TouchTokens(TouchTokens { uses })).await
         {
             tracing::warn!(detail = error.detail(), "failed to replicate token usage: {error}");
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::allowlist::Allowlist;
 use hyperion_vault_core::limits::{COMMAND_ITEMS_MAX, PERIOD_MAX, TOKEN_ALLOWED_IPS_MAX};
 use hyperion_vault_core::name::TokenName;
@@ -113,13 +113,13 @@ impl Tokens {
         }
         let view = self.replica.view();
         check_no_use_limit(&view, &permit)?;
-        let (command, token) = self.prepare(&view, new)?;
+        let (command, token) = self.prepare(InternalCall, &view, new)?;
         drop(view);
         let marks = matches!(command, Command::IssueMarkedToken(_));
         let _lock = self.replica.lock_grants().await;
         let mut issued = self.replica.change(command.clone(), audit).await;
         if matches!(issued, Err(ChangeError::Refused(Refusal::TooManyTokens))) && marks {
-            self.make_room().await?;
+            self.make_room(InternalCall).await?;
             issued = self.replica.change(command, audit).await;
         }
         match issued {
@@ -132,7 +132,12 @@ impl Tokens {
     }
 
     /// Returns the command that issues a token, and the token.
-    pub fn prepare(&self, view: &View, new: NewToken) -> Result<(Command, Zeroizing<String>), AppError> {
+    pub fn prepare(
+        &self,
+        _: InternalCall,
+        view: &View,
+        new: NewToken,
+    ) -> Result<(Command, Zeroizing<String>), AppError> {
         let now = self.replica.now(view)?;
         let marks = meta::feature_level(&**view)? >= KNOWN_TOKENS_SINCE;
         let random = self.envelopes.generate();
@@ -165,13 +170,15 @@ impl Tokens {
     }
 
     /// Removes a batch of expired or revoked tokens, oldest first.
-    pub async fn make_room(&self) -> Result<(), AppError> {
+    pub async fn make_room(&self, _: InternalCall) -> Result<(), AppError> {
         let view = self.replica.view();
         let now = self.replica.now(&view)?;
         let mut names = stale_for(&view, now, Seconds::ZERO)?;
         drop(view);
         names.truncate(COMMAND_ITEMS_MAX);
-        self.replica.propose_recorded(Command::RemoveStaleTokens(RemoveStaleTokens { names })).await?;
+        self.replica
+            .propose_recorded(InternalCall, Command::RemoveStaleTokens(RemoveStaleTokens { names }))
+            .await?;
         Ok(())
     }
 

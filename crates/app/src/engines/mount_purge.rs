@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Outcome};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::state::command::{EngineCommand, PurgeMount, ReleaseLeases};
@@ -138,7 +138,10 @@ impl MountPurge {
             if !owners.is_empty() {
                 found_ended = true;
                 self.replica
-                    .propose_recorded(Command::Engine(EngineCommand::ReleaseLeases(ReleaseLeases { owners })))
+                    .propose_recorded(
+                        InternalCall,
+                        Command::Engine(EngineCommand::ReleaseLeases(ReleaseLeases { owners })),
+                    )
                     .await?;
             }
             if scan.last.is_none() {

@@ -1,7 +1,7 @@
 //! Creating, changing and deleting secrets.
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, SecretPermit};
@@ -130,7 +130,11 @@ impl Secrets {
         match updated {
             None => changed_secret(self.replica.change(command, audit).await?),
             // The first command's audit record covers both.
-            Some(_) => match self.replica.propose_recorded(self.replica.attributed(command, audit)?).await? {
+            Some(_) => match self
+                .replica
+                .propose_recorded(InternalCall, self.replica.attributed(command, audit)?)
+                .await?
+            {
                 Outcome::Applied(effect) => changed_secret(effect),
                 Outcome::Refused(refusal) => Err(refusal.into()),
             },

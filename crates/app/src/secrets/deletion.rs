@@ -6,7 +6,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::history::VersionState;
 use hyperion_vault_core::limits::PAGE_ITEMS_MAX;
 use hyperion_vault_core::name::{Author, SecretName};
@@ -282,7 +282,7 @@ impl Secrets {
         let secret = self.undelete_hidden(hidden.name, audit).await?;
         // Some versions may also have been deleted individually. The first command's audit record covers both.
         let command = self.undeletion(&secret, numbers.to_vec(), audit)?;
-        match self.replica.propose_recorded(command).await? {
+        match self.replica.propose_recorded(InternalCall, command).await? {
             Outcome::Applied(_) => Ok(()),
             Outcome::Refused(refusal) => Err(refusal.into()),
         }

@@ -5,7 +5,7 @@
 
 use futures::{StreamExt, TryStreamExt, stream};
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::history::HistorySettings;
 use hyperion_vault_core::limits::{PAST_VERSIONS_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;
@@ -241,7 +241,9 @@ impl Secrets {
         while fitting(&values) < values.len() {
             // An oversized value is staged on its own.
             let chunk = values.drain(..fitting(&values).max(1)).collect();
-            if let Outcome::Refused(refusal) = self.replica.propose_recorded(job.stage(chunk)).await? {
+            if let Outcome::Refused(refusal) =
+                self.replica.propose_recorded(InternalCall, job.stage(chunk)).await?
+            {
                 return Err(refusal.into());
             }
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::history::{History, VersionMetadata, VersionState};
 use hyperion_vault_core::limits::{MOVED_BYTES_MAX, STAGED_BYTES_MAX};
 use hyperion_vault_core::name::SecretName;
@@ -183,7 +183,7 @@ impl Secrets {
         for chunk in chunks(&history, source, staged)? {
             let versions = kms_timeout.of(self.reseal_versions(job, view, source, &chunk)).await?;
             let command = Command::StageCopy(job.stage(versions));
-            match self.replica.propose_recorded(command).await? {
+            match self.replica.propose_recorded(InternalCall, command).await? {
                 Outcome::Applied(_) => staged.extend(chunk),
                 Outcome::Refused(refusal) => return Err(refusal.into()),
             }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::TOKEN_TEXT_BYTES_MAX;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenText};
@@ -125,7 +125,8 @@ impl OneTimeStore {
         if let Some(audit) = audit {
             audit.set_name(&info.accessor.to_string());
             self.replica.change(command, audit).await?;
-        } else if let Outcome::Refused(refusal) = self.replica.propose_recorded(command).await? {
+        } else if let Outcome::Refused(refusal) = self.replica.propose_recorded(InternalCall, command).await?
+        {
             return Err(refusal.into());
         }
         Ok(IssuedOneTime { code: format_code(&code), info })

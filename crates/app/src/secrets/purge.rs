@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completion, Outcome};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::secret::Secret;
@@ -75,7 +75,7 @@ impl Purge {
     /// failures. Unfinished copies are not audited.
     async fn remove(&self, due: Vec<PurgeDue>, deleted: Vec<SecretName>) -> Result<usize, AppError> {
         let mut audits = futures::future::try_join_all(deleted.iter().map(|name| self.record(name))).await?;
-        let proposed = self.replica.propose_recorded(command(due)).await;
+        let proposed = self.replica.propose_recorded(InternalCall, command(due)).await;
         let purged = match &proposed {
             Ok(Applied::Applied(Effect::Purged(purged))) => purged.as_slice(),
             _ => &[],

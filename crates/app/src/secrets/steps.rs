@@ -1,6 +1,7 @@
 //! Prepares changes to secrets that another use case authorizes, and commits in a batch.
 
 use hyperion_vault_audit::{AccessEffect, Action, AuditContext};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::history::HistorySettings;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_core::mount::{KvVersion, Mount};
@@ -79,6 +80,7 @@ impl Secrets {
     /// returned commands are applied.
     pub async fn prepare_steps(
         &self,
+        _: InternalCall,
         steps: &[SecretStep<'_>],
         mount: &Mount,
         is_dry_run: bool,

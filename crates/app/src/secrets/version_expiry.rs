@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyperion_vault_audit::{Action, AuditContext, AuditError, AuditLog, Completion, Outcome};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::RemoveExpired;
 use hyperion_vault_core::state::table::expiry_due::{self, ExpiryDue};
@@ -77,7 +77,7 @@ impl Expiry {
     async fn remove(&self, due: Vec<ExpiryDue>) -> Result<(), AppError> {
         let mut audits = futures::future::try_join_all(due.iter().map(|entry| self.record(entry))).await?;
         let command = Command::RemoveExpired(RemoveExpired { due: due.clone() });
-        let proposed = self.replica.propose_recorded(command).await;
+        let proposed = self.replica.propose_recorded(InternalCall, command).await;
         let removed = match &proposed {
             Ok(Applied::Applied(Effect::Removed(removed))) => removed.as_slice(),
             _ => &[],

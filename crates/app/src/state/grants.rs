@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use hyperion_vault_auth::Declaration;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::state::Bearer;
@@ -221,7 +222,7 @@ impl GrantVerifier {
         view: &View,
         engine_rows: Vec<AlteredRow>,
     ) -> Result<Vec<AlteredRow>, AppError> {
-        let altered = signed_row::altered_rows(&*self.keys_for(&**view)?, &**view)
+        let altered = signed_row::altered_rows(&*self.keys_for(InternalCall, &**view)?, &**view)
             .map(|signed| [signed, engine_rows].concat());
         self.altered.store(altered.as_ref().map_or(1, |rows| rows.len() as u64), Ordering::Relaxed);
         Ok(altered?)
@@ -245,8 +246,13 @@ impl GrantVerifier {
         Ok(Arc::clone(&keys.current))
     }
 
-    pub fn keys(&self) -> Result<Arc<KeySet>, AppError> {
+    pub(crate) fn keys(&self) -> Result<Arc<KeySet>, AppError> {
         self.installed().ok_or_else(|| self.not_ready())
+    }
+
+    /// The keys that this node has now. [`GrantVerifier::keys_for`] first follows the changes in a view.
+    pub fn current_keys(&self, _: InternalCall) -> Result<Arc<KeySet>, AppError> {
+        self.keys()
     }
 
     pub(crate) fn installed(&self) -> Option<Arc<KeySet>> {

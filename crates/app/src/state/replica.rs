@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::{AuditContext, AuditError};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::notification::NOTIFICATIONS_SINCE;
 use hyperion_vault_core::ports::Clock;
@@ -394,6 +394,21 @@ impl Replica {
         }
     }
 
+    /// Proposes a command that has already been audited or needs no audit record.
+    pub fn propose_recorded(
+        &self,
+        _: InternalCall,
+        command: Command,
+    ) -> BoxFuture<'_, Result<Outcome, AppError>> {
+        Box::pin(async move {
+            let command = request::add_conditions(command)?;
+            self.wait_for_level(command.level()).await?;
+            // Detect corrupt rows now, because hitting one during apply would halt the node.
+            preview(&command, self.clock.now(), &*self.view())?;
+            self.propose(command).await
+        })
+    }
+
     async fn propose_sealed(&self, command: Command) -> Result<Outcome, AppError> {
         let limit = request::wait_left();
         if limit.is_zero() {
@@ -459,20 +474,6 @@ impl Replica {
     /// Marks the cluster as initialized, so that this node accepts requests.
     pub fn mark_initialized(&self) {
         self.prepared.get_or_init(|| ());
-    }
-}
-
-impl ProposeRecorded<Command> for Replica {
-    type Output = Result<Outcome, AppError>;
-
-    fn propose_recorded(&self, command: Command) -> BoxFuture<'_, Self::Output> {
-        Box::pin(async move {
-            let command = request::add_conditions(command)?;
-            self.wait_for_level(command.level()).await?;
-            // Detect corrupt rows now, because hitting one during apply would halt the node.
-            preview(&command, self.clock.now(), &*self.view())?;
-            self.propose(command).await
-        })
     }
 }
 

@@ -6,7 +6,7 @@ use hyperion_vault_app::state::grants::{
 };
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::AuditContext;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::command::{
     Conditional, KeyCommand, KeyUse, ProtectedRecord, ProtectedRows, SetKeyRing,
@@ -28,7 +28,7 @@ const NEW_VAULT_AGE_MAX: Seconds = Seconds::new(600);
 /// Creates the key ring once every member supports it. Every write is sealed from then on.
 pub(crate) async fn begin_sealing(replica: &Replica, grants: &GrantVerifier) -> Result<(), AppError> {
     let view = replica.view();
-    let keys = grants.keys_for(&*view)?;
+    let keys = grants.keys_for(InternalCall, &*view)?;
     let now = replica.now(&view)?;
     let cluster = meta::cluster(&*view)?.filter(|cluster| cluster.feature_level >= SEALED_ROWS_SINCE);
     let (Some(cluster), None) = (cluster, &keys.ring) else { return Ok(()) };
@@ -37,7 +37,7 @@ pub(crate) async fn begin_sealing(replica: &Replica, grants: &GrantVerifier) -> 
     let ring = keys.next_ring(if if_empty { &Phase::Settled } else { &keys.phase }, None, now)?;
     let command = SetKeyRing { ring, key: None, if_empty, compacts: false };
     // After a refusal, either another node was faster or the worker tries again.
-    replica.propose_recorded(Command::Keys(KeyCommand::SetRing(Box::new(command)))).await?;
+    replica.propose_recorded(InternalCall, Command::Keys(KeyCommand::SetRing(Box::new(command)))).await?;
     grants.check_current()
 }
 
@@ -52,7 +52,7 @@ impl KeyReplacement {
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
         self.replica.require_level(SEALED_ROWS_SINCE).await?;
-        let keys = self.grants.keys_for(&*self.replica.view())?;
+        let keys = self.grants.keys_for(InternalCall, &*self.replica.view())?;
         if matches!(keys.phase, Phase::Converting | Phase::Replacing) {
             return Err(still_running());
         }
@@ -101,7 +101,7 @@ impl KeyReplacement {
                 }
                 // During an outage the other nodes could not load the key, and its master key may have been retired since.
                 let cluster = meta::cluster(&*self.replica.view())?.ok_or(Refusal::ClusterNotInitialized)?;
-                unwrap_integrity_key(&*self.keys, (**key).clone(), &cluster.id).await?;
+                unwrap_integrity_key(InternalCall, &*self.keys, (**key).clone(), &cluster.id).await?;
                 let ring =
                     keys.next_ring(&Phase::Replacing, Some(next), self.replica.now(&self.replica.view())?)?;
                 let command =

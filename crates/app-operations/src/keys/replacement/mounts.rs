@@ -3,6 +3,7 @@
 use hyperion_vault_app::engines::store::{MountKey, MountPhase};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_audit::AuditContext;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::state::command::{
@@ -99,7 +100,7 @@ impl KeyReplacement {
             &self.replica.view(),
             &self.envelopes,
             &mount.id,
-            key.next_phase(&*self.entropy),
+            key.next_phase(InternalCall, &*self.entropy),
         )
         .await?;
         let compacts = key.phase == MountPhase::Replacing;

@@ -2,7 +2,7 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::failpoint::reached;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::{STAGED_BYTES_MAX, STAGED_RECORDS_MAX};
 use hyperion_vault_core::state::command::{Conditional, KeyCommand, ProtectedRecord, ProtectedRows, Reseal};
 use hyperion_vault_core::state::sealed::Sealable;
@@ -48,7 +48,7 @@ impl KeyReplacement {
     }
 
     async fn store(&self, command: Command) -> Result<(), AppError> {
-        if let Outcome::Refused(refusal) = self.replica.propose_recorded(command).await? {
+        if let Outcome::Refused(refusal) = self.replica.propose_recorded(InternalCall, command).await? {
             return Err(refusal.into());
         }
         reached("reencrypt", "batch").await;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report_readiness};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::table::{meta, restore};
 use tokio_util::sync::CancellationToken;
 
@@ -41,7 +42,7 @@ impl KeyUpkeep {
         if !grants.accepts_tokens() {
             return Ok(());
         }
-        let keys = grants.follow(replica, &**kms).await?;
+        let keys = grants.follow(InternalCall, replica, &**kms).await?;
         if !replica.is_leader() || restore::get(&*replica.view())?.staging.is_some() {
             return Ok(());
         }

@@ -1,5 +1,6 @@
 //! Binds idempotency keys to a token and a request.
 
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::state::table::receipts::{self, IdempotencyKey};
 use hyperion_vault_crypto::IntegrityKey;
@@ -32,7 +33,7 @@ impl Authenticator {
             IdempotencyKey { id, request: mac_of_parts(integrity_key, &id, request) }
         };
         let view = self.replica.view();
-        let keys = self.grants.keys_for(&*view)?;
+        let keys = self.grants.keys_for(InternalCall, &*view)?;
         let now = self.replica.now(&view)?;
         // The first attempt may have been made before the integrity key was replaced.
         for earlier in keys.earlier.iter().filter(|_| now < keys.since.plus(receipts::KEPT_FOR)) {

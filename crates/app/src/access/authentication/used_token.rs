@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::Principal;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::command::UseServiceToken;
@@ -40,7 +40,7 @@ impl Authenticator {
         let command = Command::UseServiceToken(UseServiceToken { accessor: limited.grant.accessor });
         let owner = owners::for_creator(&*self.replica.view(), &Bearer::Service(Box::new(limited)))?;
         request::set_used_token_owner(owner);
-        match self.replica.propose_recorded(command).await? {
+        match self.replica.propose_recorded(InternalCall, command).await? {
             Outcome::Applied(Effect::ServiceToken(row)) => Ok(Some(UsedToken { principal, row: *row })),
             _ => Err(AppError::Unauthenticated {
                 detail: "token use limit reached",

@@ -5,6 +5,7 @@ mod inviter;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::invitation::{Ticket, is_pending};
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::auth::{
     AuthMethod, AuthMount, AuthName, ClusterSetting, MethodSetting, SettingKind, User,
 };
@@ -82,12 +83,13 @@ impl Logins {
         audit: &mut AuditContext,
     ) -> Result<Invited, AppError> {
         let inviter = |_: &View| Ok(Inviter::Operator(settings.clone()));
-        Box::pin(self.invite_as(caller, invitee, &inviter, Vec::new(), audit)).await
+        Box::pin(self.invite_as(InternalCall, caller, invitee, &inviter, Vec::new(), audit)).await
     }
 
     /// `about` is what the audit record lists besides the user.
     pub async fn invite_as(
         &self,
+        _: InternalCall,
         caller: &Principal,
         invitee: Invitee<'_>,
         inviter: &(dyn Fn(&View) -> Result<Inviter, AppError> + Sync),

@@ -5,6 +5,7 @@
 //! otherwise   old key, 32 bytes | new key, 32 bytes | 1 if announced, 2 if rows are being moved
 //! ```
 
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::auth::GuardedBytes;
 use hyperion_vault_core::engine_row::{EngineRow, associated_data};
 use hyperion_vault_core::name::SecretName;
@@ -85,7 +86,7 @@ impl MountKey {
     }
 
     /// Returns the stored form of the next phase. A settled key gets a random successor.
-    pub fn next_phase(&self, entropy: &dyn Entropy) -> Plaintext {
+    pub fn next_phase(&self, _: InternalCall, entropy: &dyn Entropy) -> Plaintext {
         let (old, rest) = self.stored.expose().split_at(KEY_BYTES);
         let new = rest.get(..KEY_BYTES).unwrap_or_default();
         match self.phase {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::command::KeepChanges;
 use hyperion_vault_core::state::table::{changes, meta};
 use hyperion_vault_core::state::{Command, WATCH_SINCE};
@@ -46,7 +46,9 @@ impl WatchKeep {
         if level < WATCH_SINCE || (bounds.keep == self.keep && bounds.surplus() == 0) {
             return Ok(IDLE_DELAY);
         }
-        self.replica.propose_recorded(Command::KeepChanges(KeepChanges { keep: self.keep })).await?;
+        self.replica
+            .propose_recorded(InternalCall, Command::KeepChanges(KeepChanges { keep: self.keep }))
+            .await?;
         Ok(Duration::ZERO)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::command::{ProtectedRecord, ProtectedRows};
 use hyperion_vault_core::state::content::ContentRecord;
@@ -44,7 +45,7 @@ impl GrantVerifier {
     ///
     /// # Errors
     /// [`AppError::Unavailable`] if this node has not unwrapped that ring's key.
-    pub fn keys_for(&self, rows: &dyn Rows) -> Result<Arc<KeySet>, AppError> {
+    pub fn keys_for(&self, _: InternalCall, rows: &dyn Rows) -> Result<Arc<KeySet>, AppError> {
         let known = self.keys()?;
         let ring = meta::key_ring(rows)?;
         if ring.is_none() || ring == known.ring {
@@ -61,23 +62,29 @@ impl GrantVerifier {
     /// Fails if the cluster uses a key that this node has not unwrapped.
     pub fn check_current(&self) -> Result<(), AppError> {
         let Some(consensus) = self.consensus.get().and_then(std::sync::Weak::upgrade) else { return Ok(()) };
-        self.keys_for(&*consensus.view()).map(drop)
+        self.keys_for(InternalCall, &*consensus.view()).map(drop)
     }
 
     /// Unwraps the current and the announced key, unless this node has them.
-    pub async fn follow(&self, replica: &Replica, kms: &dyn KeyProvider) -> Result<Arc<KeySet>, AppError> {
+    pub async fn follow(
+        &self,
+        _: InternalCall,
+        replica: &Replica,
+        kms: &dyn KeyProvider,
+    ) -> Result<Arc<KeySet>, AppError> {
         let view = replica.view();
         let stored = meta::cluster(&*view)?.zip(meta::integrity_key(&*view)?);
-        let is_known = self.keys_for(&*view).is_ok();
+        let is_known = self.keys_for(InternalCall, &*view).is_ok();
         drop(view);
         let (cluster, stored) = stored.ok_or_else(|| AppError::internal("the integrity key is missing"))?;
         if !is_known {
-            let key = unwrap_integrity_key(kms, stored.clone(), &cluster.id).await?;
+            let key = unwrap_integrity_key(InternalCall, kms, stored.clone(), &cluster.id).await?;
             self.open_ring(key, stored.ring.as_ref(), &*replica.view())?;
         }
         let keys = self.keys()?;
         if let (Phase::Announced(next), None) = (&keys.phase, &keys.next) {
-            let next = Some(Arc::new(unwrap_integrity_key(kms, (**next).clone(), &cluster.id).await?));
+            let next =
+                Some(Arc::new(unwrap_integrity_key(InternalCall, kms, (**next).clone(), &cluster.id).await?));
             self.install(Arc::new(KeySet { next, ..(*keys).clone() }));
         }
         self.keys()

@@ -1,5 +1,6 @@
 //! Generates and unwraps the cluster's integrity key.
 
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::table::meta::WrappedIntegrityKey;
 use hyperion_vault_core::wrap::WrapEpoch;
 use hyperion_vault_crypto::{EncryptionContext, IntegrityKey};
@@ -24,6 +25,7 @@ pub async fn generate_integrity_key(
 
 /// Unwraps the integrity key. Fails if it belongs to another cluster.
 pub async fn unwrap_integrity_key(
+    _: InternalCall,
     keys: &dyn KeyProvider,
     stored: WrappedIntegrityKey,
     cluster_id: &[u8; 16],

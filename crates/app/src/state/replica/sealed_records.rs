@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::state::command::{Conditional, KeyUse};
 use hyperion_vault_core::state::sealed::RowKeys;
 use hyperion_vault_core::state::{
@@ -69,7 +70,7 @@ impl Replica {
         grants: &GrantVerifier,
     ) -> Result<Result<Command, Refusal>, AppError> {
         let stored = self.consensus.view();
-        let keys = grants.keys_for(&*stored)?;
+        let keys = grants.keys_for(InternalCall, &*stored)?;
         if keys.ring.is_none() {
             return Ok(Ok(command));
         }

@@ -11,7 +11,7 @@ use futures::{Stream, StreamExt, stream};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::keys::stored::StoredKey;
 use hyperion_vault_app::state::replica::Replica;
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::state::command::{
     BranchKeyCommand, KeyCommand, RewrapKeys, RewrappedKey, RewrappedVersion,
@@ -254,7 +254,7 @@ impl Pass<'_> {
     }
 
     async fn propose(&self, command: Command) -> Result<PassEnd, AppError> {
-        match self.replica.propose_recorded(command).await? {
+        match self.replica.propose_recorded(InternalCall, command).await? {
             Outcome::Applied(Effect::Rewrapped(_)) => Ok(PassEnd::Done),
             Outcome::Refused(Refusal::RewrapEnded) => Ok(PassEnd::Interrupted),
             other => Err(AppError::internal(format!("unexpected result from rewrap command: {other:?}"))),

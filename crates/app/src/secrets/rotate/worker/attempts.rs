@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyperion_vault_audit::{Action, AuditContext, Completion};
-use hyperion_vault_cluster::ProposeRecorded;
+use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::rotation::{PASSWORD_RULES_SINCE, RotationFault, retry_after_ms};
@@ -182,7 +182,7 @@ impl RotationAttempts {
             fault,
             retry_after_ms: retry_after_ms(failures, u64::from_be_bytes(random)),
         };
-        match self.replica.propose_recorded(Command::FailRotation(command)).await? {
+        match self.replica.propose_recorded(InternalCall, Command::FailRotation(command)).await? {
             // With a pending version, the state accepts failures only from registered attempts. If there are fallbacks,
             // this was just a confirmation that raced with a rotation request.
             Outcome::Refused(refusal @ Refusal::RotationPending) if secret.fallbacks().is_empty() => {
