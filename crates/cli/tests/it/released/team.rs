@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::Sha256;
 
+use super::exchange::Exchange;
 use super::fixed_address::Relay;
 use super::stored::{Manifest, ready, recordings, unpack};
 use super::{assert_audit_log_intact, assert_reads_replay};
@@ -34,6 +35,7 @@ pub(super) const PASSWORD: &str = "for-tests-only";
 pub(super) const PEOPLE: [&str; 3] = ["ada", "alan", "bob"];
 /// Alan read it, and the audit record of that is only in the archive.
 pub(super) const READ_SECRET: &str = "shop/prod";
+const LEASE_LOOKUP: &str = "/v1/sys/leases/lookup";
 
 /// What people and other services got from the release.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -121,12 +123,29 @@ pub(super) async fn assert_restores(release: &Path, mut manifest: Manifest) {
     manifest
         .exchanges
         .retain(|exchange| exchange.path != "/v1/admin/problems" && exchange.token.as_deref() != Some("ci"));
+    for lookup in manifest.exchanges.iter_mut().filter(|exchange| exchange.path.starts_with(LEASE_LOOKUP)) {
+        expect_ended_lease(&vault, lookup).await;
+    }
     assert_reads_replay(release, &manifest, &vault).await;
     assert_eq!(services.aws.iam().issued_users().len(), 1);
     send(&vault, ADMIN, "PUT sys/leases/resume", Value::Null, 204).await;
     wait_until("the IAM user is deleted", async || services.aws.iam().issued_users().is_empty()).await;
     assert_usable(&manifest, &vault, &services).await;
     assert_offboards(&vault).await;
+}
+
+/// Waits until the leader has noticed that the lease's token is gone, and makes `lookup` expect that.
+async fn expect_ended_lease(vault: &Vault, lookup: &mut Exchange) {
+    let lease =
+        async || vault.expect(Method::POST, LEASE_LOOKUP, lookup.body.clone(), 200).await["data"].take();
+    let recorded = lookup.response["data"]["expire_time"].as_str().unwrap();
+    wait_until("the lease has ended", async || {
+        let lease = lease().await;
+        lease["expire_time"].as_str().unwrap() < recorded && lease["renewable"] == false
+    })
+    .await;
+    lookup.response["data"]["expire_time"] = lease().await["expire_time"].take();
+    lookup.response["data"]["renewable"] = json!(false);
 }
 
 async fn log_in(vault: &Vault, name: &str) -> Value {
