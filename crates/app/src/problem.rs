@@ -104,7 +104,7 @@ pub enum Subject {
     BackupStore(String),
     /// A destination of notifications.
     Destination(String),
-    /// A [`Source`](crate::problem::Source).
+    /// A [`Source`].
     Check(String),
 }
 

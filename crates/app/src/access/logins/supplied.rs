@@ -37,7 +37,7 @@ impl Fingerprint {
 
 /// A credential that a request sent or read.
 pub struct Handled {
-    /// See [`Slot::path`].
+    /// See `Slot::path`.
     pub path: String,
     pub fingerprint: Option<Fingerprint>,
     /// False for a write under an older release, which did not record whether it had one, and for a repeated role ID.
