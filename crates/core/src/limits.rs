@@ -118,6 +118,8 @@ pub const SERVICE_TOKEN_BYTES_MAX: usize = 16 * 1024;
 pub const TOKEN_ANCESTORS_MAX: usize = 16;
 /// Maximum number of native API roles per service token.
 pub const TOKEN_ROLES_MAX: usize = 16;
+/// Maximum number of roles of one entity or group. Each environment of a project takes one.
+pub const IDENTITY_ROLES_MAX: usize = 2_000;
 /// Maximum length of a service token's display name, identity or creation path.
 pub const TOKEN_TEXT_BYTES_MAX: usize = 256;
 /// Maximum number of metadata entries per token.

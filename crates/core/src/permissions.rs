@@ -5,7 +5,7 @@
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
-use crate::limits::{TOKEN_POLICIES_MAX, TOKEN_ROLES_MAX};
+use crate::limits::{IDENTITY_ROLES_MAX, TOKEN_POLICIES_MAX, TOKEN_ROLES_MAX};
 use crate::name::{NameError, RoleName};
 use crate::policy::ADMIN_ROLE;
 use crate::policy_name::{PolicyName, PolicyNames};
@@ -26,19 +26,35 @@ pub enum PermissionsError {
     PolicyName(ShortTextError),
     #[error("at most {TOKEN_ROLES_MAX} roles can be assigned")]
     TooManyRoles,
+    #[error("a person or group can have at most {IDENTITY_ROLES_MAX} roles")]
+    TooManyIdentityRoles,
     #[error("at most {TOKEN_POLICIES_MAX} policies can be assigned")]
     TooManyPolicies,
     #[error("policies cannot contain root; assign the role admin instead")]
     Root,
 }
 
-/// Validates, sorts and deduplicates role names.
+/// Validates, sorts and deduplicates the roles of a token, or of anything that passes its roles to tokens.
 pub fn parse_roles(names: &[String]) -> Result<Vec<RoleName>, PermissionsError> {
+    let roles = distinct_roles(names)?;
+    if roles.len() > TOKEN_ROLES_MAX { Err(PermissionsError::TooManyRoles) } else { Ok(roles) }
+}
+
+/// Like [`parse_roles`] for an entity or group, whose record has `None` in place of an empty list.
+pub fn parse_identity_roles(names: &[String]) -> Result<Option<Vec<RoleName>>, PermissionsError> {
+    let roles = distinct_roles(names)?;
+    if roles.len() > IDENTITY_ROLES_MAX {
+        return Err(PermissionsError::TooManyIdentityRoles);
+    }
+    Ok(Some(roles).filter(|roles| !roles.is_empty()))
+}
+
+fn distinct_roles(names: &[String]) -> Result<Vec<RoleName>, PermissionsError> {
     let names: Result<Vec<_>, _> = names.iter().map(|name| RoleName::parse(name)).collect();
     let mut names = names.map_err(PermissionsError::RoleName)?;
     names.sort_unstable();
     names.dedup();
-    if names.len() > TOKEN_ROLES_MAX { Err(PermissionsError::TooManyRoles) } else { Ok(names) }
+    Ok(names)
 }
 
 /// Validates the names of policies to assign. As in Vault, blank names are ignored and `root` is refused.

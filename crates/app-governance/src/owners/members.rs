@@ -12,7 +12,6 @@ use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::IdentityKind;
-use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::policy_name::PolicyNames;
@@ -23,9 +22,6 @@ use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use super::temporary::end_grants;
 use super::{ListedCredential, Owners, audited_levels, parse_level};
 use crate::review::{Directory, Grant, Subject, SubjectKind};
-
-/// A project's share of the roles of a person or group, so that its owners leave room for other projects.
-const ENVIRONMENTS_GIVEN_MAX: usize = TOKEN_ROLES_MAX / 2;
 
 pub struct Access {
     pub members: Vec<Member>,
@@ -162,18 +158,6 @@ impl Owners {
                 change.taken.push(role.clone());
                 change.lost.extend((wanted < Some(level)).then(|| role.clone()));
             }
-        }
-        let held = subject.direct_roles();
-        let before = project.roles().filter(|role| held.contains(role)).count();
-        let remains = |role: &&RoleName| {
-            change.given.contains(role) || (held.contains(role) && !change.taken.contains(role))
-        };
-        if !permit.is_admin() && project.roles().filter(remains).count() > before.max(ENVIRONMENTS_GIVEN_MAX)
-        {
-            return Err(AppError::Conflict(format!(
-                "owners can give one person or group at most {ENVIRONMENTS_GIVEN_MAX} environments; use another \
-                 group, or ask an admin"
-            )));
         }
         Ok(change)
     }

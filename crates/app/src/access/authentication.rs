@@ -120,7 +120,7 @@ impl Authenticator {
         uses: Arc<TokenUses>,
     ) -> Authenticator {
         let service_acls = ServiceAcls::default();
-        let verified = DerivedCache::new(VERIFIED_BYTES_MAX);
+        let verified = DerivedCache::new(VERIFIED_BYTES_MAX).with_shared_part(Verified::acl_address);
         Authenticator { replica, grants, readers, scrapers, read_auth, uses, service_acls, verified }
     }
 

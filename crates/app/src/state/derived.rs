@@ -4,6 +4,7 @@
 //! only if all those reads return the same bytes there. No code has to invalidate entries, so no change can be missed.
 
 mod recording;
+mod shared;
 #[cfg(test)]
 mod tests;
 
@@ -17,8 +18,9 @@ use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Rows, StateFault};
 use parking_lot::{Mutex, RwLock};
 
-use self::recording::Read;
 pub(crate) use self::recording::Recording;
+use self::recording::{Read, are_repeated_by};
+use self::shared::{Pool, SharedReads};
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::weak_view::WeakView;
@@ -34,16 +36,25 @@ pub(crate) struct DerivedCache<K, V> {
     /// The cache is cleared when its entries have recorded this much. A value takes about as much again.
     bytes_max: usize,
     entry_overhead_bytes: usize,
+    shared_part: Option<fn(&V) -> usize>,
 }
 
 struct Entries<K, V> {
     by_key: HashMap<K, Arc<Entry<V>>>,
     bytes: usize,
+    pool: Pool,
+}
+
+impl<K, V> Default for Entries<K, V> {
+    fn default() -> Entries<K, V> {
+        Entries { by_key: HashMap::new(), bytes: 0, pool: Pool::default() }
+    }
 }
 
 struct Entry<V> {
     value: Arc<V>,
     reads: Vec<Read>,
+    shared: Option<Arc<SharedReads>>,
     bytes: usize,
     /// The last view in which the reads were confirmed.
     confirmed: Mutex<WeakView>,
@@ -51,8 +62,13 @@ struct Entry<V> {
 
 impl<K: Eq + Hash, V> DerivedCache<K, V> {
     pub(crate) fn new(bytes_max: usize) -> DerivedCache<K, V> {
-        let entries = RwLock::new(Entries { by_key: HashMap::new(), bytes: 0 });
-        DerivedCache { entries, bytes_max, entry_overhead_bytes: ENTRY_OVERHEAD_BYTES }
+        let entries = RwLock::default();
+        DerivedCache { entries, bytes_max, entry_overhead_bytes: ENTRY_OVERHEAD_BYTES, shared_part: None }
+    }
+
+    /// For values that can depend on many roles. `address` locates the part that is computed from those, such as an ACL.
+    pub(crate) fn with_shared_part(self, address: fn(&V) -> usize) -> DerivedCache<K, V> {
+        DerivedCache { shared_part: Some(address), ..self }
     }
 
     /// For values that are large even if their rows are not.
@@ -75,20 +91,21 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
     pub(crate) fn insert(&self, key: K, value: Arc<V>, recording: Recording) {
         // Every value also depends on this row: the same bytes are no longer authentic once their key is retired.
         let Ok(_) = meta::integrity_key(&*recording.view()) else { return };
-        let Some((view, reads)) = recording.finish() else { return };
+        let Some((view, mut reads)) = recording.finish() else { return };
+        let shared =
+            self.shared_part.and_then(|address| Some((address(&value), SharedReads::take_from(&mut reads)?)));
         let bytes = self.entry_overhead_bytes + reads.iter().map(Read::bytes).sum::<usize>();
         if bytes > self.bytes_max {
             return;
         }
-        let entry = Entry { value, reads, bytes, confirmed: Mutex::new(WeakView::of(&view)) };
         let mut entries = self.entries.write();
         if let Some(replaced) = entries.by_key.remove(&key) {
             entries.bytes -= replaced.bytes;
         }
-        let evicted = (entries.bytes + bytes > self.bytes_max).then(|| {
-            entries.bytes = 0;
-            std::mem::take(&mut entries.by_key)
-        });
+        let is_full = entries.bytes + bytes > self.bytes_max || entries.pool.is_full();
+        let evicted = is_full.then(|| std::mem::take(&mut *entries));
+        let shared = shared.map(|(address, reads)| entries.pool.share(address, reads));
+        let entry = Entry { value, reads, shared, bytes, confirmed: Mutex::new(WeakView::of(&view)) };
         entries.bytes += bytes;
         entries.by_key.insert(key, Arc::new(entry));
         // Free the evicted entries without blocking lookups.
@@ -148,10 +165,13 @@ impl<V> Entry<V> {
         if confirmed().is(view) {
             return Ok(true);
         }
-        for read in &self.reads {
-            if !read.is_repeated_by(&**view)? {
-                return Ok(false);
-            }
+        if !are_repeated_by(&self.reads, &**view)? {
+            return Ok(false);
+        }
+        if let Some(shared) = &self.shared
+            && !shared.hold_in(view)?
+        {
+            return Ok(false);
         }
         *confirmed() = WeakView::of(view);
         Ok(true)

@@ -2,6 +2,7 @@
 
 mod company;
 mod invitations;
+mod many_projects;
 mod random;
 mod temporary;
 
@@ -75,11 +76,9 @@ async fn access_applies_at_once_and_owners_see_only_their_project() {
     company.admin.json(&format!("PATCH {PROJECTS}/shop-eu {}", json!({"add_people": ["ada"]}))).await;
     let records = ada.expect(&format!("GET {PROJECTS}/shop-eu/audit"), 200).await;
     assert!(!records.contains("shop-eu/prod"), "{records}");
-    for (count, status) in [(8, 204), (9, 409)] {
-        let access = Value::from_iter(names.iter().take(count).map(|name| (name.as_str(), "read")));
-        let body = json!({"kind": "group", "name": "bea-team", "access": access});
-        ada.expect(&format!("POST {PROJECTS}/shop-eu/access {body}"), status).await;
-    }
+    let access = Value::from_iter(names.iter().map(|name| (name.as_str(), "read")));
+    let body = json!({"kind": "group", "name": "bea-team", "access": access});
+    ada.expect(&format!("POST {PROJECTS}/shop-eu/access {body}"), 204).await;
 }
 
 #[tokio::test]

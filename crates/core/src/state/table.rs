@@ -55,6 +55,7 @@ use super::rows::{Rows, RowsMut};
 use super::sealed::Sealable;
 use super::slot::OTHER_SLOT;
 use super::{CorruptRow, StateFault, row};
+use crate::identity::IdentityKind;
 
 /// The first byte of every key. Tag numbers must never be reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -167,6 +168,15 @@ pub(super) fn is_slotted(key: &[u8]) -> bool {
     let tag = first & !OTHER_SLOT;
     Tag::SLOTTED.iter().any(|slotted| *slotted as u8 == tag)
         || (tag == Tag::Meta as u8 && meta::is_slotted(rest))
+}
+
+/// Whether the row is a role, a group or a mount's path, whose content cannot change unless
+/// [`meta::settings_revision`] does.
+#[must_use]
+pub fn changes_only_with_settings(key: &[u8]) -> bool {
+    key.starts_with(&[Tag::Roles as u8])
+        || key.starts_with(&[Tag::KvMountPaths as u8])
+        || key.starts_with(&[Tag::Identities as u8, IdentityKind::Group as u8])
 }
 
 /// Returns the key ranges of the inactive slot.

@@ -36,7 +36,9 @@ pub struct ServiceAcls {
 
 impl Default for ServiceAcls {
     fn default() -> ServiceAcls {
-        let compiled = DerivedCache::new(COMPILED_BYTES_MAX).with_entry_overhead(COMPILED_OVERHEAD_BYTES);
+        let compiled = DerivedCache::new(COMPILED_BYTES_MAX)
+            .with_entry_overhead(COMPILED_OVERHEAD_BYTES)
+            .with_shared_part(|compiled: &Compiled| Arc::as_ptr(&compiled.acl).addr());
         ServiceAcls { compiled, templated: TemplatedAcls::default() }
     }
 }

@@ -81,6 +81,10 @@ impl Verified {
         }
     }
 
+    pub(super) fn acl_address(&self) -> usize {
+        Arc::as_ptr(&self.principal.acl).addr()
+    }
+
     pub(super) fn has_use_limit(&self) -> bool {
         matches!(&self.found.bearer, Bearer::Service(token) if token.grant.uses_max.is_some())
     }

@@ -4,7 +4,7 @@ use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName};
 use hyperion_vault_core::identity::{
     Alias, Identity, IdentityId, IdentityKind, IdentityName, StoredIdentity,
 };
-use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
+use hyperion_vault_core::limits::IDENTITY_ROLES_MAX;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::service_token::TokenText;
@@ -36,9 +36,9 @@ impl RoleChange {
         let mut roles = Vec::from_iter(kept.chain(&self.given).cloned());
         roles.sort_unstable();
         roles.dedup();
-        if roles.len() > TOKEN_ROLES_MAX {
+        if roles.len() > IDENTITY_ROLES_MAX {
             return Err(AppError::Conflict(format!(
-                "a person or group can have at most {TOKEN_ROLES_MAX} roles, and each environment takes one; \
+                "a person or group can have at most {IDENTITY_ROLES_MAX} roles, and each environment takes one; \
                  give the access to another group"
             )));
         }

@@ -2,7 +2,7 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, StoredIdentity};
-use hyperion_vault_core::permissions::{parse_policies, parse_roles};
+use hyperion_vault_core::permissions::{parse_identity_roles, parse_policies};
 use hyperion_vault_core::policy::AdminPermit;
 use hyperion_vault_core::service_token::TokenMetadata;
 
@@ -61,7 +61,7 @@ fn united(kept: &Identity, other: Identity) -> Result<Identity, AppError> {
     let metadata = TokenMetadata::parse(other.metadata.iter().chain(kept.metadata.iter()));
     let is_disabled = kept.is_disabled || other.is_disabled;
     let mut both = Identity {
-        roles: Some(parse_roles(&roles)?).filter(|roles| !roles.is_empty()),
+        roles: parse_identity_roles(&roles)?,
         policies: parse_policies(&policies)?,
         metadata: metadata.map_err(|error| invalid(format!("metadata: {error}")))?,
         is_disabled,

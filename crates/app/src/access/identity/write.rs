@@ -4,7 +4,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::identity::{
     Identity, IdentityId, IdentityKind, IdentityName, PEOPLE_SINCE, StoredIdentity,
 };
-use hyperion_vault_core::permissions::{parse_policies, parse_roles};
+use hyperion_vault_core::permissions::{parse_identity_roles, parse_policies};
 use hyperion_vault_core::policy::call::{IdentityPath, Selector};
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::service_token::TokenMetadata;
@@ -63,7 +63,7 @@ impl IdentityInput {
             identity.policies = parse_policies(names)?;
         }
         if let Some(names) = &self.roles {
-            identity.roles = Some(parse_roles(names)?).filter(|roles| !roles.is_empty());
+            identity.roles = parse_identity_roles(names)?;
         }
         identity.is_disabled = self.is_disabled.unwrap_or(identity.is_disabled);
         identity.expires = false;

@@ -19,7 +19,7 @@ pub(super) enum Read {
 }
 
 impl Read {
-    pub(super) fn is_repeated_by(&self, rows: &dyn Rows) -> Result<bool, StorageFault> {
+    fn is_repeated_by(&self, rows: &dyn Rows) -> Result<bool, StorageFault> {
         Ok(match self {
             Read::Get { key, found } => rows.get(key)? == *found,
             Read::Scan { from, to, limit, found } => rows.scan(from, to.as_deref(), *limit)? == *found,
@@ -36,6 +36,15 @@ impl Read {
             }
         }
     }
+}
+
+pub(super) fn are_repeated_by(reads: &[Read], rows: &dyn Rows) -> Result<bool, StorageFault> {
+    for read in reads {
+        if !read.is_repeated_by(rows)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Wraps a view while a value is computed from it.

@@ -1,7 +1,9 @@
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use hyperion_vault_core::state::table::Tag;
 use hyperion_vault_core::state::{RawRow, Rows, StorageFault};
 
 use super::*;
@@ -110,4 +112,76 @@ fn repeated_read_counts_once() {
     (0..100).for_each(|_| drop(recording.view().get(b"a")));
     cache.insert(7, Arc::new(7), recording);
     assert_eq!(cache.get(&7, &view).unwrap().as_deref(), Some(&7));
+}
+
+/// A view of the replica with a thousand roles, which counts the reads from it.
+struct ManyRoles {
+    stored: View,
+    reads: AtomicUsize,
+}
+
+impl ManyRoles {
+    const COUNT: u16 = 1_000;
+
+    fn key(number: u16) -> Vec<u8> {
+        [&[Tag::Roles as u8][..], &number.to_be_bytes()].concat()
+    }
+
+    fn at(revision: u64, last_role: &str) -> Arc<ManyRoles> {
+        let mut rows = BTreeMap::from_iter((0..Self::COUNT).map(|number| (Self::key(number), vec![0; 100])));
+        rows.insert(Self::key(Self::COUNT - 1), last_role.into());
+        (0..revision).for_each(|_| meta::advance_settings_revision(&mut rows).unwrap());
+        Arc::new(ManyRoles { stored: Arc::new(rows), reads: AtomicUsize::new(0) })
+    }
+
+    /// Returns a cache of a hundred values that each inherit the reads of all roles from another cache.
+    fn cached_at(revision: u64) -> DerivedCache<u32, ()> {
+        let view: View = Self::at(revision, "first");
+        let [inner, outer] = [(); 2].map(|()| DerivedCache::new(100_000).with_shared_part(|()| 1));
+        let recording = Recording::of(&view);
+        (0..Self::COUNT).for_each(|number| drop(recording.view().get(&Self::key(number))));
+        inner.insert(0, Arc::new(()), recording);
+        for key in 0..100 {
+            let recording = Recording::of(&view);
+            outer.insert(key, inner.get(&0, &recording.view()).unwrap().unwrap(), recording);
+        }
+        outer
+    }
+
+    /// Returns how many of the values are still cached, and how often all roles were read to find that out.
+    fn hits_and_passes(self: Arc<Self>, cache: &DerivedCache<u32, ()>) -> (usize, usize) {
+        let view = Arc::clone(&self) as View;
+        let hits = (0..100).filter(|key| cache.get(key, &view).unwrap().is_some()).count();
+        (hits, self.reads.load(Ordering::Relaxed) / usize::from(Self::COUNT))
+    }
+}
+
+impl Rows for ManyRoles {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
+        self.reads.fetch_add(1, Ordering::Relaxed);
+        self.stored.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
+        self.stored.scan(from, to, limit)
+    }
+
+    fn without_keys(&self) -> Option<&View> {
+        Some(&self.stored)
+    }
+}
+
+#[test]
+fn many_roles_are_read_once_for_each_change_of_settings() {
+    let cache = ManyRoles::cached_at(1);
+    assert_eq!(ManyRoles::at(2, "first").hits_and_passes(&cache), (100, 1));
+    assert_eq!(ManyRoles::at(2, "first").hits_and_passes(&cache), (100, 0));
+    assert_eq!(ManyRoles::at(3, "changed").hits_and_passes(&cache).0, 0);
+}
+
+#[test]
+fn many_roles_are_always_read_without_a_settings_revision() {
+    let cache = ManyRoles::cached_at(0);
+    assert_eq!(ManyRoles::at(0, "first").hits_and_passes(&cache).0, 100);
+    assert_eq!(ManyRoles::at(0, "changed").hits_and_passes(&cache).0, 0);
 }

@@ -165,7 +165,8 @@ impl Command {
     }
 
     /// Whether this can invalidate a versioned write in a way that the write's version check misses. The exceptions are
-    /// listed, so that a new command is safe by default.
+    /// listed, so that a new command is safe by default. None of them may change a role, a group or a mount, because
+    /// cached permissions rely on that.
     pub(in crate::state) fn may_change_settings(&self) -> bool {
         if self.token_issue().is_some_and(|issue| issue.changes_existing_entity()) {
             return true;

@@ -130,7 +130,7 @@ pub fn settings_revision(rows: &dyn Rows) -> Result<u64, StateFault> {
     Ok(row::get(rows, SETTINGS_REVISION)?.unwrap_or(0))
 }
 
-pub(crate) fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
+pub fn advance_settings_revision(rows: &mut dyn RowsMut) -> Result<(), StateFault> {
     let next = settings_revision(rows)?.wrapping_add(1);
     row::put(rows, SETTINGS_REVISION, &next)
 }
