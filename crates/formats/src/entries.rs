@@ -15,10 +15,11 @@ use crate::warning::Warning;
 
 /// An ordered map of keys to values. Values are zeroized on drop, but temporary copies made by the JSON and CSV parsers
 /// are not.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Entries(IndexMap<String, Entry>);
 
 /// A value and its source information.
+#[derive(Clone)]
 pub struct Entry {
     text: Zeroizing<String>,
     /// Whether `text` is the JSON encoding of a non-string value.
@@ -113,10 +114,7 @@ impl Entries {
 
     /// Inserts a copy of `entry`, with its type. Fails as [`insert`](Self::insert) does.
     pub fn insert_copy(&mut self, key: &str, entry: &Entry) -> Result<(), EntryError> {
-        self.insert_entry(
-            key.to_owned(),
-            Entry { text: entry.text.clone(), warnings: entry.warnings.clone(), ..*entry },
-        )
+        self.insert_entry(key.to_owned(), entry.clone())
     }
 
     /// Adds the entries of `layer`, replacing those with the same key. Fails if the entry limit is reached.

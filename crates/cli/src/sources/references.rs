@@ -7,11 +7,12 @@ use anyhow::{anyhow, bail};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_formats::Variables;
+use hyperion_vault_formats::references::{Part, Reference, is_plain, parse};
 use zeroize::Zeroizing;
 
 use super::Sources;
 use super::secrets::Secrets;
-use super::template::{self, Part, Reference};
+use super::template;
 use super::values::{Value, Values};
 use crate::collection::ReadError;
 use crate::field::{find_field, primary_value};
@@ -196,7 +197,7 @@ impl<'a> Expander<'a> {
         let mut depth = 0;
         let mut seen = HashSet::new();
         let mut references = Vec::new();
-        let parts = template::parse(text)?;
+        let parts = parse(text).map_err(anyhow::Error::from)?;
         let is_alias = matches!(
             parts.as_slice(),
             [Part::Text(""), Part::Reference { is_url_encoded: false, .. }, Part::Text("")]
@@ -247,7 +248,7 @@ impl<'a> Expander<'a> {
         let name = name.as_str();
         let target = Target::Secret { name: name.to_owned(), field: field.map(str::to_owned) };
         if !self.is_in_sources(name, field, secrets) {
-            let name = if template::is_plain(name) { name } else { "a referenced secret" };
+            let name = if is_plain(name) { name } else { "a referenced secret" };
             bail!("{name} is not among the sources; to allow the reference, name it in --expand-from");
         }
         self.secret_references.insert(target.clone());
@@ -297,7 +298,7 @@ impl<'a> Expander<'a> {
             Target::Value(position) => {
                 self.values.get(*position).map(|value| value.name.clone()).unwrap_or_default()
             }
-            Target::Secret { name, field: Some(field) } if template::is_plain(field) => {
+            Target::Secret { name, field: Some(field) } if is_plain(field) => {
                 format!("{name}#{field}")
             }
             Target::Secret { name, .. } => name.clone(),

@@ -9,6 +9,7 @@ extern crate hyperion_vault_harness;
 mod documents;
 mod env_files;
 mod exports;
+mod keys;
 mod limits;
 mod login_exports;
 mod programs;

@@ -1,0 +1,183 @@
+//! Renames the keys of a map, and finds what a rename or removal would break.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_core::full_path::FullPath;
+use zeroize::Zeroizing;
+
+use crate::entries::{Entries, Entry, EntryError};
+use crate::references::{Reference, find};
+use crate::variable::{Variables, is_variable};
+
+/// Returns the key that sets a variable. `DB_HOST` may be stored as `db.host`.
+#[must_use]
+pub fn key_of<'a>(entries: &'a Entries, variable: &str) -> Option<&'a str> {
+    let keys = || entries.iter().map(|(key, _)| key);
+    let wanted = variable_of(variable);
+    keys().find(|key| *key == variable).or_else(|| keys().find(|key| variable_of(key) == wanted))
+}
+
+/// Returns a copy that lacks one key.
+#[must_use]
+pub fn without(entries: &Entries, key: &str) -> Entries {
+    let mut rest = entries.clone();
+    rest.remove(key);
+    rest
+}
+
+fn variable_of(key: &str) -> String {
+    Variables::default().for_key(key).unwrap_or_else(|_| key.to_owned())
+}
+
+/// Whether two names, each of which may be a full path, mean the same secret.
+fn is_same(mount: &str, one: &str, other: &str) -> bool {
+    let root = FullPath::of(mount, "");
+    one.strip_prefix(root.as_str()).unwrap_or(one) == other.strip_prefix(root.as_str()).unwrap_or(other)
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RenameError {
+    #[error("there is no variable {0}")]
+    Missing(String),
+    #[error("{0} already exists; remove it first, or choose another name")]
+    Taken(String),
+    #[error("variable names may contain only letters, digits and _, and must not start with a digit")]
+    InvalidName,
+    #[error(transparent)]
+    Entry(#[from] EntryError),
+}
+
+#[derive(Debug)]
+pub struct Renamed {
+    pub entries: Entries,
+    /// The old key, as it was stored.
+    pub from: String,
+    pub to: String,
+    /// The keys whose references now use the new name.
+    pub updated: Vec<String>,
+}
+
+/// Renames a key of `map`, and the references to it within that map. The key keeps its position and type.
+pub fn rename(
+    mount: &str,
+    map: &str,
+    entries: &Entries,
+    from: &str,
+    to: &str,
+) -> Result<Renamed, RenameError> {
+    let from = key_of(entries, from).ok_or_else(|| RenameError::Missing(from.to_owned()))?;
+    if !is_variable(to) || Variables::default().for_key(to).is_err() {
+        return Err(RenameError::InvalidName);
+    }
+    if entries.iter().any(|(key, _)| key == to || (key != from && variable_of(key) == to)) {
+        return Err(RenameError::Taken(to.to_owned()));
+    }
+    let variable = variable_of(from);
+    let is_target = |reference: &Reference<'_>| match *reference {
+        Reference::Variable(name) => variable_of(name) == variable,
+        Reference::Secret { name, field } => field == Some(from) && is_same(mount, name, map),
+    };
+    let mut renamed = Renamed {
+        entries: Entries::default(),
+        from: from.to_owned(),
+        to: to.to_owned(),
+        updated: Vec::new(),
+    };
+    for (key, entry) in entries.iter() {
+        let key = if key == from { to } else { key };
+        let rewritten = rewrite(entry, is_target, to);
+        renamed.updated.extend(rewritten.is_some().then(|| key.to_owned()));
+        renamed.entries.insert_copy(key, rewritten.as_ref().unwrap_or(entry))?;
+    }
+    Ok(renamed)
+}
+
+/// Returns `None` if the value stays the same.
+fn rewrite(entry: &Entry, is_target: impl Fn(&Reference<'_>) -> bool, to: &str) -> Option<Entry> {
+    let text = entry.text();
+    let mut pieces = Vec::new();
+    let mut copied = 0;
+    for (_, key) in find(text).filter(|(reference, _)| is_target(reference)) {
+        pieces.extend([text.get(copied..key.start)?, to]);
+        copied = key.end;
+    }
+    pieces.push(text.get(copied..)?);
+    let new = Some(Zeroizing::new(pieces.concat())).filter(|new| new.as_str() != text)?;
+    Some(if entry.json().is_some() { Entry::from_json(new) } else { Entry::new(new) })
+}
+
+/// The stored maps of one environment.
+pub struct Stack<'a> {
+    pub mount: &'a str,
+    /// The name and content of each map. Later ones override earlier ones.
+    pub layers: Vec<(&'a str, &'a Entries)>,
+}
+
+impl Stack<'_> {
+    /// Describes the references that lose their value if the layer `map` is replaced by `after`.
+    #[must_use]
+    pub fn removal_warnings(&self, map: &str, after: &Entries) -> BTreeSet<String> {
+        let is_changed = |name: &str| is_same(self.mount, name, map);
+        let Some((_, before)) = self.layers.iter().find(|(name, _)| is_changed(name)) else {
+            return BTreeSet::new();
+        };
+        let old = effective(self.layers.iter().copied());
+        let new = effective(
+            self.layers.iter().map(|&(name, old)| (name, if is_changed(name) { after } else { old })),
+        );
+        let loss = |reference: Reference<'_>| match reference {
+            Reference::Variable(name) => {
+                let variable = variable_of(name);
+                old.get(&variable).filter(|found| is_changed(found.layer))?;
+                match new.get(&variable) {
+                    None => Some(format!("{variable}, which {map} will no longer have")),
+                    Some(found) if is_changed(found.layer) => None,
+                    Some(found) => Some(format!("{variable}, which will come from {} instead", found.layer)),
+                }
+            }
+            Reference::Secret { name, field } => field
+                .filter(|key| is_changed(name) && before.get(key).is_some() && after.get(key).is_none())
+                .map(|key| format!("{key}, which {map} will no longer have")),
+        };
+        let mut warnings = BTreeSet::new();
+        for Definition { layer, key, entry } in new.values() {
+            let losses = find(entry.text()).filter_map(|(reference, _)| loss(reference));
+            warnings.extend(losses.map(|lost| format!("{key} in {layer} refers to {lost}")));
+        }
+        warnings
+    }
+
+    /// Describes the references that a rename in `map` leaves behind, and the overrides that it ends or starts.
+    #[must_use]
+    pub fn rename_warnings(&self, map: &str, renamed: &Renamed) -> BTreeSet<String> {
+        let Renamed { entries, from, to, .. } = renamed;
+        let mut warnings = self.removal_warnings(map, entries);
+        if variable_of(from) == *to {
+            return warnings;
+        }
+        for (layer, other) in self.layers.iter().filter(|(name, _)| !is_same(self.mount, name, map)) {
+            warnings.extend(key_of(other, from).map(|key| format!("{key} in {layer} keeps its name")));
+            warnings.extend(
+                key_of(other, to)
+                    .map(|key| format!("{key} is also set in {layer}, and one will override the other")),
+            );
+        }
+        warnings
+    }
+}
+
+struct Definition<'a> {
+    layer: &'a str,
+    key: &'a str,
+    entry: &'a Entry,
+}
+
+/// Returns the definition that wins for each variable.
+fn effective<'a>(layers: impl Iterator<Item = (&'a str, &'a Entries)>) -> BTreeMap<String, Definition<'a>> {
+    let mut winners = BTreeMap::new();
+    for (layer, entries) in layers {
+        winners
+            .extend(entries.iter().map(|(key, entry)| (variable_of(key), Definition { layer, key, entry })));
+    }
+    winners
+}
