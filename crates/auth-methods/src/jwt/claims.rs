@@ -49,6 +49,8 @@ pub(super) enum ClaimRefusal {
     SubjectMismatch,
     #[error("claim {0:?} does not match the role's bound_claims")]
     Bound(String),
+    #[error("claim \"pipeline_source\" names a merge request, and the role is for a branch or tag")]
+    MergeRequest,
     #[error("user claim {0:?} is missing, empty or not a scalar")]
     User(String),
     #[error(
@@ -75,7 +77,7 @@ impl ClaimRefusal {
             }
             ClaimRefusal::Subject | ClaimRefusal::SubjectMismatch => "JWT sub claim mismatch",
             ClaimRefusal::Nonce => "JWT nonce mismatch",
-            ClaimRefusal::Bound(_) => "JWT bound claim mismatch",
+            ClaimRefusal::Bound(_) | ClaimRefusal::MergeRequest => "JWT bound claim mismatch",
             ClaimRefusal::User(_) => "JWT user claim missing or invalid",
             ClaimRefusal::GroupsMalformed(_) => "JWT groups claim invalid",
             ClaimRefusal::GroupsMissing(_) => "JWT groups claim missing",
@@ -110,6 +112,9 @@ pub(super) fn validate(
             return Err(ClaimRefusal::Bound(name.clone()));
         }
     }
+    if is_for_gitlab_ref(role) && is_of_merge_request(claims) {
+        return Err(ClaimRefusal::MergeRequest);
+    }
     let name = user(role, claims).ok_or_else(|| ClaimRefusal::User(role.user_claim.clone()))?;
     let metadata = role.claim_mappings.iter();
     let metadata = metadata.filter_map(|(claim, key)| Some((key.clone(), text(find(claims, claim)?)?)));
@@ -125,6 +130,18 @@ pub(super) fn validate(
         }
     }
     Ok(Subject { name, metadata: metadata.collect(), groups: groups.unwrap_or_default() })
+}
+
+/// Whether the role is as guided setup writes it for a branch or tag at GitLab, also in earlier releases. A merge request
+/// from that branch has the same four claims, and `bound_claims` cannot exclude a value.
+fn is_for_gitlab_ref(role: &JwtRole) -> bool {
+    let bound = role.bound_claims.keys().map(String::as_str);
+    role.user_claim == "sub" && bound.eq(["project_path", "ref", "ref_protected", "ref_type"])
+}
+
+fn is_of_merge_request(claims: &Claims) -> bool {
+    let source = claims.get("pipeline_source").and_then(Value::as_str);
+    matches!(source, Some("merge_request_event" | "external_pull_request_event"))
 }
 
 /// Returns the value of the role's user claim.
