@@ -3,6 +3,7 @@
 
 mod answers;
 mod directory;
+mod jobs;
 mod lifetime;
 mod recipe;
 mod snippet;
@@ -117,6 +118,18 @@ impl Answers {
     /// Returns the result of a setup that was carried out elsewhere.
     pub(crate) fn result(&self, created: Vec<String>, clients: &ClientSetup) -> SetupResult {
         let (instructions, snippet) = snippet::for_answers(self, self.get("folder"), clients);
+        SetupResult { created, instructions, snippet }
+    }
+
+    /// Like [`Answers::result`], for a login whose jobs each have a preview in the environment.
+    pub(crate) fn preview_result(
+        &self,
+        created: Vec<String>,
+        project: &str,
+        environment: &str,
+        clients: &ClientSetup,
+    ) -> SetupResult {
+        let (instructions, snippet) = snippet::for_previews(self, project, environment, clients);
         SetupResult { created, instructions, snippet }
     }
 }

@@ -5,7 +5,7 @@ use minicbor::{Decode, Encode};
 use crate::auth::{AuthName, SettingKind};
 use crate::identity::IdentityId;
 use crate::name::{RoleName, TokenName};
-use crate::time::Timestamp;
+use crate::time::{Seconds, Timestamp};
 
 /// A project's share of the cluster's named tokens and login roles.
 pub const PROJECT_CREDENTIALS_MAX: usize = 50;
@@ -27,6 +27,10 @@ pub struct ProjectCredential {
     pub creator: Option<IdentityId>,
     #[n(5)]
     pub created_at: Timestamp,
+    /// Set for a CI login whose jobs each reach only their own [preview](crate::project_preview). They don't hold
+    /// `role`, which only identifies the environment.
+    #[n(6)]
+    pub preview_lifetime: Option<Seconds>,
 }
 
 /// Where a credential is stored. Its name there has a random part, so no earlier record refers to it.

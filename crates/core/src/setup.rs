@@ -21,6 +21,8 @@ pub enum Style {
     /// Several lines. The CLI reads them from a file.
     Pem,
     Secret,
+    /// `true` or `false`. The flag of the CLI takes no value.
+    Switch,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,12 +40,20 @@ const fn required(key: &'static str, style: Style, label: &'static str, hint: &'
 }
 
 impl Question {
+    /// Whether a project's owner answers it. The other questions configure the auth method or choose a role.
+    #[must_use]
+    pub fn is_for_owners(&self) -> bool {
+        let workload = ["repository", "project", "namespace", "service_account"];
+        workload.contains(&self.key)
+            || [BRANCH.key, TAG.key, PULL_REQUESTS.key, VAULT_URL.key, PATH.key].contains(&self.key)
+    }
+
     const fn or(self, default: &'static str) -> Question {
         Question { default: Some(default), ..self }
     }
 }
 
-use Style::{Line, Pem, Secret, Word};
+use Style::{Line, Pem, Secret, Switch, Word};
 
 pub const ROLE: Question =
     required("role", Word, "Role", "The role to grant. It is created if it does not exist");
@@ -70,7 +80,32 @@ const VAULT_URL: Question = required(
     "Vault address",
     "The address at which clients reach this vault, with any port",
 );
-const BRANCH: Question = required("branch", Line, "Branch", "Only jobs on this branch can log in").or("main");
+/// Has no default of its own, because it excludes [`TAG`] and [`PULL_REQUESTS`].
+pub const BRANCH: Question = required(
+    "branch",
+    Line,
+    "Branch",
+    "Only jobs on this branch, or on a pattern such as release/*, can log in. The default is main",
+)
+.or("");
+pub const TAG: Question =
+    required("tag", Line, "Tag", "In place of a branch: jobs for this tag, or for a pattern such as v*")
+        .or("");
+pub const PULL_REQUESTS: Question = required(
+    "pull_requests",
+    Switch,
+    "Pull requests",
+    "In place of a branch: the jobs of all pull requests, whose code nobody has reviewed yet",
+)
+.or("");
+/// Asked only for a project's login.
+pub const PREVIEW_TTL: Question = required(
+    "preview_ttl",
+    Line,
+    "Preview lifetime",
+    "How long a preview lasts after its latest job, up to 90d. The default is 7d",
+)
+.or("");
 const PATH: Question =
     required("path", Word, "Auth method path", "An existing method with the same issuer is reused");
 const CA: Question =
@@ -79,6 +114,8 @@ const CA: Question =
 const GITHUB: &[Question] = &[
     required("repository", Word, "Repository", "The owner and name, such as org/shop"),
     BRANCH,
+    TAG,
+    PULL_REQUESTS,
     ROLE,
     LOGIN_ROLE,
     FOLDER,
@@ -90,7 +127,19 @@ const GITHUB: &[Question] = &[
 ];
 const GITLAB: &[Question] = &[
     required("project", Word, "Project", "The project's path, such as org/shop"),
-    Question { hint: "Only jobs on this protected branch can log in", ..BRANCH },
+    Question {
+        hint: "Only jobs on this protected branch, or on a pattern such as release/*, can log in. The default is main",
+        ..BRANCH
+    },
+    Question {
+        hint: "In place of a branch: jobs for this protected tag, or for a pattern such as v*",
+        ..TAG
+    },
+    Question {
+        label: "Merge requests",
+        hint: "In place of a branch: the jobs of all merge requests, whose code nobody has reviewed yet",
+        ..PULL_REQUESTS
+    },
     ROLE,
     LOGIN_ROLE,
     FOLDER,
@@ -206,6 +255,11 @@ impl Provider {
             Provider::SingleSignOn => SINGLE_SIGN_ON,
             Provider::Ldap => LDAP,
         }
+    }
+
+    #[must_use]
+    pub const fn has_pull_requests(self) -> bool {
+        matches!(self, Provider::GitHub | Provider::GitLab)
     }
 
     #[must_use]

@@ -9,8 +9,9 @@ use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::name::{RoleName, TokenName};
 use hyperion_vault_core::permissions::Permissions;
 use hyperion_vault_core::policy::ProjectPermit;
-use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project::{AccessLevel, Project};
 use hyperion_vault_core::project_credential::{CredentialRow, PROJECT_CREDENTIALS_MAX, ProjectCredential};
+use hyperion_vault_core::project_preview::PREVIEWS_LEVEL;
 use hyperion_vault_core::state::Refusal;
 use hyperion_vault_core::state::table::{service_tokens, tokens};
 use hyperion_vault_core::time::{Seconds, Timestamp};
@@ -63,7 +64,8 @@ impl Owners {
         audit.set_name(name.as_str());
         audit.set_supplied([audited_level(permit, new.environment, new.level)]);
         let plan = |view: &View| {
-            let (project, role) = self.register(view, permit, new, CredentialRow::Token(name.clone()))?;
+            let (project, role) =
+                self.register(view, permit, new, CredentialRow::Token(name.clone()), None)?;
             let permissions = Permissions { roles: vec![role.clone()], ..Permissions::default() };
             let new = NewToken::parse(name.clone(), permissions, lifetime, allowed_ips.clone())?;
             let (issue, token) = self.tokens.prepare(InternalCall, view, new)?;
@@ -124,6 +126,7 @@ impl Owners {
         permit: &ProjectPermit,
         new: NewCredential<'_>,
         row: CredentialRow,
+        preview_lifetime: Option<Seconds>,
     ) -> Result<(Project, RoleName), AppError> {
         let caller = permit.caller();
         // The row is already gone if this request was the token's last use.
@@ -134,8 +137,10 @@ impl Owners {
             return Err(LimitError::ParentHasUseLimit.into());
         }
         let mut project = self.projects.record(view, permit)?;
-        let Ok(Some(level)) = parse_level(new.level) else {
-            return Err(AppError::Invalid("the level must be read or write".to_owned()));
+        let level = match parse_level(new.level) {
+            _ if preview_lifetime.is_some() => AccessLevel::Read,
+            Ok(Some(level)) => level,
+            _ => return Err(AppError::Invalid("the level must be read or write".to_owned())),
         };
         let role = self.projects.confined_role(view, permit, &project, new.environment, level)?;
         let name = parse_name(new.name)?;
@@ -158,6 +163,7 @@ impl Owners {
             created_by: caller_name(permit),
             creator: entity.map(|entity| entity.id),
             created_at: self.replica.now(view)?,
+            preview_lifetime,
         });
         Ok((project, role))
     }
@@ -187,7 +193,7 @@ impl Owners {
                 description: login.map(|login| login.description.clone()).unwrap_or_default(),
                 full_name,
                 environment,
-                level,
+                level: if credential.preview_lifetime.is_some() { PREVIEWS_LEVEL } else { level },
                 created_by: credential.created_by,
                 created_at: credential.created_at,
                 expires_at,

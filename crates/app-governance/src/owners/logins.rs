@@ -12,25 +12,30 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::auth::{AuthName, SettingKind, TokenSettings};
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project_credential::CredentialRow;
+use hyperion_vault_core::project_preview::{
+    PREVIEW_LIFETIME_DEFAULT, PREVIEW_LIFETIME_MAX, PREVIEWS_LEVEL, PREVIEWS_SINCE,
+};
+use hyperion_vault_core::setup::{PREVIEW_TTL, PULL_REQUESTS};
 use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_core::time::Seconds;
+use hyperion_vault_engine::duration;
 
 use super::{NewCredential, Owners, audited_level, full_folder};
 use crate::setup::{Answers, Provider, Question, SetupResult};
 
 pub const LOGIN_PROVIDERS: [Provider; 3] = [Provider::GitHub, Provider::GitLab, Provider::Kubernetes];
 
-const KEYS: [&str; 7] =
-    ["repository", "project", "branch", "namespace", "service_account", "vault_url", "path"];
 const ANSWER_BYTES_MAX: usize = 256;
 
 /// The questions of a guided setup that an owner answers.
 #[must_use]
 pub fn login_questions(provider: Provider) -> Vec<Question> {
-    let own = provider.questions().iter().filter(|question| KEYS.contains(&question.key));
+    let own = provider.questions().iter().filter(|question| question.is_for_owners());
     own.map(|question| match question.key {
         "path" => Question { hint: "The auth method that an admin has set up", ..*question },
         _ => *question,
     })
+    .chain(provider.has_pull_requests().then_some(PREVIEW_TTL))
     .collect()
 }
 
@@ -45,22 +50,49 @@ impl Owners {
     ) -> Result<SetupResult, AppError> {
         let name = auth_name(self.stored_name(permit, new)?.as_str())?;
         let folder = format!("{}/{}", full_folder(permit), new.environment);
-        let answers = parse_answers(provider, answers, &name, &folder)?;
+        let lifetime = preview_lifetime(provider, new.level, answers)?;
+        let answers = parse_answers(provider, answers, &name, &folder, lifetime.is_some())?;
         let mount = auth_name(answers.get("path"))?;
         audit.set_name(&format!("{mount}/{name}"));
         audit.set_supplied([audited_level(permit, new.environment, new.level)]);
+        if lifetime.is_some() {
+            self.replica.require_level(PREVIEWS_SINCE).await?;
+        }
         let plan = |view: &View| {
             let kind = self.role_kind(provider, &mount)?;
             let row = CredentialRow::LoginRole { mount: mount.clone(), kind, name: name.clone() };
-            let (project, role) = self.register(view, permit, new, row)?;
-            let mut commands = vec![self.projects.put_command(view, &project)?];
+            let (mut project, role) = self.register(view, permit, new, row, lifetime)?;
+            let mut commands = Vec::new();
             let base = confined_settings(view, &self.settings.grants, &project, &mut commands)?;
-            let setting = answers.workload_role(TokenSettings { roles: vec![role], ..base })?;
+            let mut inherited = None;
+            let setting = if lifetime.is_some() {
+                inherited = Some(self.projects.admit_previews(
+                    view,
+                    permit,
+                    &mut project,
+                    new.environment,
+                    &mut commands,
+                )?);
+                answers.preview_role(base)?
+            } else {
+                answers.workload_role(TokenSettings { roles: vec![role], ..base })?
+            };
+            commands.push(self.projects.put_command(view, &project)?);
             commands.push(self.settings.put_command(&mount, &name, setting, None)?);
-            Ok((commands, ()))
+            Ok((commands, inherited))
         };
-        self.replica.change_all(plan, audit).await?;
-        Ok(answers.result(vec![format!("the login role {mount}/{name}")], self.logins.client_setup()))
+        let inherited = self.replica.change_all(plan, audit).await?;
+        let created = vec![format!("the login role {mount}/{name}")];
+        let clients = self.logins.client_setup();
+        let Some(inherited) = inherited else { return Ok(answers.result(created, clients)) };
+        let (project, _) = answers.get("folder").rsplit_once('/').unwrap_or_default();
+        let mut result = answers.preview_result(created, project, new.environment, clients);
+        let warning = format!(
+            "Whoever can push a branch and request its merge can now read {}. ",
+            inherited.join(", ")
+        );
+        result.instructions.insert_str(0, &warning);
+        Ok(result)
     }
 
     /// Returns the kind of a mount's login roles, if it is configured for the provider's workloads.
@@ -85,11 +117,34 @@ impl Owners {
     }
 }
 
+/// Returns how long the previews of a login last, if it has that level.
+fn preview_lifetime(
+    provider: Provider,
+    level: &str,
+    given: &BTreeMap<String, String>,
+) -> Result<Option<Seconds>, AppError> {
+    let invalid = |message: &str| Err(AppError::Invalid(message.to_owned()));
+    let text = given.get(PREVIEW_TTL.key).map(|text| text.trim()).filter(|text| !text.is_empty());
+    match (level == PREVIEWS_LEVEL, text.map(duration::parse)) {
+        (false, None) => Ok(None),
+        (false, Some(_)) => invalid("preview lifetime applies only to a login for previews"),
+        (true, _) if !provider.has_pull_requests() => {
+            invalid("only GitHub and GitLab can have a login for previews")
+        }
+        (true, None) => Ok(Some(PREVIEW_LIFETIME_DEFAULT)),
+        (true, Some(Ok(lifetime))) if lifetime > Seconds::ZERO && lifetime <= PREVIEW_LIFETIME_MAX => {
+            Ok(Some(lifetime))
+        }
+        (true, Some(_)) => invalid("preview lifetime must be a duration from 1s to 90d, such as 3d"),
+    }
+}
+
 fn parse_answers(
     provider: Provider,
     given: &BTreeMap<String, String>,
     role: &AuthName,
     folder: &str,
+    has_previews: bool,
 ) -> Result<Answers, AppError> {
     if !LOGIN_PROVIDERS.contains(&provider) {
         return Err(AppError::Invalid("the provider must be github, gitlab or kubernetes".to_owned()));
@@ -106,5 +161,7 @@ fn parse_answers(
         }
     }
     let given = given.iter().map(|(key, answer)| (key.as_str(), answer.as_str()));
+    let given = given.filter(|(key, _)| *key != PREVIEW_TTL.key);
+    let given = given.chain(has_previews.then_some((PULL_REQUESTS.key, "true")));
     Answers::parse(provider, given.chain([("role", role.as_str()), ("folder", folder)]))
 }

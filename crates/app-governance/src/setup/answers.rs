@@ -7,6 +7,8 @@ use hyperion_vault_core::setup::Style::Word;
 use hyperion_vault_core::setup::{FOLDER, LOGIN_ROLE, Provider, ROLE};
 use zeroize::Zeroizing;
 
+use super::jobs::short_ref;
+
 /// Validated answers to the questions of one setup.
 pub struct Answers {
     provider: Provider,
@@ -95,10 +97,15 @@ fn normalize<'a>(key: &str, answer: &'a str) -> Result<&'a str, AppError> {
                 && path.split('/').all(|part| !matches!(part, "" | "-") && !part.contains(':'));
             if is_path { Ok(path) } else { invalid("an owner and a name, such as org/shop") }
         }
-        "branch" if answer.contains(['*', '?', ' ']) || answer.starts_with("refs/tags/") => {
-            invalid("the name of one branch, such as main")
-        }
-        "branch" => Ok(answer.strip_prefix("refs/heads/").unwrap_or(answer)),
+        "branch" if !answer.is_empty() => short_ref(answer, "refs/heads/")
+            .map_or_else(|| invalid("the name of a branch, or a pattern such as release/*"), Ok),
+        "tag" if !answer.is_empty() => short_ref(answer, "refs/tags/")
+            .map_or_else(|| invalid("the name of a tag, or a pattern such as v*"), Ok),
+        "pull_requests" => match answer {
+            "true" => Ok(answer),
+            "false" | "" => Ok(""),
+            _ => invalid("true or false"),
+        },
         "folder" => Ok(answer.strip_prefix("/secret/").unwrap_or(answer)),
         _ => Ok(answer),
     }

@@ -3,6 +3,7 @@
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_auth::form::Submission;
 use hyperion_vault_core::auth::{ClusterSetting, JwtRole, KubernetesRole, TokenSettings};
+use hyperion_vault_core::project_preview::{GITHUB_CLAIMS, GITLAB_CLAIMS};
 use hyperion_vault_core::time::Seconds;
 use serde_json::{Value, json};
 
@@ -14,8 +15,6 @@ const CLI_REDIRECT_URI: &str = "http://localhost:8250/oidc/callback";
 /// The login role for single sign-on.
 pub(super) const PEOPLE_ROLE: &str = "people";
 const CI_TOKEN_TTL: Seconds = Seconds::new(15 * 60);
-/// Excludes `pull_request_target`, whose runs for a fork's pull request have the default branch as their ref.
-const GITHUB_EVENTS: [&str; 3] = ["push", "schedule", "workflow_dispatch"];
 
 /// The fields that setup writes to the routes of an auth method.
 pub(super) struct Recipe {
@@ -36,20 +35,11 @@ impl Recipe {
                 "the vault address must begin with https:// or http://".to_owned(),
             ));
         }
-        let one = |text: &str| vec![text.to_owned()];
-        let branch = answers.get("branch");
+        answers.check_jobs()?;
+        let jobs = answers.jobs();
         let claims = match answers.provider() {
-            Provider::GitHub => vec![
-                ("repository", one(answers.get("repository"))),
-                ("ref", one(&format!("refs/heads/{branch}"))),
-                ("event_name", GITHUB_EVENTS.map(str::to_owned).to_vec()),
-            ],
-            Provider::GitLab => vec![
-                ("project_path", one(answers.get("project"))),
-                ("ref", one(branch)),
-                ("ref_type", one("branch")),
-                ("ref_protected", one("true")),
-            ],
+            Provider::GitHub => jobs.at_github(answers.get("repository")),
+            Provider::GitLab => jobs.at_gitlab(answers.get("project")),
             Provider::Kubernetes => return Ok(kubernetes(answers)),
             Provider::Ldap => return Ok(super::directory::recipe(answers)),
             Provider::SingleSignOn => return single_sign_on(answers),
@@ -57,10 +47,10 @@ impl Recipe {
         let role = granting(Submission::default(), answers)
             .with("role_type", "jwt")
             .with("user_claim", "sub")
-            .with("bound_audiences", one(answers.get("vault_url")))
+            .with("bound_audiences", vec![answers.get("vault_url")])
             .with("bound_claims", Value::from_iter(claims))
             .with("token_ttl", CI_TOKEN_TTL.get());
-        Ok(jwt(answers, role))
+        Ok(jwt(answers, if jobs.is_pattern() { role.with("bound_claims_type", "glob") } else { role }))
     }
 }
 
@@ -81,9 +71,20 @@ impl Answers {
             user_claim: field(&fields, "user_claim")?,
             bound_audiences: field(&fields, "bound_audiences")?,
             bound_claims: field(&fields, "bound_claims")?,
+            bound_claims_are_globs: self.jobs().is_pattern(),
             token: TokenSettings { ttl: Some(CI_TOKEN_TTL), ..token },
             ..JwtRole::default()
         }))
+    }
+
+    /// Like [`Answers::workload_role`], for jobs whose tokens record their pull request.
+    pub(crate) fn preview_role(&self, token: TokenSettings) -> Result<ClusterSetting, AppError> {
+        let ClusterSetting::JwtRole(role) = self.workload_role(token)? else {
+            return Err(AppError::internal("a pod has no pull request"));
+        };
+        let claims: &[_] = if self.provider() == Provider::GitHub { &GITHUB_CLAIMS } else { &GITLAB_CLAIMS };
+        let claim_mappings = claims.iter().map(|&(claim, key)| (claim.to_owned(), key.to_owned())).collect();
+        Ok(ClusterSetting::JwtRole(JwtRole { claim_mappings, ..role }))
     }
 }
 

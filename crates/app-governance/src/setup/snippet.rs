@@ -4,6 +4,7 @@ use hyperion_vault_app::access::client_setup::ClientSetup;
 use hyperion_vault_core::server_ca::{CaFingerprint, FINGERPRINT_VARIABLE, login_command};
 use hyperion_vault_core::shell::ShellCommand;
 
+use super::jobs::Jobs;
 use super::recipe::{POD_AUDIENCE, redirect_uris};
 use super::{Answers, Provider};
 
@@ -21,13 +22,40 @@ const RUNNERS_REFUSED: &str = " Warning: hosted runners have no fixed address, s
 /// when the shell exits, without changing the job's result.
 const REVOKE_ON_EXIT: &str = "trap 'hyperion-vault write auth/token/revoke-self || true' EXIT";
 
+/// The job of a fork gets no ID token, and would fail.
+const UNLESS_FORK: &str = "\nif: github.event.pull_request.head.repo.full_name == github.repository";
+const IF_MERGE_REQUEST: &str = "\nrules:\n  - if: $CI_PIPELINE_SOURCE == \"merge_request_event\"";
+const IF_PROTECTED_TAG: &str = "\nrules:\n  - if: $CI_COMMIT_TAG && $CI_COMMIT_REF_PROTECTED == \"true\"";
+const GITHUB_PREVIEW_EVENTS: &str = "on:
+  pull_request:
+    types: [opened, reopened, synchronize, closed]
+concurrency: ${{ github.workflow }}-${{ github.event.number }}
+";
+/// GitLab stops the environment when its merge request is merged or closed. The branch may be gone by then.
+const GITLAB_PREVIEW_JOBS: &str = "preview:
+  extends: .preview
+  environment:
+    name: preview/$CI_COMMIT_REF_SLUG
+    on_stop: delete-preview
+delete-preview:
+  extends: .preview
+  when: manual
+  allow_failure: true
+  variables:
+    GIT_STRATEGY: none
+    PREVIEW_ACTION: closed
+  environment:
+    name: preview/$CI_COMMIT_REF_SLUG
+    action: stop
+";
+
 /// Returns the instructions and the snippet.
 pub(super) fn for_answers(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, String) {
     let [url, path, role] = ["vault_url", "path", "login_role"].map(|key| answers.get(key));
     let ca = clients.ca_fingerprint();
     let login = login_command(if url.is_empty() { "URL" } else { url }, ca);
     match answers.provider() {
-        Provider::GitHub | Provider::GitLab => job(answers, folder, clients),
+        Provider::GitHub | Provider::GitLab => deployment(answers, folder, clients),
         Provider::Kubernetes => (
             "Add this to the pod's spec. Its image needs hyperion-vault. Replace IMAGE and ./app with your own.".to_owned(),
             pod(answers.get("service_account"), [url, path, role, folder], ca),
@@ -43,12 +71,69 @@ pub(super) fn for_answers(answers: &Answers, folder: &str, clients: &ClientSetup
     }
 }
 
-fn job(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, String) {
+/// What a CI job does once it has logged in, and when it runs.
+#[derive(Default)]
+struct Task {
+    name: &'static str,
+    script: String,
+    /// Lines of YAML, each after a line break.
+    variables: String,
+    /// Further keys of the job, in the same form.
+    keys: &'static str,
+}
+
+fn deployment(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, String) {
+    let (place, keys) = match (answers.provider(), answers.jobs()) {
+        (Provider::GitHub, Jobs::Branch(_)) => ("a workflow", ""),
+        (Provider::GitHub, Jobs::Tag(_)) => {
+            ("a workflow that runs when such a tag is pushed or released", "")
+        }
+        (Provider::GitHub, Jobs::PullRequests) => ("a workflow that runs on pull_request", UNLESS_FORK),
+        (_, Jobs::Branch(_)) => (".gitlab-ci.yml", ""),
+        (_, Jobs::Tag(_)) => (".gitlab-ci.yml", IF_PROTECTED_TAG),
+        (_, Jobs::PullRequests) => (".gitlab-ci.yml", IF_MERGE_REQUEST),
+    };
+    let script = ShellCommand::new("run").option("--all", folder).literal("-- ./deploy").to_string();
+    let (notes, job) = job(answers, &Task { name: "deploy", script, keys, ..Task::default() }, clients);
+    (format!("Add this job to {place}. {notes}"), job)
+}
+
+/// Returns the instructions and the snippet for jobs that create, use and delete their previews.
+pub(super) fn for_previews(
+    answers: &Answers,
+    project: &str,
+    environment: &str,
+    clients: &ClientSetup,
+) -> (String, String) {
+    let command = |name| ShellCommand::new(name).option("--in", project);
+    let script = format!(
+        "if [ \"$PREVIEW_ACTION\" = closed ]; then\n  {}\nelse\n  {}\n  {}\nfi",
+        command("env delete").literal(r#""$PREVIEW" --yes"#),
+        command("env create").literal(r#""$PREVIEW""#),
+        command("run").literal(r#"-e "$PREVIEW" -- ./deploy"#),
+    );
+    let task = |name: &str, action: &str, keys| Task {
+        name: "preview",
+        script,
+        variables: format!("\nPREVIEW: \"{environment}/{name}\"\nPREVIEW_ACTION: {action}"),
+        keys,
+    };
+    if answers.provider() == Provider::GitHub {
+        let task = task("pr-${{ github.event.number }}", "${{ github.event.action }}", UNLESS_FORK);
+        let (notes, job) = job(answers, &task, clients);
+        return (format!("Save this as a workflow. {notes}"), format!("{GITHUB_PREVIEW_EVENTS}{job}"));
+    }
+    let template = Task { name: ".preview", ..task("$CI_COMMIT_REF_SLUG", "opened", IF_MERGE_REQUEST) };
+    let (notes, job) = job(answers, &template, clients);
+    (format!("Add these jobs to .gitlab-ci.yml. {notes}"), job + GITLAB_PREVIEW_JOBS)
+}
+
+/// Returns the notes on a job, and the job.
+fn job(answers: &Answers, task: &Task, clients: &ClientSetup) -> (String, String) {
     let [url, path, role] = ["vault_url", "path", "login_role"].map(|key| answers.get(key));
     let login = ShellCommand::new("write")
         .args([format!("auth/{path}/login"), format!("role={role}")])
         .literal("jwt=- --field token");
-    let run = ShellCommand::new("run").option("--all", folder).literal("-- ./deploy");
     let ca = clients.ca_fingerprint();
     let pin = ca.map(|ca| format!("\n{FINGERPRINT_VARIABLE}: \"{ca}\"")).unwrap_or_default();
     // Over plain HTTP, anyone on the path could replace the program.
@@ -65,18 +150,29 @@ fn job(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, Strin
     let install = format!(
         "if ! command -v hyperion-vault; then\n{fetch}\n  export PATH=\"$HOME/.local/bin:$PATH\"\nfi"
     );
-    let (runner, tags) = match platform.as_deref() {
-        Some("Linux-aarch64") => ("ubuntu-24.04-arm", "\n  tags: [saas-linux-small-arm64]"),
-        _ => ("ubuntu-latest", ""),
-    };
     let warning = if clients.admits_hosted_runners() { "" } else { RUNNERS_REFUSED };
     let notes = format!(
         "Replace ./deploy with your command. The runner must be able to reach {url}.{release_note}{warning}"
     );
-    if answers.provider() == Provider::GitHub {
-        let job = format!(
+    let is_arm = platform.as_deref() == Some("Linux-aarch64");
+    let job = Job { task, url, login, install, is_arm };
+    (notes, if answers.provider() == Provider::GitHub { job.github(pin + release) } else { job.gitlab(pin) })
+}
+
+struct Job<'a> {
+    task: &'a Task,
+    url: &'a str,
+    login: ShellCommand,
+    install: String,
+    is_arm: bool,
+}
+
+impl Job<'_> {
+    fn github(&self, variables: String) -> String {
+        let Job { task, url, login, .. } = self;
+        format!(
             r#"jobs:
-  deploy:
+  {name}:{keys}
     runs-on: {runner}
     permissions:
       contents: read
@@ -84,43 +180,53 @@ fn job(answers: &Answers, folder: &str, clients: &ClientSetup) -> (String, Strin
     steps:
       - uses: actions/checkout@v4
       - env:
-          VAULT_ADDR: "{url}"{}
+          VAULT_ADDR: "{url}"{variables}
         run: |
-          {}
+          {install}
           VAULT_TOKEN=$(echo "Authorization: Bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" |
             curl -sSf -H @- "$ACTIONS_ID_TOKEN_REQUEST_URL&audience={url}" | jq -r .value |
             {login})
           export VAULT_TOKEN
           {REVOKE_ON_EXIT}
-          {run}
+          {script}
 "#,
-            indented(&(pin + release), 10),
-            indented(&install, 10)
-        );
-        return (format!("Add this job to a workflow. {notes}"), job);
+            name = task.name,
+            keys = indented(task.keys, 4),
+            runner = if self.is_arm { "ubuntu-24.04-arm" } else { "ubuntu-latest" },
+            variables = indented(&(variables + &task.variables), 10),
+            install = indented(&self.install, 10),
+            script = indented(&task.script, 10),
+        )
     }
-    let job = format!(
-        r#"deploy:{tags}
+
+    fn gitlab(&self, variables: String) -> String {
+        let Job { task, url, login, .. } = self;
+        format!(
+            r#"{name}:{tags}{keys}
   id_tokens:
     VAULT_ID_TOKEN:
       aud: "{url}"
   variables:
-    VAULT_ADDR: "{url}"{}
+    VAULT_ADDR: "{url}"{variables}
   script:
     - |
-      {}
+      {install}
       (
         VAULT_TOKEN=$(echo "$VAULT_ID_TOKEN" | {login})
         export VAULT_TOKEN
         {REVOKE_ON_EXIT}
         trap 'exit 1' INT TERM
-        {run}
+        {script}
       )
 "#,
-        indented(&pin, 4),
-        indented(&install, 6)
-    );
-    (format!("Add this job to .gitlab-ci.yml. {notes}"), job)
+            name = task.name,
+            tags = if self.is_arm { "\n  tags: [saas-linux-small-arm64]" } else { "" },
+            keys = indented(task.keys, 2),
+            variables = indented(&(variables + &task.variables), 4),
+            install = indented(&self.install, 6),
+            script = indented(&task.script, 8),
+        )
+    }
 }
 
 /// Downloads the client. curl cannot verify a CA by its fingerprint, so it gets the certificate.

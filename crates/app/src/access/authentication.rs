@@ -37,6 +37,7 @@ use hyperion_vault_audit::AuditContext;
 use verification::{VERIFIED_BYTES_MAX, Verified};
 
 use crate::access::identity::entity_disabled;
+use crate::access::previews::PreviewRules;
 use crate::error::{AppError, TokenProblem};
 use crate::state::derived::DerivedCache;
 use crate::state::grants::GrantVerifier;
@@ -182,7 +183,8 @@ impl Authenticator {
             Bearer::Service(token) => {
                 let resolved = self.enabled_entity(&view, &token.grant)?;
                 let temporary = self.temporary_grants(&view, resolved.as_ref(), self.replica.now(&view)?)?;
-                let names = (&token.grant.policies, token.grant.roles.as_slice());
+                let previews = PreviewRules::of_token(&view, &self.grants, &token.grant)?;
+                let names = (&token.grant.policies, token.grant.roles.as_slice(), &previews);
                 self.service_acls
                     .with_temporary(names, &temporary, resolved.as_ref(), &view, &self.grants)?
                     .ok_or_else(altered)

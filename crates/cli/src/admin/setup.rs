@@ -9,15 +9,15 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use anyhow::bail;
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use hyperion_vault_api::access::{SetupReport, SetupRequest};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::server_ca::{FINGERPRINT_OPTION, FINGERPRINT_VARIABLE};
-use hyperion_vault_core::setup::{MAX_TTL, Provider, Question, Style};
+use hyperion_vault_core::setup::{MAX_TTL, PULL_REQUESTS, Provider, Question, Style, TAG};
 use hyperion_vault_core::shell::ShellCommand;
 use zeroize::Zeroizing;
 
-use self::project::ProjectFlags;
+use self::project::{PreviewFlags, ProjectFlags};
 use crate::failure::with_hint;
 use crate::input::read_text;
 use crate::output::{self, Format, printable, report_error};
@@ -52,6 +52,7 @@ struct Flags {
     given: BTreeMap<&'static str, String>,
     /// `None` for a provider that only an admin can set up.
     project: Option<ProjectFlags>,
+    previews: PreviewFlags,
     format: Format,
 }
 
@@ -70,10 +71,13 @@ fn command(provider: Provider) -> Command {
             .filter(|default| !default.is_empty())
             .map(|default| format!(" [default: {default}]"));
         let value = if matches!(question.style, Style::Pem | Style::Secret) { "FILE" } else { "TEXT" };
-        Arg::new(question.key)
-            .long(flag(question))
-            .value_name(value)
-            .help(question.hint.to_owned() + &default.unwrap_or_default())
+        let help = question.hint.to_owned() + &default.unwrap_or_default();
+        let argument = Arg::new(question.key).long(flag(question)).help(help);
+        if question.style == Style::Switch {
+            argument.action(ArgAction::SetTrue)
+        } else {
+            argument.value_name(value)
+        }
     });
     let example = match provider {
         Provider::GitHub => "--repository org/shop",
@@ -86,6 +90,11 @@ fn command(provider: Provider) -> Command {
     let start = format!("\n  {example}");
     let command = Command::new(provider.name()).args(arguments);
     let command = match project::is_offered(provider) {
+        true if provider.has_pull_requests() => PreviewFlags::augment_args(ProjectFlags::augment_args(command))
+            .after_help(format!(
+                "Examples:{start} --role shop{start} --in shop --read prod{start} --in shop --read prod --tag 'v*'\
+                 {start} --in shop --previews preview"
+            )),
         true => ProjectFlags::augment_args(command)
             .after_help(format!("Examples:{start} --role shop{start} --in shop --read prod")),
         false => command.after_help(format!("Example:{start} --role shop")),
@@ -115,11 +124,22 @@ impl FromArgMatches for Flags {
             matches.subcommand().and_then(|(name, matches)| Some((Provider::parse(name).ok()?, matches)));
         let (provider, matches) =
             chosen.ok_or_else(|| clap::Error::new(clap::error::ErrorKind::MissingSubcommand))?;
-        let keys = provider.questions().iter().map(|question| question.key);
-        let given = keys.filter_map(|key| Some((key, matches.get_one::<String>(key)?.clone()))).collect();
+        let value = |question: &Question| match question.style {
+            Style::Switch => matches.get_flag(question.key).then(|| true.to_string()),
+            _ => matches.get_one::<String>(question.key).cloned(),
+        };
+        let given = provider
+            .questions()
+            .iter()
+            .filter_map(|question| Some((question.key, value(question)?)))
+            .collect();
+        let previews = match provider.has_pull_requests() {
+            true => PreviewFlags::from_arg_matches(matches)?,
+            false => PreviewFlags::default(),
+        };
         let project =
             project::is_offered(provider).then(|| ProjectFlags::from_arg_matches(matches)).transpose()?;
-        Ok(Flags { provider, given, project, format: Format::from_arg_matches(matches)? })
+        Ok(Flags { provider, given, project, previews, format: Format::from_arg_matches(matches)? })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -144,10 +164,14 @@ fn add_login(flags: &Flags, remote: &Remote) -> anyhow::Result<SetupReport> {
     for question in flags.provider.questions() {
         answers.insert(question.key.to_owned(), answer(question, flags, remote)?);
     }
-    // An older server refuses a question that it does not know.
-    answers.retain(|key, answer| key != MAX_TTL.key || !answer.expose().is_empty());
+    answers.retain(|key, answer| is_sent(key, answer.expose()));
     let request = SetupRequest { answers };
     block_on(async { client.set_up_login(flags.provider.name(), &request).await.map_err(with_hint) })
+}
+
+/// An older server refuses a question that it does not know, even without an answer.
+fn is_sent(key: &str, answer: &str) -> bool {
+    !answer.is_empty() || ![MAX_TTL.key, TAG.key, PULL_REQUESTS.key].contains(&key)
 }
 
 fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
@@ -188,6 +212,11 @@ fn answer(question: &Question, flags: &Flags, remote: &Remote) -> anyhow::Result
     let text = |text: &str| SecretText::new(Zeroizing::new(text.to_owned()));
     let read_file = |path: &str| match question.style {
         Style::Word | Style::Line => Ok(text(path)),
+        Style::Switch => match path.to_ascii_lowercase().as_str() {
+            "y" | "yes" | "true" => Ok(text("true")),
+            "" | "n" | "no" | "false" => Ok(text("")),
+            _ => bail!("answer yes or no"),
+        },
         _ if path.is_empty() => Ok(text("")),
         Style::Pem => read_text(Path::new(path), PEM_BYTES_MAX).map(SecretText::new),
         Style::Secret => value_input::read(question.label, Some(Path::new(path)), InputMode::Text, false, ""),
@@ -212,7 +241,9 @@ fn answer(question: &Question, flags: &Flags, remote: &Remote) -> anyhow::Result
 
 fn ask(question: &Question, default: &str) -> anyhow::Result<String> {
     let file = if matches!(question.style, Style::Pem | Style::Secret) { " file" } else { "" };
-    let shown = if question.default.is_some() || !default.is_empty() {
+    let shown = if question.style == Style::Switch {
+        " [y/N]".to_owned()
+    } else if question.default.is_some() || !default.is_empty() {
         format!(" [{default}]")
     } else {
         String::new()

@@ -7,16 +7,19 @@ use hyperion_vault_core::identity::{Identity, ResolvedEntity, TemporaryGrant};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Acl, Capability, Policy, Role, TemplateValues};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::project_preview::PREVIEWS_LEVEL;
 use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::command::TokenPurpose;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::{self, StoredPolicy};
 use hyperion_vault_core::state::table::{kv_mounts, roles};
+use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::Token;
 
 use super::templated_acls::variants::{Unknowns, Variant};
 use super::templated_acls::{Rules, TemplatedAcls, TemplatedRules};
 use crate::access::identity::{IdentityReader, identity_policies, with_temporary_roles};
+use crate::access::previews::PreviewRules;
 use crate::access::roles::mounts_of;
 use crate::error::AppError;
 use crate::mounts::served_version;
@@ -51,6 +54,7 @@ struct Names {
     has_built_in_default: bool,
     /// The policies of the token's entity and groups that the token does not hold itself.
     identity_policies: Vec<PolicyName>,
+    previews: PreviewRules,
 }
 
 impl Names {
@@ -60,7 +64,13 @@ impl Names {
         let mut all_roles = entity.map(ResolvedEntity::roles).unwrap_or_default();
         all_roles.extend(roles);
         let roles = all_roles.into_iter().cloned().collect();
-        Names { policies: policies.clone(), roles, has_built_in_default: false, identity_policies }
+        Names {
+            policies: policies.clone(),
+            roles,
+            has_built_in_default: false,
+            identity_policies,
+            previews: PreviewRules::default(),
+        }
     }
 
     fn all_policies(&self) -> impl Iterator<Item = &PolicyName> {
@@ -105,7 +115,16 @@ impl ServiceAcls {
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
-        let names = Names::new(policies, roles, entity);
+        self.filled(Names::new(policies, roles, entity), entity, view, grants)
+    }
+
+    fn filled(
+        &self,
+        names: Names,
+        entity: Option<&ResolvedEntity>,
+        view: &View,
+        grants: &GrantVerifier,
+    ) -> Result<Option<Arc<Acl>>, AppError> {
         let Some(compiled) = self.compiled(names, view, grants)? else { return Ok(None) };
         match (&compiled.templated, entity) {
             (Some(templated), Some(entity)) => self.templated.of(templated, entity, view, grants).map(Some),
@@ -113,20 +132,23 @@ impl ServiceAcls {
         }
     }
 
-    /// Like [`ServiceAcls::of`], with the grants that are in force. They only add to the token's rights.
+    /// Like [`ServiceAcls::of`], with the rules of a preview's job and the grants that are in force. The grants only add
+    /// to the token's rights.
     pub fn with_temporary(
         &self,
-        (policies, roles): (&PolicyNames, &[RoleName]),
+        (policies, roles, previews): (&PolicyNames, &[RoleName], &PreviewRules),
         temporary: &[TemporaryGrant],
         entity: Option<&ResolvedEntity>,
         view: &View,
         grants: &GrantVerifier,
     ) -> Result<Option<Arc<Acl>>, AppError> {
-        let lasting = self.of((policies, roles), entity, view, grants)?;
+        let names =
+            |roles: &[RoleName]| Names { previews: previews.clone(), ..Names::new(policies, roles, entity) };
+        let lasting = self.filled(names(roles), entity, view, grants)?;
         if temporary.is_empty() {
             return Ok(lasting);
         }
-        let all = self.of((policies, &with_temporary_roles(roles, temporary)), entity, view, grants)?;
+        let all = self.filled(names(&with_temporary_roles(roles, temporary)), entity, view, grants)?;
         Ok(all.zip(lasting).map(|(all, lasting)| Arc::new(all.extending(lasting))))
     }
 
@@ -206,7 +228,8 @@ impl Sources {
         let policies = names.all_policies().map(|name| policies::get(&**view, name));
         let roles = names.roles.iter().map(|name| roles::get(&**view, name));
         let roles: Vec<Option<Role>> = roles.collect::<Result<_, _>>()?;
-        let mounts = mounts_of(roles.iter().flatten().flat_map(|role| &role.rules), view, grants)?;
+        let rules = roles.iter().flatten().flat_map(|role| &role.rules);
+        let mounts = mounts_of(rules.chain(&names.previews.0), view, grants)?;
         let built_in = kv_mounts::built_in(&**view)?;
         Ok(Sources { policies: policies.collect::<Result<_, _>>()?, roles, mounts, built_in })
     }
@@ -234,6 +257,18 @@ impl Sources {
         for role in self.roles.iter().flatten() {
             let Some(role) = grants.authentic(role.clone())? else { return Ok(None) };
             roles.push(role);
+        }
+        if !names.previews.is_empty() {
+            let name = RoleName::parse(PREVIEWS_LEVEL).map_err(AppError::internal)?;
+            let rules = names.previews.0.clone();
+            roles.push(Role {
+                name,
+                description: None,
+                is_admin: false,
+                rules,
+                created_at: Timestamp::EPOCH,
+                mac: None,
+            });
         }
         // An admin role doesn't depend on the mount's version, and is needed for a repair.
         if let Some(row) = &self.built_in

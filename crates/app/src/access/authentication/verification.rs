@@ -24,6 +24,7 @@ use super::{
     Authenticator, BOOTSTRAP_TOKEN_BYTES_MAX, PresentedToken, REVOKED_OR_EXPIRED, TokenError, entities,
 };
 use crate::access::identity::Moment;
+use crate::access::previews::PreviewRules;
 use crate::access::service_tokens::SESSION_PATH;
 use crate::access::token_source;
 use crate::access::tokens::was_issued;
@@ -144,13 +145,13 @@ impl Authenticator {
         Ok((verified, attempt.now))
     }
 
-    fn verify(&self, view: &View, token: &[u8], attempt: Attempt) -> Result<Arc<Verified>, TokenError> {
-        let recording = Recording::of(view);
+    fn verify(&self, unrecorded: &View, token: &[u8], attempt: Attempt) -> Result<Arc<Verified>, TokenError> {
+        let recording = Recording::of(unrecorded);
         let view = recording.view();
         let fingerprint = service_tokens::resolve(&*view, &attempt.fingerprint)?;
         let verified = match token_fingerprints::get(&*view, &fingerprint)? {
             Some(name) => Some(self.verify_named(&view, &name, attempt)?),
-            None => self.verify_service(&view, Attempt { fingerprint, ..attempt })?,
+            None => self.verify_service(&view, unrecorded, Attempt { fingerprint, ..attempt })?,
         };
         let Some(verified) = verified.map(Arc::new) else {
             return Err(self.unknown(&view, token, &attempt.fingerprint)?);
@@ -190,7 +191,12 @@ impl Authenticator {
     }
 
     /// Returns `None` if no service token has this fingerprint.
-    fn verify_service(&self, view: &View, attempt: Attempt) -> Result<Option<Verified>, TokenError> {
+    fn verify_service(
+        &self,
+        view: &View,
+        unrecorded: &View,
+        attempt: Attempt,
+    ) -> Result<Option<Verified>, TokenError> {
         let Attempt { fingerprint, client, now } = attempt;
         let found = match authenticate(&**view, &fingerprint, client, now)? {
             Ok(found) => found,
@@ -227,11 +233,14 @@ impl Authenticator {
             return Err(TokenError::Disabled(Box::new(principal(Arc::new(Acl::compile(&[], &[]))))));
         }
         let temporary = self.temporary_grants(view, resolved.as_ref(), now)?;
-        let names = (&grant.policies, grant.roles.as_slice());
+        let previews = PreviewRules::for_cache(unrecorded, view, &self.grants, grant)?;
+        let lacks_project = previews.is_none();
+        let names = (&grant.policies, grant.roles.as_slice(), &previews.unwrap_or_default());
         let acl =
             self.service_acls.with_temporary(names, &temporary, resolved.as_ref(), view, &self.grants)?;
         let principal = principal(acl.ok_or(TokenError::Refused("altered policy or role row"))?);
-        let is_provisional = !has_lasting_source || (grant.entity.is_some() && resolved.is_none());
+        let is_provisional =
+            !has_lasting_source || lacks_project || (grant.entity.is_some() && resolved.is_none());
         let memory_owner = MemoryOwner::of(&owners::for_creator(&**view, &found.bearer)?);
         Ok(Some(Verified { principal, found, memory_owner, is_provisional, temporary }))
     }

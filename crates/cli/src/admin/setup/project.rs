@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use clap::Args;
 use hyperion_vault_api::access::SetupReport;
 use hyperion_vault_api::owners::ProjectLoginRequest;
-use hyperion_vault_core::setup::{LOGIN_ROLE, Provider};
+use hyperion_vault_core::project_preview::{PREVIEWS_LEVEL, slug};
+use hyperion_vault_core::setup::{BRANCH, LOGIN_ROLE, PREVIEW_TTL, PULL_REQUESTS, Provider, TAG};
 
-use super::{Flags, answer, flag};
+use super::{Flags, answer, flag, is_sent};
 use crate::failure::UsageError;
-use crate::project::{Levels, Scope, explain};
+use crate::project::{IN_PROJECT, Levels, Scope, explain, parse_environment};
 use crate::remote::{Remote, block_on};
 
-/// The questions that an owner answers. The others configure the auth method or choose a role.
-const QUESTIONS: [&str; 7] =
-    ["repository", "project", "branch", "namespace", "service_account", "vault_url", "path"];
+/// The longest name of a login that the server accepts.
+const NAME_CHARS_MAX: usize = 48;
 
 #[derive(Args)]
 pub(super) struct ProjectFlags {
@@ -22,6 +22,16 @@ pub(super) struct ProjectFlags {
     pub(super) scope: Scope,
     #[command(flatten)]
     pub(super) levels: Levels,
+}
+
+#[derive(Args, Default)]
+pub(super) struct PreviewFlags {
+    /// Environment of the project in which the job of each pull request gets a preview of its own
+    #[arg(long, value_name = "ENVIRONMENT", value_parser = parse_environment, requires = IN_PROJECT)]
+    #[arg(conflicts_with_all = ["read", "write", BRANCH.key, TAG.key])]
+    previews: Option<String>,
+    #[arg(long, value_name = "DURATION", requires = "previews", help = PREVIEW_TTL.hint)]
+    preview_ttl: Option<String>,
 }
 
 pub(super) fn is_offered(provider: Provider) -> bool {
@@ -37,11 +47,18 @@ pub(super) fn add_login(
     flags: &Flags,
     remote: &Remote,
 ) -> anyhow::Result<SetupReport> {
-    let (environment, level) = levels.single()?;
+    let PreviewFlags { previews, preview_ttl } = &flags.previews;
+    let (environment, level) = match previews {
+        Some(environment) => (environment.clone(), PREVIEWS_LEVEL.to_owned()),
+        None => levels.single()?,
+    };
     let client = remote.client()?;
-    let mut answers = BTreeMap::new();
+    let mut answers = BTreeMap::from_iter(preview_ttl.clone().map(|ttl| (PREVIEW_TTL.key.to_owned(), ttl)));
     for question in flags.provider.questions() {
-        if QUESTIONS.contains(&question.key) {
+        if previews.is_some() && [BRANCH.key, TAG.key, PULL_REQUESTS.key].contains(&question.key) {
+            continue;
+        }
+        if question.is_for_owners() {
             answers.insert(question.key.to_owned(), answer(question, flags, remote)?.expose().to_owned());
         } else if question.key != LOGIN_ROLE.key && flags.given.contains_key(question.key) {
             let reason =
@@ -49,9 +66,22 @@ pub(super) fn add_login(
             return Err(UsageError(format!("--{} cannot be used with --in: {reason}", flag(question))).into());
         }
     }
+    answers.retain(|key, answer| is_sent(key, answer));
     let provider = flags.provider.name().to_owned();
-    let name =
-        flags.given.get(LOGIN_ROLE.key).cloned().unwrap_or_else(|| format!("{provider}-{environment}"));
-    let request = ProjectLoginRequest { name, environment, level, provider, answers };
+    let mut request = ProjectLoginRequest { name: String::new(), environment, level, provider, answers };
+    request.name = flags.given.get(LOGIN_ROLE.key).cloned().unwrap_or_else(|| default_name(&request));
     block_on(async { explain(&client, client.add_project_login(project, &request).await).await })
+}
+
+/// Differs for each kind of job, so that one environment can have a login for each.
+fn default_name(request: &ProjectLoginRequest) -> String {
+    let ProjectLoginRequest { provider, environment, level, answers, .. } = request;
+    let jobs = match (answers.get(BRANCH.key), answers.get(TAG.key)) {
+        _ if level == PREVIEWS_LEVEL => "jobs".to_owned(),
+        _ if answers.contains_key(PULL_REQUESTS.key) => "pull-requests".to_owned(),
+        (_, Some(tag)) => slug(&format!("tags-{tag}")),
+        (Some(branch), None) if branch.contains('*') => slug(&format!("branches-{branch}")),
+        _ => return format!("{provider}-{environment}"),
+    };
+    format!("{provider}-{environment}-{jobs}").chars().take(NAME_CHARS_MAX).collect()
 }

@@ -25,6 +25,10 @@ pub(super) fn input(question: &Question, own_url: &str) -> Input {
         Style::Word | Style::Line => InputKind::Text,
         Style::Pem => InputKind::Lines,
         Style::Secret => InputKind::Password,
+        Style::Switch => {
+            return Input::select(question.key, question.label, &[("", "No"), ("true", "Yes")], "")
+                .hint(question.hint);
+        }
     };
     let value = if question.key == "vault_url" { own_url } else { question.default.unwrap_or_default() };
     Input::new(kind, question.key, question.label, value).hint(question.hint)

@@ -29,6 +29,10 @@ pub(super) struct Runner {
 impl Runner {
     /// Serves ID tokens for the requested audience, as GitHub does.
     pub(super) fn start(github: JwtIssuer, issuer: String) -> Runner {
+        Runner::issuing(move |audience| github.github_token(&issuer, audience))
+    }
+
+    pub(super) fn issuing(id_token: impl Fn(&str) -> String + Send + 'static) -> Runner {
         ["curl", "jq"].into_iter().for_each(require_program);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let token_url = format!("http://{}/token?api-version=2.0", listener.local_addr().unwrap());
@@ -38,7 +42,7 @@ impl Runner {
                 let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
                 assert!(head.iter().any(|line| line == "Authorization: Bearer of-the-job"));
                 let audience = head[0].split(' ').nth(1).unwrap().split_once("&audience=").unwrap().1;
-                let token = github.github_token(&issuer, &percent_decode_str(audience).decode_utf8_lossy());
+                let token = id_token(&percent_decode_str(audience).decode_utf8_lossy());
                 write!(stream, "HTTP/1.0 200 OK\r\n\r\n{}", json!({"value": token})).unwrap();
             }
         };
@@ -171,7 +175,8 @@ fn printed_job_reads_what_its_role_can() {
         ("github.com/org/shop/ --role one --folder /secret/shop/prod", 0, &job),
         ("shop --role one", 1, "an owner and a name"),
         ("https://github.com/org/shop/tree/main --role one", 1, "an owner and a name"),
-        ("org/shop --role one --branch release/*", 1, "one branch"),
+        ("org/shop --role one --branch release/*", 1, "exists with other settings"),
+        ("org/shop --role one --branch refs/tags/v1", 1, "the name of a branch"),
         ("org/shop --role one --folder shop/dev", 1, "cannot read shop/dev"),
         ("org/shop --role two", 1, "shop/dev, shop/prod"),
         ("org/shop --role shop-ci", 0, "shop/dev, shop/prod"),

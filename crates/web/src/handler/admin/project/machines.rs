@@ -1,10 +1,12 @@
-//! A project's CI logins and tokens.
+//! A project's CI logins, tokens and previews.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::{
-    LOGIN_PROVIDERS, ListedCredential, NewCredential, ProjectToken, login_questions,
+    LOGIN_PROVIDERS, ListedCredential, NewCredential, ProjectToken, full_folder, login_questions,
 };
+use hyperion_vault_app_governance::projects::{ListedPreview, PreviewAction, PreviewChange};
 use hyperion_vault_audit::Action;
+use hyperion_vault_core::project_preview::PREVIEWS_LEVEL;
 use hyperion_vault_pipeline::Call;
 
 use super::{Request, Tab, address};
@@ -17,6 +19,7 @@ use crate::response::redirect;
 use crate::view::{AdminPage, Block, Confirmed, Frame, Input, Link, Row, Table};
 
 const LEVELS: [(&str, &str); 2] = [("read", "Read"), ("write", "Read and write")];
+const PREVIEWS: (&str, &str) = (PREVIEWS_LEVEL, "A preview for each pull request");
 
 pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<(), AppError> {
     let credentials = request.ui.owners.access(&request.permit).await?.credentials;
@@ -35,6 +38,17 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<
         links,
     };
     page.blocks.push(Block::Table(table.paged(request.query.button("from"), &page.address)));
+    let permit = &request.permit;
+    let previews = request.ui.owners.projects.previews(permit.caller(), full_folder(permit).as_str())?;
+    if !previews.is_empty() || credentials.iter().any(|credential| credential.level == PREVIEWS_LEVEL) {
+        page.blocks.push(Block::Table(Table {
+            title: "Previews",
+            columns: &["Name", "Expires", "Delete"],
+            rows: previews.iter().map(|preview| preview_row(&page.frame, preview)).collect(),
+            empty: "Open a pull request, and its job creates a preview.",
+            links: Vec::new(),
+        }));
+    }
     page.address = address(&request.project, &[("do", "revoke")]);
     Ok(())
 }
@@ -61,13 +75,28 @@ fn row(frame: &Frame, credential: &ListedCredential) -> Row {
     Row { action: Some(revoke), ..Row::new(Link::plain(&credential.name), texts) }
 }
 
-fn inputs(request: &Request<'_>) -> Vec<Input> {
+fn preview_row(frame: &Frame, preview: &ListedPreview) -> Row {
+    let name = format!("{}/{}", preview.environment, preview.name);
+    let delete = Confirmed {
+        label: "Delete",
+        name: "preview",
+        value: name.clone(),
+        question: format!("Delete {name}?"),
+        consequence: "Its next job creates an empty one. Only an admin can undelete its values.".to_owned(),
+    };
+    let expiry =
+        if preview.expires_at > frame.now { frame.until(&preview.expires_at) } else { "now".to_owned() };
+    Row { action: Some(delete), ..Row::new(Link::plain(&name), [expiry]) }
+}
+
+fn inputs(request: &Request<'_>, offers_previews: bool) -> Vec<Input> {
     let names = request.adopted();
     let environments = Vec::from_iter(names.iter().map(|name| (name.as_str(), name.as_str())));
+    let levels = Vec::from_iter(LEVELS.into_iter().chain(offers_previews.then_some(PREVIEWS)));
     vec![
         Input::text("name", "Name", "").hint("Such as deploy."),
         Input::select("environment", "Environment", &environments, ""),
-        Input::select("level", "Access", &LEVELS, "read"),
+        Input::select("level", "Access", &levels, "read"),
     ]
 }
 
@@ -84,7 +113,7 @@ pub(super) async fn add_login(request: &Request<'_>, call: &mut Call) -> Handler
     let provider = provider.ok_or(AppError::NotFound("no such provider"))?;
     let questions = login_questions(provider);
     let own_url = request.ui.own_url(call);
-    let mut inputs = inputs(request);
+    let mut inputs = inputs(request, provider.has_pull_requests());
     inputs.extend(questions.iter().map(|question| setup::input(question, &own_url)));
     let mut page = request.form_page(Tab::Machines, setup::link(provider).text, call);
     page.add_form("", inputs, ("save", "Set up"));
@@ -106,7 +135,7 @@ pub(super) async fn add_login(request: &Request<'_>, call: &mut Call) -> Handler
 }
 
 pub(super) async fn issue_token(request: &Request<'_>, call: &mut Call) -> HandlerResult {
-    let mut inputs = inputs(request);
+    let mut inputs = inputs(request, false);
     inputs.push(Input::ttl("lifetime", "Expires after", Some(DEFAULT_LIFETIME), "never"));
     inputs.push(
         Input::text("from", "Allowed addresses", "").hint("Such as 10.4.0.0/16. Leave it empty for any."),
@@ -139,6 +168,18 @@ async fn issue(request: &Request<'_>, form: &Form, call: &mut Call) -> Result<Pr
 pub(super) async fn revoke(request: &Request<'_>, call: &mut Call) -> HandlerResult {
     let list = request.tab_address(Tab::Machines);
     let Some(form) = request.form else { return redirect(&list) };
+    if let Some((environment, name)) = form.text("preview").split_once('/') {
+        call.audit.set_action(Action::ProjectDelete, 303);
+        let change = PreviewChange { action: PreviewAction::Delete, environment, name, is_dry_run: false };
+        let project = full_folder(&request.permit);
+        let projects = &request.ui.owners.projects;
+        projects.change_preview(request.permit.caller(), project.as_str(), change, &mut call.audit).await?;
+        return request.ui.redirect_with_notice(
+            call,
+            &Notice::new(NoticeKind::Deleted, form.text("preview")),
+            &list,
+        );
+    }
     call.audit.set_action(Action::TokenRevoke, 303);
     request.ui.owners.revoke(&request.permit, form.text("revoke"), &mut call.audit).await?;
     request.ui.redirect_with_notice(call, &Notice::new(NoticeKind::Revoked, form.text("revoke")), &list)

@@ -1,0 +1,93 @@
+//! Prepares an environment for previews, and keeps them and their logins attached to it when the project changes.
+
+use hyperion_vault_app::access::layers::reach;
+use hyperion_vault_app::access::previews::map_of;
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
+use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::project::{AccessLevel, Project};
+use hyperion_vault_core::project_preview::PreviewMap;
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::SetRules;
+
+use crate::projects::{NO_SUCH_ENVIRONMENT, Projects, folder};
+
+impl Projects {
+    /// Makes an environment a folder for previews, and adds the commands that extend its roles to that folder. Returns the
+    /// paths that every preview inherits.
+    pub(crate) fn admit_previews(
+        &self,
+        view: &View,
+        permit: &ProjectPermit,
+        project: &mut Project,
+        name: &str,
+        commands: &mut Vec<Command>,
+    ) -> Result<Vec<String>, AppError> {
+        let environment = project.environment(name).ok_or(NO_SUCH_ENVIRONMENT)?;
+        let mut reach = reach(view, &self.grants, project, environment)?;
+        let inherited = reach.layers.iter().chain([&reach.own]).map(|place| place.path.to_string()).collect();
+        if environment.previews.is_some() {
+            return Ok(inherited);
+        }
+        let unsuitable = |cause| {
+            AppError::Conflict(format!(
+                "{} {cause}; create another environment for the previews",
+                reach.own.path
+            ))
+        };
+        if project.is_layer(environment) {
+            return Err(unsuitable(
+                "is a layer, so pull requests would change the environments that inherit it",
+            ));
+        }
+        if !folder::below(view, &reach.own.path)?.is_empty() {
+            return Err(unsuitable("has other secrets below it"));
+        }
+        reach.own.is_folder = true;
+        for level in [AccessLevel::Read, AccessLevel::Write] {
+            let role = self.role(view, &self.confined_role(view, permit, project, name, level)?)?;
+            let role = role.ok_or_else(|| AppError::internal("a confined role has no row"))?;
+            let mut added = reach.rules(&permit.caller().mount, level).map_err(AppError::internal)?;
+            added.retain(|rule| !role.rules.contains(rule));
+            let rules = [role.rules.clone(), added].concat();
+            let mut set =
+                SetRules { name: role.name.clone(), rules, mac: None, created_at: Some(role.created_at) };
+            set.mac = Some(self.grants.mac(&set.mac_input(&role))?);
+            commands.push(Command::SetRules(set));
+        }
+        for environment in project.environments.iter_mut().filter(|it| it.name.as_str() == name) {
+            environment.is_folder = true;
+            environment.previews = Some(Vec::new());
+        }
+        Ok(inherited)
+    }
+}
+
+/// Amends the record that a change has planned: previews follow a rename, and their logins follow a replaced role.
+pub(in crate::projects) fn follow_previews(
+    view: &View,
+    before: Option<&Project>,
+    mut after: Option<Project>,
+) -> Result<Option<Project>, AppError> {
+    let (Some(before), Some(project)) = (before, after.as_mut()) else { return Ok(after) };
+    for old in before.environments.iter().filter(|old| old.previews.is_some()) {
+        let mut environments = project.environments.iter_mut().filter(|new| new.previews.is_some());
+        let Some(new) = environments.find(|new| new.name == old.name || new.read_role == old.read_role)
+        else {
+            continue;
+        };
+        for login in &mut project.credentials {
+            if login.preview_lifetime.is_some() && login.role == old.read_role {
+                login.role = new.read_role.clone();
+            }
+        }
+        if project.folder != before.folder || new.name != old.name {
+            for preview in new.previews.iter_mut().flatten() {
+                if let Some(map) = map_of(view, before, old, preview)? {
+                    preview.map = PreviewMap::CreatedAt(map.created_at);
+                }
+            }
+        }
+    }
+    Ok(after)
+}

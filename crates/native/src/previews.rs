@@ -1,0 +1,44 @@
+//! Handlers for the previews of a project.
+
+use axum::http::StatusCode;
+use hyperion_vault_api::previews::{PreviewInfo, PreviewRequest};
+use hyperion_vault_api::projects::ProjectChange;
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app_governance::projects::{ListedPreview, PreviewAction, PreviewChange, Projects};
+use hyperion_vault_pipeline::{Call, respond};
+
+use crate::HandlerResult;
+
+pub(crate) async fn list(projects: &Projects, call: &mut Call) -> HandlerResult {
+    let caller = call.principal()?;
+    call.no_query()?;
+    let infos: Vec<_> = projects.previews(&caller, &call.parameter)?.into_iter().map(info).collect();
+    Ok(respond::json(StatusCode::OK, &infos))
+}
+
+pub(crate) async fn create(projects: &Projects, call: &mut Call) -> HandlerResult {
+    apply(projects, PreviewAction::Create, call).await
+}
+
+pub(crate) async fn delete(projects: &Projects, call: &mut Call) -> HandlerResult {
+    apply(projects, PreviewAction::Delete, call).await
+}
+
+async fn apply(projects: &Projects, action: PreviewAction, call: &mut Call) -> HandlerResult {
+    let (caller, PreviewRequest { environment, name, dry_run }) =
+        call.principal_with::<PreviewRequest>().await?;
+    let change = PreviewChange { action, environment: &environment, name: &name, is_dry_run: dry_run };
+    let report = projects.change_preview(&caller, &call.parameter, change, &mut call.audit).await?;
+    let project = report.project.map(crate::projects::info);
+    let body = ProjectChange { dry_run, steps: report.steps, warnings: report.warnings, project };
+    Ok(respond::json(StatusCode::OK, &body))
+}
+
+fn info(preview: ListedPreview) -> PreviewInfo {
+    let mut info = PreviewInfo::default();
+    info.environment = preview.environment;
+    info.name = preview.name;
+    info.path = preview.path;
+    info.expires_at = rfc3339(preview.expires_at);
+    info
+}
