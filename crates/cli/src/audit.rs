@@ -2,6 +2,7 @@
 
 mod search;
 mod status;
+mod table;
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -52,6 +53,9 @@ struct TailArgs {
     /// Number of records to print
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u16).range(1..=1_000))]
     lines: u16,
+    /// Print JSON Lines, which is also the default
+    #[arg(long = "json")]
+    _json: bool,
     #[command(flatten)]
     filters: Filters,
     #[command(flatten)]

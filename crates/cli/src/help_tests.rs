@@ -13,7 +13,7 @@ fn collect(command: &Command, path: &str, found: &mut Vec<(String, Command)>) {
 }
 
 /// Returns every subcommand, excluding the root.
-fn all() -> Vec<(String, Command)> {
+pub(crate) fn all() -> Vec<(String, Command)> {
     let mut found = Vec::new();
     let mut command = Cli::command();
     command.build();

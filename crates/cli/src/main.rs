@@ -15,6 +15,7 @@ mod duration;
 mod editor;
 mod failure;
 mod field;
+mod flags;
 mod generate;
 mod grants;
 mod help;
@@ -104,8 +105,10 @@ enum Command {
 fn main() -> ExitCode {
     // Compose files and CI jobs pass on unset variables as empty ones.
     hyperion_vault_platform::environment::restart_without_empty(hyperion_vault_aws::must_not_be_empty);
+    let arguments = vault_arguments::translate(std::env::args_os().collect());
     let Cli { remote, command } = help::grouped(Cli::command())
-        .try_get_matches_from(vault_arguments::translate(std::env::args_os().collect()))
+        .try_get_matches_from(&arguments)
+        .map_err(|error| flags::suggest(error, Cli::command(), &arguments))
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
     run(&remote, command).unwrap_or_else(|error| {

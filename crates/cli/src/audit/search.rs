@@ -1,6 +1,7 @@
 //! `hyperion-vault audit search`: searches the logs of all nodes, and says what it could not search.
 
 use std::collections::BTreeSet;
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use anyhow::ensure;
@@ -12,9 +13,9 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_platform::SystemClock;
 
-use super::{Filters, parse_record, print, with_upgrade_hint};
+use super::{Filters, Record, parse_record, print, table, with_upgrade_hint};
 use crate::duration::parse_secs;
-use crate::output::{report_error, whole_secs};
+use crate::output::{line, report_error, whole_secs};
 use crate::project::{IN_PROJECT, Scope, explain};
 use crate::remote::Remote;
 
@@ -22,7 +23,9 @@ const PAGE_RECORDS_MAX: u64 = 1_000;
 /// A log can continue for this long after its last anchor.
 const ANCHOR_INTERVAL_MAX: Seconds = Seconds::new(86_400);
 
-/// Search the audit logs of all nodes, and print the matches as JSON Lines, newest first.
+/// Search the audit logs of all nodes, and print the matches, newest first.
+///
+/// A terminal gets a table, and a pipe or file gets JSON Lines.
 ///
 /// Whatever was not searched is reported on standard error. Exits with 1 if a node did not answer, a line is damaged, or
 /// the logs don't reach back to --since. Requires an admin token or read on /sys/review, except that
@@ -66,6 +69,9 @@ pub(super) struct SearchArgs {
     /// Print every match
     #[arg(long, conflicts_with = "lines")]
     all: bool,
+    /// Print JSON Lines with every field, even on a terminal
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     remote: Remote,
 }
@@ -89,7 +95,10 @@ pub(super) async fn run(args: &SearchArgs) -> anyhow::Result<ExitCode> {
     let client = args.remote.client()?;
     let mut faults = BTreeSet::new();
     let mut gaps = Vec::new();
-    let has_ended = print_matches(&client, args, &mut faults).await?;
+    let mut printer = Printer { is_table: !args.json && std::io::stdout().is_terminal(), rows: Vec::new() };
+    let searched = print_matches(&client, args, &mut printer, &mut faults).await;
+    printer.flush()?;
+    let has_ended = searched?;
     if has_ended && args.scope.project.is_some() {
         gaps.push("only the records that the nodes still keep were searched".to_owned());
     } else if has_ended {
@@ -101,10 +110,36 @@ pub(super) async fn run(args: &SearchArgs) -> anyhow::Result<ExitCode> {
     Ok(if is_complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+struct Printer {
+    is_table: bool,
+    /// Short pages are joined, so that their columns line up.
+    rows: Vec<Record>,
+}
+
+impl Printer {
+    /// Returns `false` if stdout was closed.
+    fn print(&mut self, records: Vec<Record>) -> anyhow::Result<bool> {
+        if !self.is_table {
+            return print(&records);
+        }
+        self.rows.extend(records);
+        if self.rows.len() as u64 >= PAGE_RECORDS_MAX {
+            self.flush()?;
+        }
+        Ok(true)
+    }
+
+    fn flush(&mut self) -> anyhow::Result<()> {
+        let rows = std::mem::take(&mut self.rows);
+        if rows.is_empty() { Ok(()) } else { line(&table::render(&rows)?) }
+    }
+}
+
 /// Returns whether the search came to its end.
 async fn print_matches(
     client: &Client,
     args: &SearchArgs,
+    printer: &mut Printer,
     faults: &mut BTreeSet<String>,
 ) -> anyhow::Result<bool> {
     let mut wanted = if args.all { u64::MAX } else { args.lines };
@@ -138,7 +173,7 @@ async fn print_matches(
         );
         has_matches |= !page.records.is_empty();
         wanted = wanted.saturating_sub(page.records.len() as u64);
-        if !print(&page.records.into_iter().map(parse_record).collect::<anyhow::Result<Vec<_>>>()?)? {
+        if !printer.print(page.records.into_iter().map(parse_record).collect::<anyhow::Result<Vec<_>>>()?)? {
             return Ok(false);
         }
         cursor = page.next;
@@ -149,6 +184,7 @@ async fn print_matches(
             return Ok(true);
         }
     }
+    printer.flush()?;
     report_error(&format!(
         "stopped at the limit of {}; pass --all to search the older records too",
         args.lines

@@ -12,7 +12,7 @@ use hyperion_vault_core::full_path::FullPath;
 use super::omissions;
 use super::precondition::Precondition;
 use crate::failure::with_hint;
-use crate::output::{line, report_error};
+use crate::output::{line, printable, report_error};
 
 /// Copy a secret or a folder, with all versions.
 ///
@@ -36,7 +36,7 @@ pub(super) struct CopyArgs {
     #[arg(long, conflicts_with = "if_version")]
     no_history: bool,
     #[command(flatten)]
-    precondition: Precondition,
+    options: RelocateOptions,
 }
 
 /// Move or rename a secret or folder, with all versions.
@@ -53,6 +53,15 @@ pub(super) struct MoveArgs {
     /// Destination name or folder, or a full path in any KV mount
     to: String,
     #[command(flatten)]
+    options: RelocateOptions,
+}
+
+#[derive(Args)]
+struct RelocateOptions {
+    /// Only show what would change
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
     precondition: Precondition,
 }
 
@@ -68,11 +77,11 @@ type Pairs = Vec<(String, String)>;
 
 pub(super) async fn copy(client: &Client, args: &CopyArgs) -> anyhow::Result<()> {
     let operation = if args.no_history { Operation::CopyCurrent } else { Operation::Copy };
-    relocate(client, &args.from, &args.to, operation, args.no_clobber, &args.precondition).await
+    relocate(client, &args.from, &args.to, operation, args.no_clobber, &args.options).await
 }
 
 pub(super) async fn move_to(client: &Client, args: &MoveArgs) -> anyhow::Result<()> {
-    relocate(client, &args.from, &args.to, Operation::Move, false, &args.precondition).await
+    relocate(client, &args.from, &args.to, Operation::Move, false, &args.options).await
 }
 
 async fn relocate(
@@ -81,7 +90,7 @@ async fn relocate(
     to: &str,
     operation: Operation,
     skip_existing: bool,
-    precondition: &Precondition,
+    RelocateOptions { dry_run, precondition }: &RelocateOptions,
 ) -> anyhow::Result<()> {
     let at = client.locate(to).await.map_err(with_hint)?;
     // A mount is a folder, with or without its slash.
@@ -91,10 +100,15 @@ async fn relocate(
     let Some(pairs) = folder_pairs(&listed, from, to) else {
         let to = destination_name(from, to);
         // Listing a bare destination also gets the warning if it looks like a full path.
-        let is_listed = skip_existing || (FullPath::is_full(from) && !FullPath::is_full(&to));
+        let is_listed = *dry_run || skip_existing || (FullPath::is_full(from) && !FullPath::is_full(&to));
         let exists = is_listed && names(client, &to).await?.contains(&to);
         if skip_existing && exists {
             return line(&format!("{to} already exists"));
+        }
+        if *dry_run {
+            ensure!(listed.contains(from), "{from} does not exist, or your token cannot list it");
+            ensure!(!exists, "{to} already exists; nothing was changed");
+            return preview(operation, &[(from.to_owned(), to)]);
         }
         let done = if operation == Operation::Move { "moved" } else { "copied" };
         let warning = omissions::hidden_folder(client, from, done).await;
@@ -118,12 +132,21 @@ async fn relocate(
     if operation == Operation::Move {
         omissions::warn_of_dependents(client, &format!("{}/", from.trim_end_matches('/'))).await;
     }
+    if *dry_run {
+        return preview(operation, &pairs);
+    }
     for (number, (from, to)) in pairs.iter().enumerate() {
         let progress = || format!("failed at {from} ({number} of {} done{hint})", pairs.len());
         relocate_one(client, from, to, operation).await.with_context(progress)?;
     }
     let secrets = if pairs.len() == 1 { "1 secret".to_owned() } else { format!("{} secrets", pairs.len()) };
     line(&format!("{} {secrets}", if operation == Operation::Move { "moved" } else { "copied" }))
+}
+
+fn preview(operation: Operation, pairs: &[(String, String)]) -> anyhow::Result<()> {
+    let verb = if operation == Operation::Move { "move" } else { "copy" };
+    pairs.iter().try_for_each(|(from, to)| line(&printable(&format!("{verb} {from} to {to}"))))?;
+    line("nothing was changed")
 }
 
 async fn names(client: &Client, prefix: &str) -> anyhow::Result<BTreeSet<String>> {
