@@ -3,13 +3,14 @@
 use std::fmt;
 use std::io;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use hyperion_vault_admin::AdminError;
 use hyperion_vault_api::browser_login::LOG_IN_AGAIN;
 use hyperion_vault_api::client::{ClientError, Unreached};
 use hyperion_vault_api::error::ErrorCode;
+use hyperion_vault_api::projects::PROJECT_ADVICE;
 use hyperion_vault_core::shell::ShellCommand;
+use parking_lot::Mutex;
 
 use crate::duration::format_secs;
 use crate::http_status::{CONFLICT, INVALID, PRECONDITION_FAILED};
@@ -61,7 +62,8 @@ const BAD_CERTIFICATE: &str = "invalid peer certificate: ";
 const CERTIFICATE_HINTS: [(&str, &str); 5] = [
     (
         "its CA does not have",
-        "no credential was sent; check the address and the fingerprint with the vault's admin",
+        "no credential was sent; check the address and the fingerprint with the vault's admin. If the vault has retired \
+         its private CA, omit the fingerprint",
     ),
     ("UnknownIssuer", UNTRUSTED_HINT),
     ("BadSignature", UNTRUSTED_HINT),
@@ -69,7 +71,8 @@ const CERTIFICATE_HINTS: [(&str, &str); 5] = [
     ("NotValidForName", NAME_MISMATCH_HINT),
 ];
 const UNTRUSTED_HINT: &str = "set VAULT_CACERT or --ca-file to the CA certificate that signed the server's certificate, or log in with the \
-     --ca-fingerprint from your invitation";
+     --ca-fingerprint from your invitation or the vault's admin. If the vault has retired its private CA, run \
+     `login --forget` and log in again";
 const NAME_MISMATCH_HINT: &str =
     "set VAULT_ADDR or --address to a host name that the server's certificate covers";
 
@@ -108,24 +111,28 @@ pub(crate) fn with_upgrade_hint(error: ClientError) -> anyhow::Error {
     with_hint(error)
 }
 
-/// Set once the server has said that a new login would lift a denial of this command.
-static IS_LOGIN_OUTDATED: AtomicBool = AtomicBool::new(false);
+/// What the server has advised about the latest denial of this command.
+static ADVICE: Mutex<Option<String>> = Mutex::new(None);
 
 /// Keeps a notice that belongs in the hint of a denial. Returns `false` for any other.
 pub(crate) fn keep_for_hint(notice: &str) -> bool {
-    let is_advice = notice == LOG_IN_AGAIN;
-    IS_LOGIN_OUTDATED.fetch_or(is_advice, Ordering::Relaxed);
-    is_advice
+    let advice = match notice {
+        LOG_IN_AGAIN => format!("{LOG_IN_AGAIN} (`hyperion-vault login`)"),
+        _ if notice.starts_with(PROJECT_ADVICE) => printable(notice),
+        _ => return false,
+    };
+    *ADVICE.lock() = Some(advice);
+    true
 }
 
-fn outdated_login_hint() -> Option<String> {
-    IS_LOGIN_OUTDATED.load(Ordering::Relaxed).then(|| format!("{LOG_IN_AGAIN} (`hyperion-vault login`)"))
+fn server_advice() -> Option<String> {
+    ADVICE.lock().clone()
 }
 
 fn hint_for(error: &ClientError) -> Option<String> {
     let hint = match (error, error.status()) {
         (_, Some(401)) => return Some(token_source_hint()),
-        (_, Some(403)) if outdated_login_hint().is_some() => return outdated_login_hint(),
+        (_, Some(403)) if server_advice().is_some() => return server_advice(),
         _ if error.has_code(ErrorCode::MissingPermission) => {
             Some("ask an admin to add it to your role or policies")
         }
@@ -172,9 +179,9 @@ pub(crate) fn with_admin_hint(error: anyhow::Error) -> anyhow::Error {
             "check the path with `hyperion-vault mount list`, or run `{}`",
             ShellCommand::new("mount create").arg(mount).option("--type", kind)
         ))),
-        _ => outdated_login_hint()
-            .filter(|_| cause.is_denied())
-            .or_else(|| cause.client_error().and_then(hint_for)),
+        _ => {
+            server_advice().filter(|_| cause.is_denied()).or_else(|| cause.client_error().and_then(hint_for))
+        }
     };
     let code = match cause.client_error() {
         Some(error) => client_exit_code(error),

@@ -28,6 +28,7 @@ pub mod openapi;
 mod owners;
 mod people;
 mod people_links;
+mod previews;
 mod probes;
 mod problems;
 mod projects;
@@ -50,6 +51,7 @@ use axum::http::Uri;
 use axum::response::Response;
 use endpoints::Endpoint;
 use futures::future::BoxFuture;
+use hyperion_vault_api::projects::PROJECT_ADVICE;
 use hyperion_vault_app::access::authentication::LockoutGuard;
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::access::roles::Roles;
@@ -80,6 +82,7 @@ use hyperion_vault_app_operations::problems::Problems;
 use hyperion_vault_app_operations::quotas::QuotaUsage;
 use hyperion_vault_app_operations::readiness::Readiness;
 use hyperion_vault_audit::AuditLog;
+use hyperion_vault_core::policy::{Denied, Principal};
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, RequestError, Route};
 use hyperion_vault_telemetry::metrics::Metrics;
 pub use probes::{LOCAL_READS_QUERY, mark_stale};
@@ -139,6 +142,11 @@ impl Frontend for NativeApi {
             return Box::pin(idempotency::write_once(self, endpoint, call));
         }
         endpoints::dispatch(self, endpoint, call)
+    }
+
+    fn advice(&self, call: &Call, caller: &Principal, denied: &Denied) -> Option<String> {
+        let advice = self.projects.advice(caller, denied, Some(&call.parameter))?;
+        Some(format!("{PROJECT_ADVICE}{}, {}", advice.project, advice.text))
     }
 
     fn error(&self, error: &RequestError) -> Response {

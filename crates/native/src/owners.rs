@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use hyperion_vault_api::access::{ProjectAccessListing, SetupReport};
+use hyperion_vault_api::layers::EffectiveAccess;
 use hyperion_vault_api::owners::{
     ProjectAccess, ProjectCredential, ProjectLoginRequest, ProjectMember, ProjectTokenRequest,
     RevokeCredentialRequest, SetAccessRequest,
@@ -14,6 +15,7 @@ use hyperion_vault_app_governance::owners::{
     Grantee, ListedCredential, Member, NewCredential, Owners, ProjectToken,
 };
 use hyperion_vault_app_governance::people::People;
+use hyperion_vault_app_governance::review::Effective;
 use hyperion_vault_app_governance::setup::{Provider, SetupResult};
 use hyperion_vault_app_operations::audit::trails::AuditTrails;
 use hyperion_vault_app_operations::problems::Problems;
@@ -32,6 +34,13 @@ pub(crate) async fn access(owners: &Owners, call: &mut Call) -> HandlerResult {
     let mut body = ProjectAccessListing::default();
     let known = found.members.iter().filter_map(|own| Some((own.name.clone(), own.known_as.clone()?)));
     body.known_as = known.collect();
+    body.tokenless_reads = call.reads_without_token() && permit.caller().mount.is_built_in();
+    for found in owners.effective_access(&permit).await? {
+        let Effective { kind, name, known_as, environment, level, through } = found;
+        body.known_as.extend(known_as.map(|known| (name.clone(), known)));
+        let [kind, level] = [kind, level].map(str::to_owned);
+        body.effective.push(EffectiveAccess { kind, name, environment, level, through });
+    }
     body.access = ProjectAccess {
         members: found.members.into_iter().map(member).collect(),
         credentials: found.credentials.into_iter().map(credential).collect(),
@@ -102,7 +111,8 @@ pub(crate) async fn problems(owners: &Owners, problems: &Problems, call: &mut Ca
     let permit = permit(owners, call)?;
     call.no_query()?;
     let found = problems.of_project(&permit).await;
-    let body = Vec::from_iter(found.iter().map(|problem| crate::problems::info(problem, None)));
+    let mut body = Vec::from_iter(found.iter().map(|problem| crate::problems::info(problem, None)));
+    body.iter_mut().for_each(|problem| problem.acceptable &= permit.is_admin());
     Ok(respond::json(StatusCode::OK, &body))
 }
 

@@ -8,7 +8,7 @@ use axum::http::uri::Authority;
 use hyperion_vault_app::access::authentication::{Authenticator, LockoutGuard, Reader};
 use hyperion_vault_app::access::logins::Logins;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_core::policy::{Acl, AdminPermit, Principal, ReviewPermit};
+use hyperion_vault_core::policy::{Acl, AdminPermit, Denied, Principal, ReviewPermit};
 use hyperion_vault_core::state::Bearer;
 use serde::de::DeserializeOwned;
 
@@ -48,11 +48,14 @@ impl Call {
     /// Whether `error` denies the caller something that a new login would allow.
     #[must_use]
     pub fn would_new_login_help(&self, logins: &Logins, error: &RequestError) -> bool {
-        let (RequestError::App(AppError::Denied(denied)), Some(token)) = (error, &self.token) else {
-            return false;
-        };
-        let caller = self.guard.access.reauthenticate(token, self.client);
-        caller.is_ok_and(|caller| logins.would_new_login_help(&caller, denied))
+        self.denial(error).is_some_and(|(caller, denied)| logins.would_new_login_help(&caller, denied))
+    }
+
+    /// Returns who was denied what, if `error` is the denial of a valid token.
+    #[must_use]
+    pub fn denial<'e>(&self, error: &'e RequestError) -> Option<(Principal, &'e Denied)> {
+        let RequestError::App(AppError::Denied(denied)) = error else { return None };
+        Some((self.guard.access.reauthenticate(self.token.as_ref()?, self.client).ok()?, denied))
     }
 
     fn in_mount(&self, principal: Principal) -> Principal {

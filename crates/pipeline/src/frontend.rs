@@ -5,6 +5,7 @@ use axum::response::Response;
 use futures::future::BoxFuture;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::limits::rate_limits::meter::Target;
+use hyperion_vault_core::policy::{Denied, Principal};
 
 use crate::call::Call;
 use crate::error::RequestError;
@@ -78,6 +79,11 @@ pub trait Frontend: Send + Sync + 'static {
         error: RequestError,
     ) -> BoxFuture<'a, Result<Response, RequestError>> {
         Box::pin(std::future::ready(Err(error)))
+    }
+
+    /// Returns a notice that tells the caller whom to ask after a denial.
+    fn advice(&self, _call: &Call, _caller: &Principal, _denied: &Denied) -> Option<String> {
+        None
     }
 
     /// Formats an error response. The pipeline adds headers such as `Retry-After`.

@@ -21,11 +21,15 @@ pub(crate) fn attach(mut response: Response) -> Response {
         response.headers_mut().insert(TEMPORARY_HEADER, HeaderValue::from_static("true"));
     }
     for notice in request::take_notices() {
-        let mut encoded = utf8_percent_encode(&notice, ESCAPED).to_string();
-        encoded.truncate(NOTICE_BYTES_MAX);
-        if let Ok(value) = HeaderValue::try_from(encoded) {
-            response.headers_mut().append(NOTICE_HEADER, value);
-        }
+        append(&mut response, &notice);
     }
     response
+}
+
+pub(crate) fn append(response: &mut Response, notice: &str) {
+    let mut encoded = utf8_percent_encode(notice, ESCAPED).to_string();
+    encoded.truncate(NOTICE_BYTES_MAX);
+    if let Ok(value) = HeaderValue::try_from(encoded) {
+        response.headers_mut().append(NOTICE_HEADER, value);
+    }
 }

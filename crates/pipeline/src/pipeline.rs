@@ -233,8 +233,12 @@ impl Pipeline {
         let outcome = audit_outcome(result.as_ref().map_or_else(RequestError::status, Response::status));
         let response = result.unwrap_or_else(|error| {
             let mut response = error_response(frontend, &error);
-            if call.would_new_login_help(&self.logins, &error) {
-                crate::notices::advise_login(&mut response);
+            if let Some((caller, denied)) = call.denial(&error) {
+                if self.logins.would_new_login_help(&caller, denied) {
+                    crate::notices::advise_login(&mut response);
+                } else if let Some(advice) = frontend.advice(&call, &caller, denied) {
+                    crate::notices::append(&mut response, &advice);
+                }
             }
             response
         });

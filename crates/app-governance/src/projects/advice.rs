@@ -1,0 +1,124 @@
+//! Tells the members of a project what to do after a denial.
+
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::identity::IdentityKind;
+use hyperion_vault_core::mount::Mount;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::{Denied, Operation, Principal, ProjectPermit};
+use hyperion_vault_core::project::{EnvironmentName, Project};
+use hyperion_vault_core::shell::ShellCommand;
+
+use super::{ProjectSummary, Projects};
+
+const OWNERS_NAMED_MAX: usize = 8;
+
+pub struct Advice {
+    pub project: String,
+    /// A clause such as `ask an owner: ada`.
+    pub text: String,
+}
+
+impl Projects {
+    /// `project` is the one that the request names, if any. The advice has only what [`Projects::show`] tells the caller.
+    #[must_use]
+    pub fn advice(&self, caller: &Principal, denied: &Denied, project: Option<&str>) -> Option<Advice> {
+        let (project, text) = match denied {
+            Denied::Missing { secret: Some(secret), .. } => {
+                let (operation, mount, name) = &**secret;
+                let caller = Principal { mount: mount.clone(), ..caller.clone() };
+                let project = self.show(&caller, self.containing(name)?.folder.as_str()).ok()?;
+                let text = self.about_secret(&caller, &project, *operation, name)?;
+                (project, text)
+            }
+            _ if *denied == ProjectPermit::DENIED => {
+                let project = self.show(caller, project?).ok()?;
+                let text = ask_owners(&project)?;
+                (project, text)
+            }
+            _ => return None,
+        };
+        Some(Advice { project: project.name, text })
+    }
+
+    fn containing(&self, name: &SecretName) -> Option<Project> {
+        let view = self.replica.view();
+        name.as_str().match_indices('/').find_map(|(end, _)| {
+            let folder = SecretName::parse(name.as_str().get(..end)?).ok()?.in_mount(name.mount());
+            self.find(&view, &folder).ok().flatten()
+        })
+    }
+
+    fn about_secret(
+        &self,
+        caller: &Principal,
+        project: &ProjectSummary,
+        operation: Operation,
+        name: &SecretName,
+    ) -> Option<String> {
+        let rest = name.as_str().strip_prefix(&project.name)?.strip_prefix('/')?;
+        let environment = rest.split('/').next()?;
+        let path = format!("{}/{environment}", project.name);
+        let is_listed = project.environments.iter().any(|it| it.name == environment);
+        let renames = self.renames(caller, project).ok()?;
+        let mut renamed = renames.iter().filter(|change| !is_listed && change.from == path);
+        let advice = match project.can_manage {
+            true => for_owner(caller, project, operation, rest),
+            false => ask_owners(project),
+        };
+        match renamed.next_back() {
+            Some(change) => {
+                let otherwise = advice.map(|text| format!("; if you meant another environment, {text}"));
+                Some(format!("{path} was renamed to {}{}", change.to, otherwise.unwrap_or_default()))
+            }
+            None => advice,
+        }
+    }
+}
+
+fn ask_owners(project: &ProjectSummary) -> Option<String> {
+    let names = project.owners.iter().take(OWNERS_NAMED_MAX).map(|owner| match owner.kind {
+        IdentityKind::Group => format!("the group {}", owner.name),
+        IdentityKind::Entity => owner.name.clone(),
+    });
+    (!project.owners.is_empty()).then(|| format!("ask an owner: {}", Vec::from_iter(names).join(", ")))
+}
+
+/// `rest` is the secret's name below the project. Returns `None` for what only an admin can allow.
+fn for_owner(
+    caller: &Principal,
+    project: &ProjectSummary,
+    operation: Operation,
+    rest: &str,
+) -> Option<String> {
+    let argument = project_argument(&caller.mount, &project.name);
+    let name = EnvironmentName::parse(rest.split('/').next()?).ok()?;
+    let is_whole = name.as_str() == rest;
+    let Some(environment) = project.environments.iter().find(|it| it.name == name.as_str()) else {
+        let command = ShellCommand::new("env create").option("--in", argument).operands([&name]);
+        return is_whole.then(|| format!("create {name} first with `{command}`"));
+    };
+    if environment.write_role.is_none() {
+        let command = ShellCommand::new("project create").option("-e", &name).operands([argument]);
+        return Some(format!("adopt {name} first with `{command}`"));
+    }
+    let level = match operation {
+        _ if !is_whole && !environment.is_folder => return None,
+        Operation::Read if !environment.can_read => "--read",
+        Operation::Update | Operation::Patch | Operation::Create if !environment.can_write => "--write",
+        Operation::Hide | Operation::DeleteCurrent if is_whole => {
+            let command = ShellCommand::new("env delete").option("--in", argument).operands([&name]);
+            return Some(format!("delete an environment with `{command}`"));
+        }
+        _ => return None,
+    };
+    let login = caller.entity.as_ref()?.login.as_str();
+    let command =
+        ShellCommand::new("project grant").option(level, &name).operands([argument.as_str(), login]);
+    Some(format!("you are an owner, and can give yourself access with `{command}`"))
+}
+
+/// Names a project in a printed command, which has no --mount.
+#[must_use]
+pub fn project_argument(mount: &Mount, folder: &str) -> String {
+    mount.additional_path().map_or_else(|| folder.to_owned(), |mount| FullPath::of(mount, folder).to_string())
+}
