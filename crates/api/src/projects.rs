@@ -4,6 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::SecretText;
 
+/// The start of the notice with which a denial tells a project's member whom to ask.
+pub const PROJECT_ADVICE: &str = "in the project ";
+
+/// A change of an environment's path, by a rename of it or of its project.
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnvironmentRename {
+    /// RFC 3339.
+    pub at: String,
+    /// Names in the project's mount.
+    pub from: String,
+    pub to: String,
+}
+
 /// A project, as far as the caller may see it.
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,16 +2,20 @@
 //!
 //! Start with `projects/change.rs`. Every change is planned from one view of the state, and committed as one batch.
 
+mod advice;
 mod change;
 pub(crate) mod credentials;
 mod delete;
 mod folder;
 pub(crate) mod holders;
+mod layers;
 mod model;
 mod owners;
 mod plan;
+mod previews;
 mod put;
 mod rename;
+mod role_names;
 pub(crate) mod roles;
 mod summary;
 mod warnings;
@@ -36,15 +40,18 @@ use hyperion_vault_core::project::{PROJECTS_MAX, Project};
 use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{Bearer, Command, find_bearer};
+use hyperion_vault_core::time::Timestamp;
 
+pub use advice::{Advice, project_argument};
 pub use model::{
-    Change, ChangeReport, EnvironmentSummary, NewEnvironment, OwnerSummary, OwnersChange, ProjectSummary,
-    PutProject,
+    Change, ChangeReport, EnvironmentSummary, Inherited, LayerSummary, LayersChange, NewEnvironment,
+    OwnerSummary, OwnersChange, ProjectSummary, PutProject,
 };
 pub use owners::OwnerNames;
+pub use previews::{ListedPreview, PreviewAction, PreviewChange, PreviewExpiry};
 
 pub(crate) const NO_SUCH_ENVIRONMENT: AppError = AppError::NotFound(
-    "no such environment; if its secret exists, adopt it with `hyperion-vault project create`",
+    "no such environment; if its secret exists, adopt it with `hyperion-vault project create PROJECT -e NAME`",
 );
 
 #[derive(Clone)]
@@ -165,6 +172,13 @@ impl Projects {
         let own = found.entity.merged.iter().chain([&found.entity.id]).map(|id| (IdentityKind::Entity, *id));
         Ok(own.chain(found.groups.iter().map(|group| (IdentityKind::Group, group.id))).collect())
     }
+}
+
+/// Returns when the project at `folder` got that name.
+pub(crate) fn named_at(view: &View, folder: &SecretName) -> Result<Option<Timestamp>, AppError> {
+    let row =
+        cluster_settings::get(&**view, &Project::namespace(), SettingKind::Project, &row_name(folder)?)?;
+    Ok(row.map(|row| row.created_at))
 }
 
 fn row_name(folder: &SecretName) -> Result<AuthName, AppError> {

@@ -143,6 +143,9 @@ fn lowercase_needles(query: &Query) -> Needles {
         needles.require_one_of(names_in(&about).last().map(str::to_owned));
         needles.require_one_of(names_in(&about).map(|name| format!("\"{name}")).chain([about.clone()]));
     }
+    let paths = Vec::from_iter(query.about_any.iter().map(|path| path.to_lowercase()));
+    let last_names = paths.iter().map(|path| names_in(path).skip(1).last().map(str::to_owned));
+    needles.require_one_of(last_names.collect::<Option<Vec<_>>>().unwrap_or_default());
     let names = query.person.iter().flat_map(|person| [person].into_iter().chain(&query.aliases));
     let kinds = BTreeSet::from_iter(query.person.iter().flat_map(|_| &query.holders).map(|(kind, _)| kind));
     let holders = kinds.into_iter().map(|kind| format!(r#""holder":{{"kind":"{kind}""#));
@@ -210,7 +213,7 @@ mod tests {
         Prefilter::new(query).rules_out(line.trim_ascii_end())
     }
 
-    fn queries(text: &str) -> [Query; 7] {
+    fn queries(text: &str) -> [Query; 8] {
         let some = || Some(text.to_owned());
         [
             Query { name: some(), ..Query::default() },
@@ -220,6 +223,7 @@ mod tests {
             Query { person: some(), ..Query::default() },
             Query { actor_part: text.to_owned(), ..Query::default() },
             Query { about: text.to_owned(), ..Query::default() },
+            Query { about_any: vec![text.to_owned(), "/kv/other".to_owned()], ..Query::default() },
         ]
     }
 

@@ -65,6 +65,8 @@ pub struct Query {
     pub mount: Option<String>,
     /// Case-insensitive substring of a resource name or mount, or a prefix of the client address. Empty matches all records.
     pub about: String,
+    /// Full paths, of which one must match as `about` would. A node of an older release ignores them.
+    pub about_any: Vec<String>,
     /// Actions to include. Empty matches all actions.
     pub actions: Vec<Action>,
     /// Outcomes to include. Empty matches all outcomes.
@@ -93,6 +95,7 @@ impl Default for Query {
             name: None,
             mount: None,
             about: String::new(),
+            about_any: Vec::new(),
             actions: Vec::new(),
             outcomes: Vec::new(),
             before: None,
@@ -120,6 +123,8 @@ impl Query {
             && (self.actions.is_empty() || self.actions.contains(&record.action))
             && (self.outcomes.is_empty() || self.outcomes.contains(&record.outcome))
             && (self.actor_part.is_empty() || matches_actor_or_entity(record, &self.actor_part))
+            && (self.about_any.is_empty()
+                || self.about_any.iter().any(|path| matches_name_or_client(record, path)))
             && (self.about.is_empty()
                 || matches_name_or_client(record, &self.about)
                 || self

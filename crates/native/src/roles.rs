@@ -7,6 +7,7 @@ use hyperion_vault_api::json::Object;
 use hyperion_vault_api::roles::{CreateRoleBody, Permission, RoleDetails, SetPermissionsBody};
 use hyperion_vault_app::access::roles::{NewRole, Roles, revision_of};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Action, PathPattern, Role, Rule};
 use hyperion_vault_core::secret::Description;
@@ -14,7 +15,7 @@ use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
 
-pub(crate) async fn create(roles: &Roles, call: &mut Call) -> HandlerResult {
+pub(crate) async fn create(roles: &Roles, projects: &Projects, call: &mut Call) -> HandlerResult {
     let (permit, request) = call.admin_with::<CreateRoleBody>().await?;
     let name = parse_name(&request.name, call)?;
     let description = request.description.as_deref().map(Description::parse).transpose();
@@ -27,7 +28,7 @@ pub(crate) async fn create(roles: &Roles, call: &mut Call) -> HandlerResult {
             &request.path_permissions.unwrap_or_default(),
         )?,
     };
-    let role = roles.create(permit, new, &mut call.audit).await?;
+    let role = projects.create_role(roles, permit, new, &mut call.audit).await?;
     Ok(respond::json(StatusCode::CREATED, &details(roles, &role)?))
 }
 

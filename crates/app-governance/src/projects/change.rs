@@ -8,7 +8,6 @@ use hyperion_vault_audit::{AuditContext, Outcome as AuditOutcome};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::policy::ProjectPermit;
-use hyperion_vault_core::project::PROJECTS_SINCE;
 use hyperion_vault_core::state::{Command, Outcome, Refusal, preview};
 
 use super::holders::Holders;
@@ -32,7 +31,7 @@ impl Projects {
         if is_dry_run {
             audit.detail("dry run");
         }
-        self.replica.require_level(PROJECTS_SINCE).await.map_err(|error| match error {
+        self.replica.require_level(change.level()).await.map_err(|error| match error {
             AppError::Conflict(message) => AppError::Rejected(ErrorCode::UpgradeRequired, message),
             other => other,
         })?;
@@ -45,6 +44,7 @@ impl Projects {
                     Refusal::CopyIncomplete
                     | Refusal::SecretExists
                     | Refusal::SecretNotFound
+                    | Refusal::ClusterSettingChanged
                     | Refusal::KeysChanged,
                 )) => audit.restart(),
                 result => return Ok(result?),
@@ -119,6 +119,10 @@ impl Projects {
     fn report(&self, permit: &ProjectPermit, plan: Plan<'_>) -> Result<ChangeReport, AppError> {
         let view = self.replica.view();
         let project = plan.project.map(|project| self.summarize(&view, permit.caller(), &project, &[], true));
-        Ok(ChangeReport { steps: plan.steps, warnings: plan.warnings, project: project.transpose()? })
+        let mut project = project.transpose()?;
+        if let Some(project) = &mut project {
+            project.environments.retain(|it| plan.gone.iter().all(|name| name.as_str() != it.name));
+        }
+        Ok(ChangeReport { steps: plan.steps, warnings: plan.warnings, project })
     }
 }

@@ -6,11 +6,12 @@ use hyperion_vault_app::access::identity::{Revised, RoleChange};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::steps::SecretStep;
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
-use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
+use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::DeleteRole;
-use hyperion_vault_core::state::table::role_tokens;
+use hyperion_vault_core::state::table::{role_tokens, secrets};
 
 use super::plan::{Planner, parse_environment};
 use super::{NO_SUCH_ENVIRONMENT, folder};
@@ -38,8 +39,7 @@ impl Planner<'_, '_> {
             None => ("project", project.folder.clone(), folder::below(self.view, &project.folder)?),
             Some(name) => {
                 let (_, path) = parse_environment(&project, name)?;
-                let mut secrets = folder::at_or_below(self.view, &path)?;
-                secrets.retain(|secret| secret.name == path || removed.iter().all(|found| found.is_folder));
+                let secrets = self.secrets_of(&path, removed.first())?;
                 if removed.is_empty() && (keep_secrets || secrets.is_empty()) {
                     return Err(NO_SUCH_ENVIRONMENT);
                 }
@@ -54,21 +54,52 @@ impl Planner<'_, '_> {
                 self.note("delete", format_args!("secret {}, which an admin can undelete", secret.name));
                 self.plan.secrets.push(SecretStep::Hide(secret.name, secret.id));
             }
-            let is_retired = |role: &RoleName| {
-                name.is_none() || removed.iter().any(|it| it.read_role == *role || it.write_role == *role)
-            };
-            for credential in project.credentials.extract_if(.., |credential| is_retired(&credential.role)) {
-                if let Some(command) = revocation(self.view, &credential)? {
-                    self.note("revoke", format_args!("credential {}", credential.name));
-                    self.plan.commands.push(command);
-                }
-            }
-            for Environment { name, read_role, write_role, .. } in removed {
-                roles.extend([(name.clone(), write_role), (name, read_role)]);
-            }
-            self.retire_roles(&project, &roles)?;
+            self.retire(&mut project, removed, roles, name.is_none())?;
         }
         Ok(name.map(|_| project))
+    }
+
+    /// The secrets below a map are no part of its environment, even when the command is repeated and the map is gone.
+    fn secrets_of(
+        &mut self,
+        path: &SecretName,
+        recorded: Option<&Environment>,
+    ) -> Result<Vec<Secret>, AppError> {
+        let rows = &**self.view;
+        let is_folder = match recorded {
+            Some(recorded) => recorded.is_folder,
+            None => {
+                !secrets::exists(rows, path)? && secrets::deleted_by_name(rows, path, None, 1)?.is_empty()
+            }
+        };
+        let mut found = folder::at_or_below(self.view, path)?;
+        if found.extract_if(.., |secret| !is_folder && secret.name != *path).count() > 0 {
+            self.warn(format!("the secrets below {path}/ stay, because they are no part of the environment"));
+        }
+        Ok(found)
+    }
+
+    /// Ends the credentials and roles of the `removed` environments, and the further `roles`.
+    pub(super) fn retire(
+        &mut self,
+        project: &mut Project,
+        removed: Vec<Environment>,
+        mut roles: Vec<(EnvironmentName, RoleName)>,
+        is_whole_project: bool,
+    ) -> Result<(), AppError> {
+        let is_retired = |role: &RoleName| {
+            is_whole_project || removed.iter().any(|it| it.read_role == *role || it.write_role == *role)
+        };
+        for credential in project.credentials.extract_if(.., |credential| is_retired(&credential.role)) {
+            if let Some(command) = revocation(self.view, &credential)? {
+                self.note("revoke", format_args!("credential {}", credential.name));
+                self.plan.commands.push(command);
+            }
+        }
+        for Environment { name, read_role, write_role, .. } in removed {
+            roles.extend([(name.clone(), write_role), (name, read_role)]);
+        }
+        self.retire_roles(project, &roles)
     }
 
     /// A role that a token or login still names is emptied, so that its name stays taken.
@@ -82,7 +113,7 @@ impl Planner<'_, '_> {
         for (environment, name) in roles {
             let (_, path) = parse_environment(project, environment.as_str())?;
             let Some(role) = self.projects.role(self.view, name)? else { continue };
-            if !role.is_confined_to(self.mount(), &path) {
+            if !self.reach_of(&path, true)?.confines(self.mount(), &role) {
                 self.warn(format!("the role {name} stays, because it also reaches outside {path}"));
                 continue;
             }

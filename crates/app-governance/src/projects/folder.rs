@@ -5,9 +5,12 @@ use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::Extent;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::project::EnvironmentName;
+use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
 use hyperion_vault_core::secret::{Secret, SecretFormat};
+use hyperion_vault_core::state::table::roles;
 use hyperion_vault_core::state::table::secrets::{self, Scope};
+
+use super::plan::parse_environment;
 
 /// The most secrets that one change writes. A move writes two rows.
 pub(super) const SECRETS_MAX: usize = COMMAND_ITEMS_MAX / 2;
@@ -43,6 +46,15 @@ pub(super) fn children(view: &View, folder: &SecretName) -> Result<Vec<Child>, A
         }
     }
     Ok(children)
+}
+
+/// Whether a recorded environment exists. Any command on secrets can change that, so it is never stored. An empty folder
+/// exists while it has a role that can fill it.
+pub(super) fn exists(view: &View, project: &Project, environment: &Environment) -> Result<bool, AppError> {
+    let (_, path) = parse_environment(project, environment.name.as_str())?;
+    Ok(secrets::exists(&**view, &path)?
+        || (environment.is_folder
+            && (roles::get(&**view, &environment.write_role)?.is_some() || !below(view, &path)?.is_empty())))
 }
 
 /// Returns the secrets below `folder`. More than [`SECRETS_MAX`] means that the list is incomplete.

@@ -5,22 +5,30 @@ use std::fmt::Arguments;
 
 use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::GrantVerifier;
 use hyperion_vault_app::state::holders::{self, Holder, Order};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::time::Timestamp;
 
 const NAMED_MAX: usize = 8;
 
 #[derive(Default)]
-pub(super) struct Holders(BTreeMap<RoleName, RoleHolders>);
+pub(super) struct Holders {
+    by_role: BTreeMap<RoleName, RoleHolders>,
+    settings_revision: u64,
+}
 
 #[derive(Default)]
 pub(super) struct RoleHolders {
     pub count: usize,
     pub identities: Vec<(IdentityKind, IdentityId)>,
+    /// When the oldest of them was created.
+    pub oldest: Option<Timestamp>,
     named: Vec<String>,
 }
 
@@ -30,14 +38,18 @@ impl Holders {
         let view = replica.view();
         let now = replica.now(&view)?;
         let mounts = RightsReader::new(IdentityReader::new(&view, grants))?.mounts().clone();
-        let mut found = Holders::default();
+        let mut found = Holders { settings_revision: meta::settings_revision(&*view)?, ..Holders::default() };
         let mut visit = |holder: Holder<'_>| match holder {
             Holder::Identity(identity) => {
                 let kind = if identity.kind == IdentityKind::Group { "group" } else { "person" };
                 let roles = holders::referenced_roles(identity, now);
-                found.add(&roles, format_args!("{kind} {}", display_name(identity, &mounts)));
+                found.add(
+                    &roles,
+                    identity.created_at,
+                    format_args!("{kind} {}", display_name(identity, &mounts)),
+                );
                 for role in roles {
-                    found.0.entry(role).or_default().identities.push((identity.kind, identity.id));
+                    found.by_role.entry(role).or_default().identities.push((identity.kind, identity.id));
                 }
             }
             Holder::Setting(row) => {
@@ -46,19 +58,28 @@ impl Holders {
                     SettingKind::Group => "group mapping",
                     _ => "login role",
                 };
-                found.add(row.setting.roles(), format_args!("{kind} {}/{}", row.mount, row.name));
+                found.add(
+                    row.setting.roles(),
+                    row.created_at,
+                    format_args!("{kind} {}/{}", row.mount, row.name),
+                );
             }
-            Holder::Token(token) => found.add(&token.permissions.roles, format_args!("token {}", token.name)),
-            Holder::ServiceToken(token) => found.add(&token.grant.roles, format_args!("a service token")),
+            Holder::Token(token) => {
+                found.add(&token.permissions.roles, token.created_at, format_args!("token {}", token.name))
+            }
+            Holder::ServiceToken(token) => {
+                found.add(&token.grant.roles, token.grant.created_at, format_args!("a service token"))
+            }
         };
         holders::visit_all(&view, now, Order::IdentitiesFirst, &mut visit).await?;
         Ok(found)
     }
 
-    fn add(&mut self, roles: &[RoleName], holder: Arguments<'_>) {
+    fn add(&mut self, roles: &[RoleName], created_at: Timestamp, holder: Arguments<'_>) {
         for role in roles {
-            let holders = self.0.entry(role.clone()).or_default();
+            let holders = self.by_role.entry(role.clone()).or_default();
             holders.count += 1;
+            holders.oldest = Some(holders.oldest.map_or(created_at, |oldest| oldest.min(created_at)));
             if holders.named.len() < NAMED_MAX {
                 holders.named.push(holder.to_string());
                 holders.named.dedup();
@@ -66,8 +87,13 @@ impl Holders {
         }
     }
 
+    /// Whether no rights have changed between the scan and `view`.
+    pub(super) fn are_current(&self, view: &View) -> Result<bool, AppError> {
+        Ok(meta::settings_revision(&**view)? == self.settings_revision)
+    }
+
     pub(super) fn of(&self, role: &RoleName) -> Option<&RoleHolders> {
-        self.0.get(role)
+        self.by_role.get(role)
     }
 
     pub(super) fn describe(&self, role: &RoleName) -> String {

@@ -17,7 +17,8 @@ use hyperion_vault_core::state::command::DeleteClusterSetting;
 
 use super::folder::{self, SECRETS_MAX};
 use super::holders::Holders;
-use super::{Change, Projects, invalid_name, row_name};
+use super::previews::follow_previews;
+use super::{Change, Projects, invalid_name, project_argument, row_name};
 
 #[derive(Default)]
 pub(super) struct Plan<'c> {
@@ -26,6 +27,8 @@ pub(super) struct Plan<'c> {
     pub commands: Vec<Command>,
     /// The record afterwards.
     pub project: Option<Project>,
+    /// The environments in that record that will not [exist](folder::exists).
+    pub gone: Vec<EnvironmentName>,
     pub steps: Vec<String>,
     pub warnings: Vec<String>,
 }
@@ -53,7 +56,11 @@ impl<'a, 'c> Planner<'a, 'c> {
                 self.delete(existing()?, environment.as_deref(), *keep_secrets)?
             }
             Change::Owners(change) => Some(self.change_owners(existing()?, change)?),
+            Change::Layers(change) => Some(self.change_layers(existing()?, change)?),
         };
+        let after = follow_previews(self.view, before.as_ref(), after)?;
+        let after = self.follow_layers(before.as_ref(), after, change)?;
+        self.plan.gone = before.as_ref().map_or(Ok(Vec::new()), |before| self.gone(before))?;
         if self.plan.secrets.len() > SECRETS_MAX {
             return Err(folder::too_many_secrets());
         }
@@ -67,6 +74,28 @@ impl<'a, 'c> Planner<'a, 'c> {
             self.plan.commands.push(self.projects.put_command(self.view, changed)?);
         }
         Ok(Plan { project: after, ..self.plan })
+    }
+
+    /// Returns the recorded environments that don't exist, and that the plan doesn't bring back.
+    pub(super) fn gone(&self, project: &Project) -> Result<Vec<EnvironmentName>, AppError> {
+        let mut gone = Vec::new();
+        for environment in &project.environments {
+            let is_written = self.plan.secrets.iter().any(|step| match step {
+                SecretStep::Create(name, _) | SecretStep::Move { to: name, .. } => {
+                    project.environment_at(name) == Some(environment)
+                }
+                _ => false,
+            });
+            if !is_written && !folder::exists(self.view, project, environment)? {
+                gone.push(environment.name.clone());
+            }
+        }
+        Ok(gone)
+    }
+
+    /// Names the project in a printed command.
+    pub(super) fn argument(&self) -> String {
+        project_argument(self.mount(), self.permit.folder().as_str())
     }
 
     pub(super) fn mount(&self) -> &'a Mount {
@@ -115,7 +144,9 @@ impl<'a, 'c> Planner<'a, 'c> {
             Some(other) => Err(taken(format_args!(
                 "{folder} overlaps the project {}, until `{}` frees its folder",
                 other.folder,
-                ShellCommand::new("project delete").arg(&other.folder).literal("--keep-secrets")
+                ShellCommand::new("project delete")
+                    .arg(project_argument(self.mount(), other.folder.as_str()))
+                    .literal("--keep-secrets")
             ))),
             None => Ok(()),
         }
@@ -124,8 +155,9 @@ impl<'a, 'c> Planner<'a, 'c> {
     /// Refuses a name that people would confuse with that of another environment.
     pub(super) fn check_spelling(&self, project: &Project, name: &EnvironmentName) -> Result<(), AppError> {
         let children = folder::children(self.view, &project.folder)?;
-        let mut names =
-            project.environments.iter().map(|it| &it.name).chain(children.iter().map(|it| &it.name));
+        let gone = self.gone(project)?;
+        let recorded = project.environments.iter().map(|it| &it.name).filter(|name| !gone.contains(name));
+        let mut names = recorded.chain(children.iter().map(|it| &it.name));
         match names.find(|other| *other != name && other.as_str().eq_ignore_ascii_case(name.as_str())) {
             Some(other) => Err(taken(format_args!("the environment {other} differs only in case"))),
             None => Ok(()),

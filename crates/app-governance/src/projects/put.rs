@@ -45,19 +45,56 @@ impl<'c> Planner<'_, 'c> {
         requested.extend(older.iter().take(room).map(|(name, _)| (name.to_string(), Source::Adopted)));
         for (name, source) in requested {
             if seen.insert(name.clone()) {
+                check_count(seen.len())?;
                 let is_older = older.iter().any(|(found, _)| found.as_str() == name);
                 self.put_environment(&mut project, (&name, is_older), source, &mut claimed)?;
             } else if !matches!(source, Source::Adopted) {
                 return Err(AppError::Invalid(format!("the environment {name} is given twice")));
             }
-            check_count(project.environments.len())?;
         }
+        let project = self.make_room(project, &seen)?;
+        check_count(project.environments.len())?;
         let created = self.plan.secrets.iter().filter_map(|step| match step {
             SecretStep::Create(name, _) => Some((None, name.clone())),
             _ => None,
         });
         let created: Vec<_> = created.collect();
         self.warn_about_readers(&created, &[])?;
+        Ok(project)
+    }
+
+    /// An environment whose secret was deleted or moved keeps its entry, so that it can come back with its access. A full
+    /// record deletes such environments, first those that nobody holds and that cannot be undeleted.
+    fn make_room(&mut self, mut project: Project, requested: &BTreeSet<String>) -> Result<Project, AppError> {
+        let excess = project.environments.len().saturating_sub(PROJECT_ENVIRONMENTS_MAX);
+        if excess == 0 {
+            return Ok(project);
+        }
+        let mut candidates = Vec::new();
+        for name in self.gone(&project)?.into_iter().filter(|name| !requested.contains(name.as_str())) {
+            let Some(gone) = project.environment(name.as_str()).filter(|it| !project.is_layer(it)) else {
+                continue;
+            };
+            let is_held =
+                [&gone.read_role, &gone.write_role].iter().any(|role| self.holders.of(role).is_some());
+            let (_, path) = parse_environment(&project, name.as_str())?;
+            let deleted = secrets::deleted_by_name(&**self.view, &path, None, 1)?.pop();
+            candidates.push((
+                is_held,
+                deleted.and_then(|secret| secret.hidden).map(|hidden| hidden.since),
+                name,
+            ));
+        }
+        candidates.sort();
+        let names = Vec::from_iter(candidates.into_iter().take(excess).map(|(.., name)| name));
+        let removed = Vec::from_iter(project.environments.extract_if(.., |it| names.contains(&it.name)));
+        for name in names {
+            self.note(
+                "remove",
+                format_args!("the record of {}/{name}, whose secret is gone, to make room", project.folder),
+            );
+        }
+        self.retire(&mut project, removed, Vec::new(), false)?;
         Ok(project)
     }
 
@@ -79,6 +116,7 @@ impl<'c> Planner<'_, 'c> {
             owners: BTreeSet::new(),
             owners_may_invite: false,
             credentials: Vec::new(),
+            renames: None,
         })
     }
 
@@ -89,7 +127,8 @@ impl<'c> Planner<'_, 'c> {
     ) -> Result<Vec<(String, Source<'c>)>, AppError> {
         check_count(put.environments.len())?;
         let copy = |of: &Project, name: &str| -> Result<Source<'c>, AppError> {
-            let is_folder = of.environment(name).is_some_and(|found| found.is_folder);
+            // A copy of a preview would never expire.
+            let is_folder = of.environment(name).is_some_and(|it| it.is_folder && it.previews.is_none());
             Ok(Source::Copied { from: parse_environment(of, name)?.1, is_folder, names_only: put.names_only })
         };
         let mut requested = Vec::new();
@@ -110,7 +149,9 @@ impl<'c> Planner<'_, 'c> {
             self.require_admin()?;
             let original =
                 self.projects.find(self.view, &self.sibling(from)?)?.ok_or(AppError::NO_SUCH_PROJECT)?;
-            for Environment { name, .. } in &original.environments {
+            let gone = self.gone(&original)?;
+            for Environment { name, .. } in original.environments.iter().filter(|it| !gone.contains(&it.name))
+            {
                 requested.push((name.to_string(), copy(&original, name.as_str())?));
             }
         }
@@ -160,13 +201,16 @@ impl<'c> Planner<'_, 'c> {
         if is_new || recorded.is_none() {
             self.note(if is_new { "create" } else { "adopt" }, format_args!("environment {path}"));
         }
-        let mut role = |level| {
-            self.provide_role((&path, is_folder), level, recorded.as_ref().map(|it| it.role(level)), claimed)
-        };
+        let reach = self.reach_of(&path, is_folder)?;
+        let mut role =
+            |level| self.provide_role(&reach, level, recorded.as_ref().map(|it| it.role(level)), claimed);
         let write_role = role(AccessLevel::Write)?;
         let read_role = role(AccessLevel::Read)?;
         project.environments.retain(|other| other.name != name);
-        project.environments.push(Environment { name, is_folder, read_role, write_role });
+        project.environments.push(match recorded {
+            Some(recorded) => Environment { read_role, write_role, ..recorded },
+            None => Environment::new(name, is_folder, read_role, write_role),
+        });
         project.environments.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(())
     }

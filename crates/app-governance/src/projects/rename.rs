@@ -1,5 +1,8 @@
 //! Renames a project or an environment. Its secrets move with their history, and the rules of roles follow them.
 
+mod carry;
+mod history;
+
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::access::identity::Revised;
@@ -18,7 +21,7 @@ use super::roles::pattern;
 use super::{NO_SUCH_ENVIRONMENT, folder};
 
 impl Planner<'_, '_> {
-    pub(super) fn rename_project(&mut self, project: Project, to: &str) -> Result<Project, AppError> {
+    pub(super) fn rename_project(&mut self, mut project: Project, to: &str) -> Result<Project, AppError> {
         // The owners get a folder that was not theirs.
         self.require_admin()?;
         self.check_adopted(&project, None)?;
@@ -29,6 +32,7 @@ impl Planner<'_, '_> {
         }
         self.note("rename", format_args!("project {} to {to}", project.folder));
         self.move_all(folder::below(self.view, &project.folder)?, &project.folder, &to)?;
+        self.record_rename(&mut project, self.permit.folder(), &to)?;
         Ok(Project { folder: to, ..project })
     }
 
@@ -45,16 +49,25 @@ impl Planner<'_, '_> {
         if moved.is_empty() && project.environment(name).is_none() {
             return Err(NO_SUCH_ENVIRONMENT);
         }
-        if project.environment(new_name.as_str()).is_some()
-            || !folder::at_or_below(self.view, &to)?.is_empty()
-        {
+        if !folder::at_or_below(self.view, &to)?.is_empty() {
             return Err(taken(format_args!("{to} already exists")));
+        }
+        // An unrecorded map may take the place of one that is gone, which undoes a `secret mv`.
+        if let Some(other) = project.environment(new_name.as_str())
+            && (project.environment(name).is_some() || folder::exists(self.view, &project, other)?)
+        {
+            let command =
+                ShellCommand::new("env delete").option("--in", self.argument()).operands([&new_name]);
+            return Err(taken(format_args!(
+                "{to} has no secret, but keeps its roles until you run `{command}`"
+            )));
         }
         if !name.eq_ignore_ascii_case(new_name.as_str()) {
             self.check_spelling(&project, &new_name)?;
         }
         self.note("rename", format_args!("environment {from} to {to}"));
         self.move_all(moved, &from, &to)?;
+        self.record_rename(&mut project, &from, &to)?;
         if let Some(renamed) = project.environments.iter_mut().find(|found| found.name == old_name) {
             renamed.name = new_name;
         }
@@ -69,13 +82,15 @@ impl Planner<'_, '_> {
         {
             Some((name, _)) => Err(AppError::Conflict(format!(
                 "{folder}/{name} is not adopted yet; run `{}` first",
-                ShellCommand::new("project create").arg(folder)
+                ShellCommand::new("project create").arg(self.argument())
             ))),
             None => Ok(()),
         }
     }
 
     fn move_all(&mut self, moved: Vec<Secret>, from: &SecretName, to: &SecretName) -> Result<(), AppError> {
+        self.carry_deleted(&moved, from, to)?;
+        self.carry_notifications(from, to)?;
         let mut names = Vec::new();
         for secret in moved {
             let to = folder::relocated(&secret.name, from, to)?;

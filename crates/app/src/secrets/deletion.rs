@@ -406,8 +406,9 @@ fn find_deleted(view: &View, name: &SecretName, id: Option<SecretId>) -> Result<
     Ok(latest.ok_or(NOT_RECOVERABLE)?)
 }
 
-fn deleted_at(secret: &Secret) -> Option<Timestamp> {
-    secret.hidden.as_ref().map(|hidden| hidden.since)
+/// The secrets that a project's rename has moved differ only in the end of their retention.
+fn deleted_at(secret: &Secret) -> Option<(Timestamp, Timestamp)> {
+    secret.hidden.as_ref().map(|hidden| (hidden.since, hidden.until))
 }
 
 #[cfg(test)]

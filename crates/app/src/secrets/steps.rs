@@ -6,11 +6,11 @@ use hyperion_vault_core::history::HistorySettings;
 use hyperion_vault_core::limits::VALUE_BYTES_MAX;
 use hyperion_vault_core::mount::{KvVersion, Mount};
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::secret::{SecretId, SecretKind, VersionNumber};
+use hyperion_vault_core::secret::{Hidden, SecretId, SecretKind, VersionNumber};
 use hyperion_vault_core::state::command::{CreateSecret, HideSecret};
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::state::{Command, Refusal};
-use hyperion_vault_core::time::Seconds;
+use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_crypto::{AssociatedData, Plaintext, SecretPayload};
 
 use super::key_timeout::KeyTimeout;
@@ -28,6 +28,16 @@ pub enum SecretStep<'a> {
         from: SecretName,
         id: SecretId,
         to: SecretName,
+    },
+    /// Moves a deleted secret, which stays deleted and keeps the end of its retention.
+    MoveDeleted {
+        /// The hidden name.
+        from: SecretName,
+        id: SecretId,
+        to: SecretName,
+        hidden: Hidden,
+        /// Whether another step records a move between the same names.
+        has_namesake: bool,
     },
     Hide(SecretName, SecretId),
 }
@@ -68,11 +78,28 @@ impl SecretStep<'_> {
                 copied.set_effect(AccessEffect::KeyCopy);
                 vec![created, copied]
             }
-            SecretStep::Expect(..) => Vec::new(),
+            SecretStep::Expect(..) | SecretStep::MoveDeleted { has_namesake: true, .. } => Vec::new(),
+            SecretStep::MoveDeleted { from, to, .. } => {
+                vec![transfer(Action::SecretMove, &from.visible(), to)]
+            }
             SecretStep::Move { from, to, .. } => vec![transfer(Action::SecretMove, from, to)],
             SecretStep::Hide(name, _) => vec![record(Action::SecretDelete, name)],
         }
     }
+}
+
+/// Deleted secrets of one name are hidden again at the same time, so the ends of their retention must keep their order.
+fn retention_left(steps: &[SecretStep<'_>], name: &SecretName, own: &Hidden, now: Timestamp) -> Seconds {
+    let earlier = steps.iter().filter_map(|step| match step {
+        SecretStep::MoveDeleted { to, hidden, .. }
+            if to == name && (hidden.since, hidden.until) < (own.since, own.until) =>
+        {
+            Some(hidden.until)
+        }
+        _ => None,
+    });
+    let until = earlier.clone().fold(own.until, Timestamp::max);
+    Seconds::new(until.since(now).get() + earlier.count() as u64)
 }
 
 impl Secrets {
@@ -89,6 +116,7 @@ impl Secrets {
         let deadline = KeyTimeout::within(RESEAL_TIMEOUT);
         let mut commands = Vec::new();
         let mut bytes = 0;
+        let now = self.replica.now(&self.replica.view())?;
         for step in steps {
             match step {
                 SecretStep::Create(name, content) => {
@@ -104,6 +132,16 @@ impl Secrets {
                 SecretStep::Expect(name, content) => deadline.of(self.expect_content(name, content)).await?,
                 SecretStep::Move { from, id, to } => {
                     commands.push(self.stage_move((from, *id), to, is_dry_run, deadline).await?);
+                }
+                SecretStep::MoveDeleted { from, id, to, hidden, .. } => {
+                    commands.push(self.stage_move((from, *id), to, is_dry_run, deadline).await?);
+                    commands.push(Command::HideSecret(HideSecret {
+                        name: to.clone(),
+                        id: None,
+                        expected: None,
+                        keep_for: retention_left(steps, to, hidden, now),
+                        author: hidden.by.clone(),
+                    }));
                 }
                 SecretStep::Hide(name, id) => commands.push(Command::HideSecret(HideSecret {
                     name: name.clone(),

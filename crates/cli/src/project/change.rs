@@ -12,12 +12,12 @@ use crate::output::{self, Format, printable, report_error};
 pub(super) struct ChangeOptions {
     /// Only show what would change
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Skip the confirmation prompt
     #[arg(long)]
-    yes: bool,
+    pub(super) yes: bool,
     #[command(flatten)]
-    format: Format,
+    pub(super) format: Format,
 }
 
 impl ChangeOptions {
@@ -39,12 +39,16 @@ impl ChangeOptions {
         }
         let change = explain(client, send(self.dry_run).await).await?;
         report_new_warnings(&change, &shown);
-        output::print(&self.format, &change, |change| match (change.steps.is_empty(), change.dry_run) {
+        self.print(&change)?;
+        Ok(!self.dry_run)
+    }
+
+    pub(super) fn print(&self, change: &ProjectChange) -> anyhow::Result<()> {
+        output::print(&self.format, change, |change| match (change.steps.is_empty(), change.dry_run) {
             (true, _) => "already up to date".to_owned(),
             (false, true) => format!("{}\nnothing was changed", steps(change)),
             (false, false) => steps(change),
-        })?;
-        Ok(!self.dry_run)
+        })
     }
 }
 

@@ -13,12 +13,14 @@ use hyperion_vault_api::projects::{
 use hyperion_vault_api::temporary::TemporaryAccessRequest;
 
 use super::change::ChangeOptions;
+use super::layers::{LayerArgs, ShareArgs};
 use super::older_servers::explain;
+use super::renames::{Renamed, update_file};
 use super::scope::{IN_PROJECT, Levels};
-use super::{overview, parse_environment, temporary};
+use super::{Project, overview, parse_environment, temporary};
 use crate::admin::access::kept::{EndKept, Loss, Lost};
 use crate::duration::parse_secs;
-use crate::failure::keep_for_hint;
+use crate::failure::{keep_for_hint, with_hint};
 use crate::output::{self, Format, printable, report_error};
 use crate::remote::{MountRemote, block_on};
 
@@ -58,6 +60,8 @@ enum ProjectCommand {
     Create(Create),
     Edit(Edit),
     Grant(Grant),
+    Layer(LayerArgs),
+    Share(ShareArgs),
     Rename(Rename),
     Delete(Delete),
 }
@@ -197,7 +201,9 @@ pub(crate) fn run(args: &ProjectArgs) -> anyhow::Result<()> {
             ProjectCommand::Create(args) => create(&client, args).await,
             ProjectCommand::Edit(args) => edit(&client, args).await,
             ProjectCommand::Grant(args) => grant(&client, args).await,
-            ProjectCommand::Rename(args) => rename(&client, args).await,
+            ProjectCommand::Layer(args) => args.run(&client).await,
+            ProjectCommand::Share(args) => args.run(&client).await,
+            ProjectCommand::Rename(options) => rename(&client, &args.remote, options).await,
             ProjectCommand::Delete(args) => delete(&client, args).await,
         }
     })
@@ -285,12 +291,22 @@ async fn set_lasting(client: &Client, args: &Grant, request: &SetAccessRequest) 
     Ok(has_notice.load(Ordering::Relaxed))
 }
 
-async fn rename(client: &Client, args: &Rename) -> anyhow::Result<()> {
+async fn rename(client: &Client, remote: &MountRemote, args: &Rename) -> anyhow::Result<()> {
     let send = async |dry_run: bool| {
         let request = RenameProjectRequest { environment: None, to: args.to.clone(), dry_run };
         client.rename_project(&args.name, &request).await
     };
-    args.options.run(client, Some("yes"), send).await.map(drop)
+    if !args.options.run(client, Some("yes"), send).await? {
+        return Ok(());
+    }
+    // An invalid file is reported by the commands that use it.
+    if let Ok(Some(file)) = Project::find() {
+        let from = client.locate(&args.name).await.map_err(with_hint)?;
+        let to = client.locate(&args.to).await.map_err(with_hint)?;
+        let [old, new] = [&from, &to].map(|at| at.name().trim_end_matches('/'));
+        update_file(Some(&file), remote, &Renamed { mount: from.client().mount(), from: old, to: new });
+    }
+    Ok(())
 }
 
 async fn delete(client: &Client, args: &Delete) -> anyhow::Result<()> {

@@ -4,10 +4,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use hyperion_vault_api::projects::EnvironmentRename;
 use hyperion_vault_formats::limits::FILE_BYTES_MAX;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 use hyperion_vault_platform::{dirs, private};
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{Environment, Project};
@@ -22,9 +23,37 @@ pub(super) struct Personal {
 impl Personal {
     /// All clones of a project share the overrides.
     pub(super) fn read(project: &Project, environment: &Environment) -> anyhow::Result<Personal> {
-        let identity = json!([project.vault, project.mount, environment.map()]).to_string();
-        let name = format!("{}.json", hex::encode(Sha256::digest(identity)));
-        let path = dirs::config().map(|folder| folder.join("personal").join(name));
+        Personal::of_map(project, &environment.map())
+    }
+
+    /// Whether this user has ever saved overrides, for any project.
+    pub(super) fn has_any() -> bool {
+        folder().is_some_and(|folder| folder.exists())
+    }
+
+    /// Follows a rename unless this machine already has, because its old name may be in use again. Returns whether it was new.
+    pub(super) fn follow_once(project: &Project, rename: &EnvironmentRename) -> anyhow::Result<bool> {
+        let marker =
+            file(&json!([project.vault, project.mount, rename.at, rename.from, rename.to]), "renamed");
+        let Some(marker) = marker.filter(|marker| !marker.exists()) else { return Ok(false) };
+        Personal::relocate(project, &rename.from, &rename.to)?;
+        Personal { path: Some(marker), entries: Entries::default() }.save()?;
+        Ok(true)
+    }
+
+    pub(super) fn relocate(project: &Project, from: &str, to: &str) -> anyhow::Result<()> {
+        let mut old = Personal::of_map(project, from)?;
+        if old.entries.is_empty() || from == to {
+            return Ok(());
+        }
+        let mut new = Personal::of_map(project, to)?;
+        new.entries.overlay(std::mem::take(&mut old.entries))?;
+        new.save()?;
+        old.save()
+    }
+
+    fn of_map(project: &Project, map: &str) -> anyhow::Result<Personal> {
+        let path = file(&json!([project.vault, project.mount, map]), "json");
         let entries = match path.as_ref().filter(|path| path.exists()) {
             Some(path) => read_map(&read_text(path, FILE_BYTES_MAX as u64)?)
                 .with_context(|| path.display().to_string())?,
@@ -48,4 +77,12 @@ impl Personal {
         };
         save().with_context(|| path.display().to_string())
     }
+}
+
+fn folder() -> Option<PathBuf> {
+    dirs::config().map(|folder| folder.join("personal"))
+}
+
+fn file(identity: &Value, extension: &str) -> Option<PathBuf> {
+    Some(folder()?.join(format!("{}.{extension}", hex::encode(Sha256::digest(identity.to_string())))))
 }

@@ -1,5 +1,7 @@
 //! The lifecycle of projects and their environments, through the native API.
 
+mod upkeep;
+
 use reqwest::Method;
 use serde_json::{Value, json};
 

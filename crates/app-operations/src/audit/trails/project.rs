@@ -1,11 +1,14 @@
 //! The audit records that a project's owners may see.
 
+use std::ops::Range;
+
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::{Owners, full_folder};
 use hyperion_vault_audit::{AccessEffect, Action, Outcome, Query, Record};
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::time::Timestamp;
 
 use super::{AuditTrails, Cursor, Depth, FoundRecords};
 
@@ -18,14 +21,46 @@ impl AuditTrails {
         limit: usize,
         cursor: &Cursor,
     ) -> Result<FoundRecords, AppError> {
-        let from = owners.visible_since(permit)?;
-        let query = Query { from, about: full_folder(permit).to_string(), limit, ..Query::default() };
+        let names = names_of(owners, permit)?;
+        let query = Query {
+            from: names
+                .iter()
+                .map(|(_, period)| period.start)
+                .min()
+                .filter(|start| *start > Timestamp::EPOCH),
+            about: if let [(only, _)] = names.as_slice() { only.to_string() } else { String::new() },
+            about_any: names.iter().map(|(folder, _)| folder.to_string()).collect(),
+            limit,
+            ..Query::default()
+        };
         let mut found = self.search_all_nodes(&query, cursor, Depth::Far).await?;
         // Every view of the project's page leaves one of these.
         found.records.retain(|record| record.action != Action::ProjectRead || record.outcome != Outcome::Ok);
-        found.records.retain_mut(|record| confine(record, &query.about));
+        found.records.retain_mut(|record| {
+            let mut current = names.iter().filter(|(_, period)| period.contains(&record.time));
+            let confined = current.find_map(|(folder, _)| {
+                let mut confined = record.clone();
+                confine(&mut confined, folder.as_str()).then_some(confined)
+            });
+            confined.map(|confined| *record = confined).is_some()
+        });
         Ok(found)
     }
+}
+
+/// Returns the project's present and former folders. Outside its period, each may have belonged to another project.
+fn names_of(owners: &Owners, permit: &ProjectPermit) -> Result<Vec<(FullPath, Range<Timestamp>)>, AppError> {
+    let mut end = Timestamp::from_unix_ms(u64::MAX);
+    let mut start = owners.visible_since(permit)?;
+    let mut names = vec![(full_folder(permit), start.unwrap_or(Timestamp::EPOCH)..end)];
+    let project = owners.projects.record(&owners.replica.view(), permit)?;
+    for rename in project.renames.iter().flatten().rev() {
+        let Some(named_at) = rename.named_at else { continue };
+        // The record of a rename precedes its commit, but may be from the same millisecond.
+        end = start.replace(named_at).unwrap_or(rename.at).plus_ms(1);
+        names.push((FullPath::of(permit.caller().mount.path(), rename.from.as_str()), named_at..end));
+    }
+    Ok(names)
 }
 
 /// Removes the names outside `folder` that a batch or a copy has. Returns whether any name is inside.

@@ -1,17 +1,22 @@
 //! `env create`, `env rename` and `env delete`.
 
+use anyhow::ensure;
 use clap::{Args, Subcommand};
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::previews::PreviewRequest;
 use hyperion_vault_api::projects::{
-    DeleteProjectRequest, EnvironmentRequest, PutProjectRequest, RenameProjectRequest,
+    DeleteProjectRequest, EnvironmentRequest, ProjectChange, PutProjectRequest, RenameProjectRequest,
 };
 use hyperion_vault_formats::Entries;
 
 use crate::confirm::confirm;
+use crate::failure::UsageError;
 use crate::output::{printable, report_error};
 use crate::project::change::ChangeOptions;
 use crate::project::registration::Registration;
-use crate::project::{Environment, Personal, Project, parse_environment};
+use crate::project::renames::{Renamed, update_file};
+use crate::project::{Project, parse_environment, parse_selection};
+use crate::remote::MountRemote;
 
 #[derive(Subcommand)]
 pub(super) enum Lifecycle {
@@ -28,8 +33,8 @@ pub(super) enum Lifecycle {
   hyperion-vault env create demo --from staging
   hyperion-vault env create demo --from prod --names-only")]
 pub(super) struct CreateArgs {
-    /// Name of the new environment
-    #[arg(value_parser = parse_environment)]
+    /// Name of the new environment, or of a preview such as preview/pr-12
+    #[arg(value_parser = parse_selection)]
     name: String,
     /// Environment whose variables to copy
     #[arg(long, value_name = "NAME", value_parser = parse_environment)]
@@ -37,12 +42,13 @@ pub(super) struct CreateArgs {
     /// Copy the names of the variables, and leave their values empty
     #[arg(long, requires = "from")]
     names_only: bool,
-    /// Skip the confirmation prompt
-    #[arg(long)]
-    yes: bool,
+    #[command(flatten)]
+    options: ChangeOptions,
 }
 
 /// Rename an environment. The holders of its roles keep their access.
+///
+/// Its history, personal overrides and notifications follow, and so does the project file. Policies are not changed.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault env rename demo preview")]
@@ -62,24 +68,39 @@ pub(super) struct RenameArgs {
 #[command(after_help = "Example:
   hyperion-vault env delete demo")]
 pub(super) struct DeleteArgs {
-    /// Name of the environment
-    #[arg(value_parser = parse_environment)]
+    /// Name of the environment, or of a preview such as preview/pr-12
+    #[arg(value_parser = parse_selection)]
     name: String,
     #[command(flatten)]
     options: ChangeOptions,
 }
 
 impl Lifecycle {
-    pub(super) async fn run(&self, client: &Client, project: &Project) -> anyhow::Result<()> {
+    pub(super) async fn run(
+        &self,
+        client: &Client,
+        project: &Project,
+        remote: &MountRemote,
+    ) -> anyhow::Result<()> {
         match self {
             Lifecycle::Create(args) => create(client, project.name()?, args).await,
-            Lifecycle::Rename(args) => rename(client, project, args).await,
+            Lifecycle::Rename(args) => rename(client, project, remote, args).await,
             Lifecycle::Delete(args) => delete(client, project, args).await,
         }
     }
 }
 
 async fn create(client: &Client, project: &str, args: &CreateArgs) -> anyhow::Result<()> {
+    if let Some(preview) = args.name.split_once('/') {
+        ensure!(
+            args.from.is_none(),
+            UsageError("a preview inherits the variables of its environment; leave out --from".to_owned())
+        );
+        let send =
+            async |dry_run: bool| client.create_preview(project, &preview_request(preview, dry_run)).await;
+        return args.options.run(client, None, send).await.map(drop);
+    }
+    let dry_run = args.options.dry_run;
     let name = args.name.clone();
     let registration = if args.from.is_some() {
         let environments = vec![EnvironmentRequest { name, variables: None, from: args.from.clone() }];
@@ -90,20 +111,35 @@ async fn create(client: &Client, project: &str, args: &CreateArgs) -> anyhow::Re
         Registration::plan(client, project, vec![(name, Some(Entries::default()))]).await?
     };
     registration.warnings().iter().for_each(|warning| report_error(warning));
-    if let Some(from) = args.from.as_ref().filter(|_| !args.names_only) {
+    if let Some(from) = args.from.as_ref().filter(|_| !args.names_only && !dry_run) {
         let warning = format!(
             "Everyone who can read {project}/{} will see the current values of {from}; --names-only leaves them out.",
             args.name
         );
-        confirm(args.yes, &warning, "yes")?;
+        confirm(args.options.yes, &warning, "yes")?;
     }
-    registration.apply(client).await
+    let mut steps = if dry_run { registration.steps().to_vec() } else { registration.apply(client).await? };
+    let mut shown = None;
+    if args.options.format.json {
+        // As in the other commands, JSON has no steps if there was nothing to do.
+        steps.retain(|_| !registration.steps().is_empty());
+        shown = client.read_project(project).await.ok();
+    }
+    let warnings = registration.warnings().iter().map(|line| line.trim_start_matches("warning: ").to_owned());
+    args.options.print(&ProjectChange { dry_run, steps, warnings: warnings.collect(), project: shown })
 }
 
-async fn rename(client: &Client, project: &Project, args: &RenameArgs) -> anyhow::Result<()> {
+fn preview_request((environment, name): (&str, &str), dry_run: bool) -> PreviewRequest {
+    PreviewRequest { environment: environment.to_owned(), name: name.to_owned(), dry_run }
+}
+
+async fn rename(
+    client: &Client,
+    project: &Project,
+    remote: &MountRemote,
+    args: &RenameArgs,
+) -> anyhow::Result<()> {
     let name = project.name()?;
-    let mut old = Personal::read(project, &Environment::new(name, &args.name))?;
-    let mut new = Personal::read(project, &Environment::new(name, &args.to))?;
     let send = async |dry_run: bool| {
         let request =
             RenameProjectRequest { environment: Some(args.name.clone()), to: args.to.clone(), dry_run };
@@ -112,18 +148,19 @@ async fn rename(client: &Client, project: &Project, args: &RenameArgs) -> anyhow
     if !args.options.run(client, Some("yes"), send).await? || args.name == args.to {
         return Ok(());
     }
-    warn_if_default(project, &args.name);
-    if !old.entries.is_empty() {
-        new.entries.overlay(std::mem::take(&mut old.entries))?;
-        new.save()?;
-        old.save()?;
-    }
-    Ok(())
+    let [from, to] = [&args.name, &args.to].map(|environment| format!("{name}/{environment}"));
+    let nearest = Project::find().ok().flatten();
+    let file = if project.path.is_file() { Some(project) } else { nearest.as_ref() };
+    update_file(file, remote, &Renamed { mount: client.mount(), from: &from, to: &to });
+    project.follow_own_rename(client, &from, &to).await
 }
 
 async fn delete(client: &Client, project: &Project, args: &DeleteArgs) -> anyhow::Result<()> {
     let name = project.name()?;
     let send = async |dry_run: bool| {
+        if let Some(preview) = args.name.split_once('/') {
+            return client.delete_preview(name, &preview_request(preview, dry_run)).await;
+        }
         let request =
             DeleteProjectRequest { environment: Some(args.name.clone()), keep_secrets: false, dry_run };
         client.delete_project(name, &request).await

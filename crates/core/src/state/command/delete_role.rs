@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::name::RoleName;
-use crate::state::table::{meta, role_tokens, roles};
+use crate::state::table::{deleted_roles, meta, role_tokens, roles};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -24,6 +24,7 @@ impl DeleteRole {
             return Ok(Refusal::RoleInUse.outcome());
         }
         roles::remove(rows, &self.name)?;
+        deleted_roles::remember(rows, &self.name)?;
         meta::count(rows, |counts| counts.roles = counts.roles.saturating_sub(1))?;
         Ok(Effect::Role(Box::new(role)).outcome())
     }

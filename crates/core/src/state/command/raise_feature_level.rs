@@ -3,6 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::state::feature_level::{TIMELINE_SINCE, supported};
+use crate::state::table::deleted_roles::{self, DELETED_ROLES_SINCE};
 use crate::state::table::meta;
 use crate::state::table::timeline::{self, Settled};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
@@ -25,8 +26,12 @@ impl RaiseFeatureLevel {
             timeline::put_settled(rows, Settled::starting_at(now))?;
         }
         if level > cluster.feature_level {
-            cluster.feature_level = level;
+            let before = std::mem::replace(&mut cluster.feature_level, level);
             meta::put_cluster(rows, &cluster)?;
+            if before < DELETED_ROLES_SINCE {
+                let now = meta::clock(rows)?;
+                deleted_roles::restart(rows, now)?;
+            }
         }
         Ok(Effect::Done.outcome())
     }

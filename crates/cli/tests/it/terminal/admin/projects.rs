@@ -1,5 +1,7 @@
 //! `project`, and the commands that owners run with `--in`.
 
+mod upkeep;
+
 use serde_json::json;
 
 use super::ci_jobs::{Runner, yaml};

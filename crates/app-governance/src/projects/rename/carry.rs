@@ -1,0 +1,93 @@
+//! Carries deleted secrets and notifications along in a rename.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::secrets::steps::SecretStep;
+use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::notification::Destination;
+use hyperion_vault_core::project_rename::moved;
+use hyperion_vault_core::secret::Secret;
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::PutClusterSetting;
+use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
+use hyperion_vault_core::state::table::secrets::{self, Scope};
+
+use crate::projects::folder::{self, SECRETS_MAX};
+use crate::projects::plan::Planner;
+
+impl Planner<'_, '_> {
+    /// Uses the room that the `live` secrets leave. Their steps must follow, because a deleted secret passes through its new
+    /// name.
+    pub(super) fn carry_deleted(
+        &mut self,
+        live: &[Secret],
+        from: &SecretName,
+        to: &SecretName,
+    ) -> Result<(), AppError> {
+        let rows = &**self.view;
+        let mut deleted = match from == self.permit.folder() {
+            true => Vec::new(),
+            false => secrets::deleted_by_name(rows, from, None, SECRETS_MAX + 1)?,
+        };
+        let prefix = format!("{from}/");
+        deleted.extend(secrets::deleted_page(
+            rows,
+            Scope { mount: from.mount(), prefix: &prefix },
+            None,
+            SECRETS_MAX + 1,
+        )?);
+        for secret in deleted {
+            let name = secret.name.visible();
+            let can_move = self.plan.secrets.len() + live.len() < SECRETS_MAX && secret.pending().is_none();
+            let (true, Ok(to), Some(hidden)) = (can_move, folder::relocated(&name, from, to), secret.hidden)
+            else {
+                self.warn(format!(
+                    "some deleted secrets stay under {from}, where an admin can undelete them"
+                ));
+                continue;
+            };
+            self.note("move", format_args!("deleted secret {name} to {to}"));
+            let has_namesake =
+                live.iter().any(|other| other.name == name)
+                    || self.plan.secrets.iter().any(
+                        |step| matches!(step, SecretStep::MoveDeleted { to: other, .. } if *other == to),
+                    );
+            self.plan.secrets.push(SecretStep::MoveDeleted {
+                from: secret.name,
+                id: secret.id,
+                to,
+                hidden,
+                has_namesake,
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) fn carry_notifications(&mut self, from: &SecretName, to: &SecretName) -> Result<(), AppError> {
+        let [from, to] = [from, to].map(|name| FullPath::of(self.mount().path(), name.as_str()));
+        let namespace = Destination::namespace();
+        for row in cluster_settings::page(
+            &**self.view,
+            &namespace,
+            SettingKind::Destination,
+            None,
+            Destination::STORED_MAX,
+        )? {
+            let Some(StoredSetting { mount, name, mut setting, mac, .. }) =
+                self.projects.grants.authentic(row)?
+            else {
+                continue;
+            };
+            let ClusterSetting::Destination(destination) = &mut setting else { continue };
+            let Some(path) = &mut destination.subscription.changes else { continue };
+            let Some(new) = moved(path, from.as_str(), to.as_str()) else { continue };
+            self.note("move", format_args!("the notifications about {path} to {new}"));
+            *path = new;
+            let mut put = PutClusterSetting { mount, name, setting, mac, replaces: Some(mac) };
+            put.mac = self.projects.grants.mac(&put.mac_input()?)?;
+            self.plan.commands.push(Command::PutClusterSetting(put));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,46 @@
+//! Records renames, and tells members under which names they may still keep their personal overrides.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::Principal;
+use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project_rename::{PathChange, RENAMES_SINCE, Rename, changes_of};
+use hyperion_vault_core::state::table::meta;
+
+use crate::projects::plan::Planner;
+use crate::projects::{ProjectSummary, Projects, named_at};
+
+impl Projects {
+    /// Returns how the environments that the caller was `shown` came to their paths, oldest first.
+    pub fn renames(&self, caller: &Principal, shown: &ProjectSummary) -> Result<Vec<PathChange>, AppError> {
+        let located = self.locate(caller, FullPath::of(&shown.mount, &shown.name).as_str())?;
+        let Some((_, folder)) = located else { return Ok(Vec::new()) };
+        let renames =
+            self.find(&self.replica.view(), &folder)?.and_then(|project| project.renames).unwrap_or_default();
+        let mut changes =
+            Vec::from_iter(shown.environments.iter().flat_map(|it| changes_of(&renames, &it.path)));
+        changes.sort();
+        Ok(changes)
+    }
+}
+
+impl Planner<'_, '_> {
+    /// `project` still has its old folder.
+    pub(super) fn record_rename(
+        &mut self,
+        project: &mut Project,
+        from: &SecretName,
+        to: &SecretName,
+    ) -> Result<(), AppError> {
+        if meta::feature_level(&**self.view)? < RENAMES_SINCE {
+            self.warn(format!("other members' personal overrides and the audit history stay under {from}, because not all nodes are upgraded"));
+            return Ok(());
+        }
+        let named_at = named_at(self.view, &project.folder)?.filter(|_| *from == project.folder);
+        let at = self.projects.replica.now(self.view)?;
+        Rename { at, from: from.clone(), to: to.clone(), named_at }
+            .append_to(project.renames.get_or_insert_default());
+        Ok(())
+    }
+}
