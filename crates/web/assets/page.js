@@ -142,7 +142,7 @@
     const error = document.getElementById(`${field.id}-error`)
     const extension = file.name.toLowerCase().split('.').pop().replace('yml', 'yaml')
     const format = document.getElementById(`${field.id}-format`)
-    format.value = [...format.options].some((option) => option.value === extension) ? extension : ''
+    if (format) format.value = [...format.options].some((option) => option.value === extension) ? extension : ''
     readTextFile(file).then((text) => { field.value = text; error.textContent = '' }, () => {
       event.target.value = ''
       error.textContent = `${file.name} is not valid UTF-8. Convert it to UTF-8 and select it again.`
@@ -243,6 +243,7 @@
       detail.shouldSwap = false
       showError(elt, 'The vault could not handle this request. Your input has been kept, so you can try again.')
     } else if (/^(review|save|after|paste)$/.test(triggeringEvent.submitter?.name)) scrollTo(0, 0)
+    else if (find('#new_name') && !detail.serverResponse.includes('id="key-search"')) scrollTo(0, 0)
   })
   // Hide the unchanged values of an idle editor. They disappear at once, even if the server is unreachable.
   let idle

@@ -157,6 +157,15 @@ fn civil(at: Timestamp) -> DateTime {
     known.unwrap_or(jiff::Timestamp::MAX).to_zoned(TimeZone::UTC).datetime()
 }
 
+/// Lists the first few names, and counts the others.
+pub(crate) fn first_of(names: &[String]) -> String {
+    const NAMED_MAX: usize = 4;
+    match names.split_at(names.len().min(NAMED_MAX)) {
+        (named, []) => named.join(", "),
+        (named, others) => format!("{} and {} more", named.join(", "), others.len()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -108,10 +108,13 @@ impl HandlerError {
     }
 }
 
-fn denial(denied: &Denied) -> String {
+pub(crate) fn denial(denied: &Denied, advice: Option<&str>) -> String {
     let reason = denied.to_string().replacen("the token needs", "you need", 1);
     let reason = sentence(reason.trim_start_matches("permission denied: "));
-    format!("{reason} Contact your administrator for access.")
+    match advice {
+        Some(advice) => format!("{reason} {}", sentence(advice)),
+        None => format!("{reason} Contact your administrator for access."),
+    }
 }
 
 pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
@@ -124,7 +127,7 @@ pub(crate) fn error_kind(error: &RequestError) -> ErrorKind {
     };
     match error {
         AppError::NotFound(_) => ErrorKind::NotFound,
-        AppError::Denied(denied) => ErrorKind::NotAllowed { reason: denial(denied) },
+        AppError::Denied(denied) => ErrorKind::NotAllowed { reason: denial(denied, None) },
         AppError::Unauthenticated { .. } => {
             ErrorKind::NotAllowed { reason: "Sign in again to continue.".to_owned() }
         }

@@ -41,7 +41,8 @@ use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_pipeline::{Call, Frontend, MatchedRoute, PresentedToken, RequestError, Route};
 
 use crate::endpoints::{self, Endpoint};
-use crate::failure::{HandlerError, HandlerResult, error_kind};
+use crate::failure::{HandlerError, HandlerResult, denial, error_kind};
+use crate::form::Form;
 use crate::handler::{outage, sign_in};
 use crate::html::RenderMode;
 use crate::notice::{self, Notice};
@@ -157,6 +158,14 @@ impl WebUi {
         Ok(if let HandlerError::Request(error) = failure { error.complete(response) } else { response })
     }
 
+    /// Tells a member of a project whom to ask.
+    fn advised_denial(&self, error: &RequestError, call: &Call) -> Option<ErrorKind> {
+        let (caller, denied) = call.denial(error)?;
+        let query = Form::parse(call.raw_query()).ok()?;
+        let advice = self.projects.advice(&caller, denied, query.button("path"))?;
+        Some(ErrorKind::NotAllowed { reason: denial(denied, Some(&advice.text)) })
+    }
+
     fn error_page(&self, failure: &HandlerError, call: &mut Call) -> HandlerResult {
         let status = failure.status();
         let kind = match failure {
@@ -164,6 +173,9 @@ impl WebUi {
                 let reason =
                     "You were given this permission after you signed in. Sign out and in again to use it.";
                 ErrorKind::NotAllowed { reason: reason.to_owned() }
+            }
+            HandlerError::Request(error) => {
+                self.advised_denial(error, call).unwrap_or_else(|| failure.kind())
             }
             _ => failure.kind(),
         };

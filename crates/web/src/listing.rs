@@ -14,6 +14,38 @@ pub(crate) const LIST_SECRETS_MAX: usize = 50;
 const TREE_SIBLINGS_MAX: usize = 30;
 const DAY: u64 = 86_400;
 const SOON: Seconds = Seconds::new(7 * DAY);
+/// Common names of environments, in the order in which a change reaches them. Other names sort at the empty entry.
+pub(crate) const STAGES: [&str; 18] = [
+    "base",
+    "common",
+    "local",
+    "dev",
+    "development",
+    "ci",
+    "test",
+    "testing",
+    "qa",
+    "",
+    "uat",
+    "stg",
+    "stage",
+    "staging",
+    "preprod",
+    "prd",
+    "prod",
+    "production",
+];
+
+/// Also recognizes names such as `prod-eu`.
+pub(crate) fn stage(name: &str) -> Option<usize> {
+    let mut words = name.split(['-', '_', '.']).filter(|word| !word.is_empty());
+    words.find_map(|word| STAGES.iter().position(|stage| stage.eq_ignore_ascii_case(word)))
+}
+
+/// The key by which environments are sorted.
+pub(crate) fn stage_order(name: &str) -> Option<usize> {
+    stage(name).or(STAGES.iter().position(|stage| stage.is_empty()))
+}
 
 pub(crate) fn rotation_status(secret: &Secret) -> Rotation {
     let (SecretKind::Automatic, Some(at)) = (secret.kind, secret.next_rotation_at) else {

@@ -50,6 +50,15 @@ pub(crate) struct StoredValue {
     pub(crate) is_json: bool,
 }
 
+impl StoredValue {
+    pub(crate) fn of(entry: &Entry) -> StoredValue {
+        StoredValue {
+            bytes: Zeroizing::new(entry.json().unwrap_or(entry.text()).as_bytes().to_vec()),
+            is_json: entry.json().is_some(),
+        }
+    }
+}
+
 /// Returns a secret's values by key. An opaque secret has one value with an empty key, and so has a map whose keys cannot
 /// be displayed.
 pub(crate) fn values(payload: &SecretPayload) -> Vec<(String, StoredValue)> {
@@ -61,11 +70,7 @@ pub(crate) fn values(payload: &SecretPayload) -> Vec<(String, StoredValue)> {
         }
         SecretPayload::Map(json) => {
             let Ok(entries) = entries(json) else { return vec![plain("", json)] };
-            let value = |entry: &Entry| StoredValue {
-                bytes: Zeroizing::new(entry.json().unwrap_or(entry.text()).as_bytes().to_vec()),
-                is_json: entry.json().is_some(),
-            };
-            entries.iter().map(|(key, entry)| (key.to_owned(), value(entry))).collect()
+            entries.iter().map(|(key, entry)| (key.to_owned(), StoredValue::of(entry))).collect()
         }
     }
 }
@@ -229,7 +234,7 @@ impl Environment {
     }
 }
 
-fn entries(json: &Bytes) -> Result<Entries, AppError> {
+pub(crate) fn entries(json: &Bytes) -> Result<Entries, AppError> {
     let text = std::str::from_utf8(json.expose()).map_err(AppError::internal)?;
     // The parse error may quote a key, but never a value.
     read_map(text).map_err(|error| AppError::Invalid(format!("cannot display the key-value pairs: {error}")))

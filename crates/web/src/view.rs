@@ -18,6 +18,7 @@ mod folder;
 mod frame;
 mod health;
 mod invitation;
+mod key_panel;
 pub(crate) mod periods;
 mod relocate;
 mod role;
@@ -34,7 +35,8 @@ mod value;
 
 pub use access::{Access, AccessCheck, AccessResult, Answer, Reason, Tab};
 pub use admin::{
-    AdminPage, Block, Confirmed, Input, InputForm, InputKind, Link, LinkStyle, Panel, Preview, Row, Table,
+    AccessRow, AccessTable, AdminPage, Block, Confirmed, HeldLevel, Input, InputForm, InputKind, Link,
+    LinkStyle, Panel, Preview, Row, Table,
 };
 pub use attention::{Alert, Attention, Findings, ProblemsPage, SilenceRow};
 pub use audit::{Audit, AuditFilter, AuditOutcome, AuditRecord, AuditResource, Integrity, Trail};
@@ -53,6 +55,7 @@ pub use folder::FolderChange;
 pub use frame::{Frame, Identity, MountSelector, Sections, Toast, Undo};
 pub use health::{Health, KmsStatus, Lockout, Node, NodeState, RecoveryKey, Rewrapping, Rotations};
 pub use invitation::{ChoosePassword, Invitation};
+pub use key_panel::{KeyEvent, KeyPanel};
 pub use relocate::{Relocate, Relocation};
 pub use role::{Grants, Holders, Role, Rule};
 pub use second_factor::{CodePrompt, NewKey, SecondFactor};

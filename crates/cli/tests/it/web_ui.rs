@@ -29,6 +29,7 @@ mod screenshots;
 mod statements;
 pub(crate) mod tab;
 mod target;
+mod variables;
 
 use browser::Browser;
 use hyperion_vault_fixtures::tools::axe_script;
@@ -182,6 +183,7 @@ fn visit_admin_pages(browser: &mut Browser, base: &str) {
     browser.open(&format!("{base}/ui/compare?left=shop&right=lab"));
     browser.wait_for_text("Not in lab");
     assert_accessible(browser);
+    browser.click("Set ");
     browser.click("Copy from shop");
     browser.wait_for_text("1 unsaved change");
     browser.click("Review changes");

@@ -5,6 +5,10 @@
 mod caution;
 mod draft;
 mod editor;
+mod environments;
+mod key;
+mod layers;
+mod outcome;
 mod projects;
 mod rows;
 mod save;
@@ -24,6 +28,7 @@ use hyperion_vault_pipeline::Call;
 use hyperion_vault_pipeline::query::parse_number;
 
 pub(crate) use self::editor::submit;
+use self::layers::{Inheritance, Recorded};
 use self::stored::{begin_record, end_record};
 use super::locate::Location;
 use super::relocate::SUGGESTED_FOLDERS_MAX;
@@ -31,7 +36,7 @@ use crate::display::split_at_match;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
 use crate::frontend::WebUi;
-use crate::listing::{LIST_SECRETS_MAX, all_folders, join, relative_name};
+use crate::listing::{all_folders, relative_name};
 use crate::response::{render_mode, render_view};
 use crate::session::User;
 use crate::view::{
@@ -83,12 +88,16 @@ fn blank(frame: Frame, query: &Form, posted: &Form) -> Result<Compare, AppError>
         after: after.and_then(|after| usize::try_from(after).ok()).unwrap_or(0),
         project,
         projects: Vec::new(),
+        project_search: query.text("name").trim().to_owned(),
+        owners: Vec::new(),
+        previews: Vec::new(),
         links: Vec::new(),
         omitted: Vec::new(),
         sides: sides.iter().map(Field::new).collect(),
         problem: None,
         found_keys: None,
         editor: Editor::default(),
+        panel: None,
         folders: Vec::new(),
         comparison: None,
     })
@@ -102,13 +111,28 @@ fn parse_sides(query: &Form) -> Result<Vec<String>, AppError> {
     while let Some(blank) = sides.iter().rposition(String::is_empty).filter(|_| sides.len() > kept) {
         sides.remove(blank);
     }
+    if !query.text("project").is_empty() {
+        // The page names the environments that it does not show.
+        sides.truncate(Compare::SIDES_MAX);
+    }
     if sides.len() > Compare::SIDES_MAX {
         return Err(AppError::Invalid(format!("compare at most {} paths at once", Compare::SIDES_MAX)));
     }
     Ok(sides)
 }
 
-fn comparison(mut rows: Vec<ComparisonRow>, sides: &[Location], page: &Compare) -> Comparison {
+fn comparison(
+    mut rows: Vec<ComparisonRow>,
+    sides: &[Location],
+    inheritance: &Inheritance,
+    page: &Compare,
+) -> Comparison {
+    inheritance.apply(&mut rows);
+    let is_first = |row: &ComparisonRow| match page.project.as_str() {
+        "" => row.cells.iter().any(Cell::is_missing),
+        _ => row.is_unsaved(),
+    };
+    rows.sort_by(|one, other| (!is_first(one), &one.name).cmp(&(!is_first(other), &other.name)));
     rows.retain(|row| page.search.is_empty() || split_at_match(&row.label(), &page.search).is_some());
     let columns = sides.iter().map(|side| (side.mount().to_owned(), side.name.clone())).collect();
     let sides = sides.len();
@@ -116,9 +140,9 @@ fn comparison(mut rows: Vec<ComparisonRow>, sides: &[Location], page: &Compare) 
         |filter: ComparisonFilter| (filter, rows.iter().filter(|row| filter.matches(row)).count() as u64);
     let counts = ComparisonFilter::all(sides).map(count).collect();
     let mut rows: Vec<_> = rows.into_iter().filter(|row| page.shown.matches(row)).skip(page.after).collect();
-    let after = (rows.len() > LIST_SECRETS_MAX).then(|| (page.after + LIST_SECRETS_MAX).to_string());
-    rows.truncate(LIST_SECRETS_MAX);
-    Comparison { columns, counts, rows, after }
+    let after = (rows.len() > Compare::ROWS_MAX).then(|| (page.after + Compare::ROWS_MAX).to_string());
+    rows.truncate(Compare::ROWS_MAX);
+    Comparison { columns, layers: inheritance.labels(), counts, rows, after }
 }
 
 impl WebUi {
@@ -129,31 +153,20 @@ impl WebUi {
         compare: &mut Compare,
         changed: &[Place],
         call: &mut Call,
-    ) -> Result<(), HandlerError> {
-        let listed = self.list_visible(user, "").await?;
-        compare.folders = all_folders(&listed, SUGGESTED_FOLDERS_MAX);
-        let mut prefers_maps = false;
+    ) -> Result<Option<(Recorded, Inheritance)>, HandlerError> {
+        let mut selected = (None, false);
         if !compare.project.is_empty() {
             match self.select_environments(user, compare).await {
-                Ok(are_maps) => prefers_maps = are_maps,
+                Ok(found) => selected = found,
                 Err(error) => {
                     compare.problem = Some(HandlerError::from(error).into_problem()?.message);
                     compare.project.clear();
                 }
             }
         }
-        if compare.is_start() {
-            let mount = user.principal.mount.path();
-            let recorded = self.projects.list(&user.principal)?;
-            compare.projects = recorded.iter().map(|project| projects::row(mount, project)).collect();
-            compare.projects.extend(projects::suggested(mount, &listed, &recorded, user.is_admin()));
-            compare.links = Vec::from_iter(user.is_admin().then(|| projects::new_link(mount, "")));
-            if !compare.search.is_empty() {
-                match search::keys(self, user, &listed, compare, call).await {
-                    Ok(found) => compare.found_keys = Some(found),
-                    Err(failure) => compare.problem = Some(failure.into_problem()?.message),
-                }
-            }
+        let (project, prefers_maps) = selected;
+        if compare.project.is_empty() {
+            self.offer_choices(user, compare, call).await?;
         }
         let mut sides = Vec::new();
         let mut names = BTreeSet::new();
@@ -164,14 +177,59 @@ impl WebUi {
             }
         }
         if sides.len() < compare.sides.len() {
-            return Ok(());
+            return Ok(None);
         }
-        compare.editor.targets = self.paste_targets(&sides, &names, call)?;
+        let inheritance = match &project {
+            Some(project) => Inheritance::load(self, project, &sides, call).await?,
+            None => Inheritance::default(),
+        };
+        let editor = &mut compare.editor;
+        editor.warnings.clone_from(&inheritance.warnings);
+        editor.targets = self.paste_targets(&sides, &names, call)?;
+        if editor.target.is_none() {
+            // Adding to a layer changes other environments, which should be a choice.
+            editor.target = editor.targets.iter().find(|target| !inheritance.is_layer(target.side)).cloned();
+        }
+        let mut unstored = changed.to_vec();
+        if names.contains("") {
+            unstored.extend(inheritance.further_rows());
+            if let [only] = sides.as_slice() {
+                compare.links.splice(0..0, environments::links_of(only)?);
+            }
+        }
         names.extend(changed.iter().map(|place| place.name.clone()));
-        match self.compare_names(user, &sides, &names, !compare.project.is_empty(), changed, call).await {
-            Ok(rows) => compare.comparison = Some(comparison(rows, &sides, compare)),
+        match self.compare_names(user, &sides, &names, !compare.project.is_empty(), &unstored, call).await {
+            Ok(rows) => compare.comparison = Some(comparison(rows, &sides, &inheritance, compare)),
             Err(failure) => compare.problem = Some(failure.into_form_message()?),
         }
+        Ok(project.map(|project| (project, inheritance)))
+    }
+
+    /// Suggests folders. Until something is selected, it also lists the projects and searches their keys.
+    async fn offer_choices(
+        &self,
+        user: &User,
+        compare: &mut Compare,
+        call: &mut Call,
+    ) -> Result<(), HandlerError> {
+        let listed = self.list_visible(user, "").await?;
+        compare.folders = all_folders(&listed, SUGGESTED_FOLDERS_MAX);
+        if !compare.is_start() {
+            return Ok(());
+        }
+        let mount = user.principal.mount.path();
+        let recorded = self.projects.list(&user.principal)?;
+        compare.projects = recorded.iter().map(|project| projects::row(mount, project)).collect();
+        compare.projects.extend(projects::suggested(mount, &listed, &recorded, user.is_admin()));
+        compare.links = Vec::from_iter(user.is_admin().then(|| projects::new_link(mount, "")));
+        if !compare.search.is_empty() {
+            match search::keys(self, user, &listed, compare, call).await {
+                Ok(found) => compare.found_keys = Some(found),
+                Err(failure) => compare.problem = Some(failure.into_problem()?.message),
+            }
+        }
+        let wanted = &compare.project_search;
+        compare.projects.retain(|it| wanted.is_empty() || split_at_match(&it.path, wanted).is_some());
         Ok(())
     }
 
@@ -198,40 +256,6 @@ impl WebUi {
             }
         }
         Ok(targets)
-    }
-
-    /// Makes the project's environments the sides, unless the address already selects some. Returns whether they are maps.
-    async fn select_environments(&self, user: &User, compare: &mut Compare) -> Result<bool, AppError> {
-        let at = self.locate(user, compare.project.trim_end_matches('/'))?;
-        let listed = self.list_visible(&at.user, &at.name).await?;
-        let recorded = self.projects.list(&user.principal)?;
-        let mut children = projects::children(&listed).remove(at.name.as_str()).unwrap_or_default();
-        if let Some(project) = recorded.iter().find(|it| it.mount == at.mount() && it.name == at.name) {
-            // Loading the side reports any other error.
-            let has_map =
-                |name: &str| !matches!(self.describe(&at, name), Ok(None) | Err(AppError::Denied(_)));
-            children = children.recorded(project, has_map);
-            compare.links = Vec::from_iter(projects::manage_link(project));
-        } else if user.is_admin()
-            && !at.name.is_empty()
-            && !projects::is_taken(&recorded, at.mount(), &at.name)
-        {
-            compare.links = vec![projects::new_link(at.mount(), &at.name)];
-        }
-        let (environments, others) = children.environments();
-        if compare.is_start() {
-            if environments.is_empty() {
-                let reason = "a project needs a subfolder or key-value secret that you can list";
-                return Err(AppError::Invalid(reason.to_owned()));
-            }
-            let shown = projects::shown(&environments, Compare::SIDES_MAX);
-            compare.sides = shown.into_iter().map(|name| Field::new(join(&compare.project, name))).collect();
-        }
-        let is_omitted =
-            |name: &&str| compare.sides.iter().all(|side| side.value != join(&compare.project, name));
-        let omitted = environments.into_iter().chain(others).filter(is_omitted).take(LIST_SECRETS_MAX);
-        compare.omitted = omitted.map(str::to_owned).collect();
-        Ok(children.prefers_maps())
     }
 
     /// Adds the relative names in a folder to `names`, or an empty name for a secret. The folder takes precedence,
@@ -303,8 +327,6 @@ impl WebUi {
             rows.extend(self.open_and_compare(user, batch, changed, call).await?);
             end_record(call).await?;
         }
-        let is_complete = |row: &ComparisonRow| !row.cells.iter().any(Cell::is_missing);
-        rows.sort_by(|one, other| (is_complete(one), &one.name).cmp(&(is_complete(other), &other.name)));
         Ok(rows)
     }
 

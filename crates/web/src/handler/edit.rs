@@ -1,4 +1,4 @@
-//! Creating and editing a secret.
+//! Creating and editing a secret. The variables of a project are edited in `compare`, and only their settings here.
 
 mod buttons;
 mod caution;
@@ -24,11 +24,19 @@ use super::secret::read_secret;
 use super::secret_name;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
+use crate::mount;
 use crate::notice::NoticeKind;
 use crate::payload::values;
 use crate::response::{self, render_mode, render_view};
 use crate::session::User;
 use crate::view::{Edit, EditPermissions, Format};
+
+/// The query that leaves the values out of the form.
+const ONLY_SETTINGS: &str = "settings";
+
+pub(super) fn settings_address(mount: &str, name: &str) -> String {
+    format!("{}?{ONLY_SETTINGS}", response::resource_url(&format!("{}/edit/", mount::base(mount)), name))
+}
 
 pub(crate) async fn new(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
@@ -64,8 +72,17 @@ pub(crate) async fn edit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let name = secret_name(call)?;
     let described = editable(ui, &user, &name)?;
     let may = permissions(&user, &name, call);
-    let keys = if may.values { keys(ui, &user, &described, call).await? } else { Vec::new() };
     let may_open = may_open(&user, &described, call);
+    // The project editor works on stored values, so it cannot serve someone who may only write.
+    if may.values
+        && may_open
+        && described.secret.format == SecretFormat::Map
+        && let Some(address) = ui.variables_address(&user, &name)?
+    {
+        call.audit.set_action(AuditAction::SecretVersions, 303);
+        return response::redirect(&address);
+    }
+    let keys = if may.values { keys(ui, &user, &described, call).await? } else { Vec::new() };
     show(&Edit { may, ..draft::from_secret(user.frame(call), &described, keys, may_open) }, call)
 }
 
@@ -168,7 +185,7 @@ pub(super) fn granted_operation(user: &User, name: &SecretName) -> Option<Operat
 
 fn permissions(user: &User, name: &SecretName, call: &Call) -> EditPermissions {
     EditPermissions {
-        values: user.may(Operation::Edit, name),
+        values: user.may(Operation::Edit, name) && call.raw_query() != ONLY_SETTINGS,
         settings: user.may(Operation::Update, name),
         versions_max: keeps_versions(call) && user.may(Operation::UpdateMetadata, name),
     }

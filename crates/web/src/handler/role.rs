@@ -43,7 +43,9 @@ pub(crate) async fn create(ui: &WebUi, call: &mut Call) -> HandlerResult {
     }
     call.audit.set_name(form.text("name"));
     let created = match (new_role(&mut role), user.admin()) {
-        (Some(new), Ok(permit)) => ui.roles.create(permit, new, &mut call.audit).await,
+        (Some(new), Ok(permit)) => {
+            ui.owners.projects.create_role(&ui.roles, permit, new, &mut call.audit).await
+        }
         _ => return render_view(StatusCode::BAD_REQUEST, &role, render_mode(&call.headers)),
     };
     match created {

@@ -55,6 +55,13 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Err(missing) => {
             return match user.principal.authorize(Action::Read, &name) {
                 Err(denied) if ui.logins.would_new_login_help(&user.principal, &denied) => Err(denied.into()),
+                // This does not depend on whether the secret exists.
+                Err(denied)
+                    if !user.may(Operation::Describe, &name)
+                        && ui.projects.advice(&user.principal, &denied, None).is_some() =>
+                {
+                    Err(denied.into())
+                }
                 _ => show_deleted(ui, &user, &name, missing, call).await,
             };
         }

@@ -90,6 +90,10 @@ impl ListQuery {
 
 pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
+    if call.target() == super::start::HOME && !ui.projects.list(&user.principal)?.is_empty() {
+        call.audit.set_action(AuditAction::ProjectList, 303);
+        return response::redirect("/ui/compare");
+    }
     let params = parse_query(call)?;
     // A search that is not a path in a visible mount, such as `/db`, is an ordinary part of a name.
     if let ListScope::Search(query) = &params.scope
@@ -179,7 +183,7 @@ async fn undelete(ui: &WebUi, user: &User, id: &str, call: &mut Call) -> Handler
 }
 
 fn parse_query(call: &mut Call) -> Result<ListQuery, HandlerError> {
-    let [query, show, after] = call.query(["q", "show", "after"])?;
+    let [query, show, after, _] = call.query(["q", "show", "after", "home"])?;
     let folder = std::mem::take(&mut call.parameter);
     let query = query.unwrap_or_default();
     Ok(ListQuery {

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 
 use super::second_factor;
 use super::single_sign_on::CALLBACK;
+use super::start::HOME;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
@@ -22,7 +23,6 @@ use crate::response::{self, render_view};
 use crate::session::{SESSION_MAX, check_origin, removal_cookie, session_cookie};
 use crate::view::{ClientRedirect, SignIn, SignInProblem, SignInWith, StandaloneErrorPage};
 
-const DEFAULT_PAGE: &str = "/ui/secrets/";
 const WITH_PASSWORD: &str = "password";
 
 pub(crate) async fn show_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -218,7 +218,7 @@ pub(crate) fn require_sign_in(ui: &WebUi, call: &Call) -> HandlerResult {
 
 /// Returns the redirect target after sign-in.
 pub(crate) fn landing_page(next: &str) -> &str {
-    if next.is_empty() { DEFAULT_PAGE } else { next }
+    if next.is_empty() { HOME } else { next }
 }
 
 /// Returns `address` if it is a web UI path, or an empty string otherwise. Prevents open redirects.

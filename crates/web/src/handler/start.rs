@@ -7,9 +7,12 @@ use crate::failure::HandlerResult;
 use crate::frontend::WebUi;
 use crate::response;
 
-/// Redirects to the secret list if a session cookie is present, or to sign-in. The target validates the session.
+/// Lists the secrets, or leads on to the projects if the user has any.
+pub(crate) const HOME: &str = "/ui/secrets/?home";
+
+/// Redirects home if a session cookie is present, or to sign-in. The target validates the session.
 pub(crate) async fn redirect_home(_: &WebUi, call: &mut Call) -> HandlerResult {
-    response::redirect(if call.has_token() { "/ui/secrets/" } else { "/ui/sign-in" })
+    response::redirect(if call.has_token() { HOME } else { "/ui/sign-in" })
 }
 
 pub(crate) async fn asset(_: &WebUi, call: &mut Call) -> HandlerResult {

@@ -35,11 +35,65 @@ pub enum Block {
     Facts(Vec<(&'static str, Vec<Link>)>),
     Form(InputForm),
     Table(Table),
+    Access(AccessTable),
     /// Text to copy.
     Value(Plaintext),
     NewKey(NewKey),
     /// Shown next to the other blocks.
     Aside(Panel),
+}
+
+/// People and groups by environment.
+pub struct AccessTable {
+    pub environments: Vec<String>,
+    pub rows: Vec<AccessRow>,
+    /// Shown as buttons next to the title.
+    pub links: Vec<Link>,
+    pub next: Option<Link>,
+}
+
+pub struct AccessRow {
+    pub name: String,
+    /// Empty for a person.
+    pub kind: String,
+    /// One for each environment.
+    pub levels: Vec<Option<HeldLevel>>,
+    /// The address of the form for the direct grants.
+    pub change: Option<String>,
+}
+
+#[derive(Clone)]
+pub struct HeldLevel {
+    pub level: &'static str,
+    /// Where it comes from, or empty for a direct grant.
+    pub through: String,
+}
+
+impl HeldLevel {
+    fn is_write(&self) -> bool {
+        matches!(self.level, "write" | "write-only")
+    }
+}
+
+impl AccessTable {
+    fn environment(&self, column: &usize) -> &str {
+        self.environments.get(*column).map_or("", String::as_str)
+    }
+
+    /// The distinct sources of indirect access, which the table shows as numbered notes.
+    fn notes(&self) -> Vec<&str> {
+        let mut notes = Vec::new();
+        for held in self.rows.iter().flat_map(|row| &row.levels).flatten() {
+            if !held.through.is_empty() && !notes.contains(&held.through.as_str()) {
+                notes.push(held.through.as_str());
+            }
+        }
+        notes
+    }
+
+    fn note_number(notes: &[&str], held: &HeldLevel) -> Option<usize> {
+        notes.iter().position(|note| *note == held.through).map(|index| index + 1)
+    }
 }
 
 /// What a change would do. The buttons `save` and `back` post the `fields`, and each warning as `warned`.

@@ -3,19 +3,20 @@
 use std::borrow::Cow;
 
 use askama::Template;
+use hyperion_vault_core::time::Timestamp;
 
 use super::audit::query_string;
 use super::frame::{self, Framed, Section};
-use super::{Draft, Editor, Field, Frame, Intent, Link, Place};
+use super::{Draft, Editor, Field, Frame, Intent, KeyPanel, Link, Place};
 use crate::html::{Html, RenderError, RenderMode, View};
-use crate::listing::{LIST_SECRETS_MAX, join};
+use crate::listing::{LIST_SECRETS_MAX, join, relative_name};
 use crate::response::secret_url;
 use crate::{display, filters};
 
 /// `GET /ui/compare?project=`, or `?left=&right=` with one `also` for each further side. Both take `q`, `show` and `after`.
 ///
-/// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `close` and `drop` have a [`Place`] as their
-/// value, and `stage` and `overwrite` a draft. Only `save` writes.
+/// The editor posts its [`Draft`]s to a URL with sides. The buttons `open`, `close`, `drop` and `details` have a [`Place`] as
+/// their value, and `stage`, `generate` and `overwrite` a draft. `rename` takes the fields `panel` and `new_name`. Only `save` writes.
 #[derive(Template)]
 #[template(path = "compare.html", blocks = ["part"])]
 pub struct Compare {
@@ -24,6 +25,12 @@ pub struct Compare {
     pub project: String,
     /// Offered until something is selected.
     pub projects: Vec<Project>,
+    /// `?name=`, which selects the projects that contain it.
+    pub project_search: String,
+    /// Whom a member can ask for more access.
+    pub owners: Vec<String>,
+    /// Each with its expiry.
+    pub previews: Vec<(Link, Timestamp)>,
     /// Shown as buttons next to the title.
     pub links: Vec<Link>,
     /// The environments of the project that are not among the sides.
@@ -36,6 +43,7 @@ pub struct Compare {
     /// The result of a search without sides.
     pub found_keys: Option<FoundKeys>,
     pub editor: Editor,
+    pub panel: Option<KeyPanel>,
     /// The paths of the folders or secrets. Only a project can have a single one.
     pub sides: Vec<Field>,
     pub problem: Option<String>,
@@ -64,9 +72,11 @@ pub struct FoundKeys {
 pub struct Comparison {
     /// The mount of each side, and its name there.
     pub columns: Vec<(String, String)>,
+    /// The names of the layers from which cells inherit.
+    pub layers: Vec<String>,
     /// The number of rows that match each filter.
     pub counts: Vec<(ComparisonFilter, u64)>,
-    /// Entries that are missing somewhere come first.
+    /// A project's unsaved keys come first. In other comparisons, the entries that are missing somewhere do.
     pub rows: Vec<ComparisonRow>,
     pub after: Option<String>,
 }
@@ -144,6 +154,14 @@ pub enum Cell {
         /// Whether the user may enter a value.
         may_set: bool,
     },
+    Inherited {
+        /// An index of [`Comparison::layers`].
+        layer: usize,
+        /// Numbered like [`Cell::Value`].
+        value: usize,
+    },
+    /// Absent but not missing, such as a key that a layer leaves to its environments.
+    Unset { may_set: bool },
     /// The user may not read the secret, or may not know whether it exists.
     NoAccess,
     /// The secret has no current version.
@@ -153,6 +171,26 @@ pub enum Cell {
 impl Cell {
     pub(crate) fn is_missing(&self) -> bool {
         matches!(self, Cell::Missing { .. })
+    }
+
+    fn number(&self) -> Option<usize> {
+        match self {
+            Cell::Value(number) => Some(usize::from(*number)),
+            Cell::Inherited { value, .. } => Some(*value),
+            _ => None,
+        }
+    }
+
+    fn may_set(&self) -> bool {
+        matches!(self, Cell::Missing { may_set: true, .. } | Cell::Unset { may_set: true })
+    }
+
+    fn copy_source(&self) -> Option<usize> {
+        if let Cell::Missing { copy_from, .. } = self { *copy_from } else { None }
+    }
+
+    fn absence(&self) -> &'static str {
+        if self.is_missing() { "missing" } else { "–" }
     }
 
     fn is_unreadable(&self) -> bool {
@@ -169,8 +207,8 @@ impl Comparison {
         self.counts.iter().find(|(known, _)| *known == filter).map_or(0, |(_, count)| *count)
     }
 
-    fn missing_in(&self, side: &usize) -> u64 {
-        self.count(ComparisonFilter::MissingIn(*side))
+    fn layer_of(&self, cell: &Cell) -> Option<&String> {
+        if let Cell::Inherited { layer, .. } = cell { self.layers.get(*layer) } else { None }
     }
 
     fn secret_address(&self, row: &ComparisonRow, side: &usize) -> String {
@@ -183,7 +221,23 @@ impl Comparison {
 
 impl ComparisonRow {
     pub(crate) fn is_same(&self) -> bool {
-        self.cells.iter().all(|cell| *cell == Cell::Value(0))
+        let mut numbers =
+            self.cells.iter().filter(|cell| !matches!(cell, Cell::Unset { .. })).map(Cell::number);
+        numbers.next().flatten().is_some_and(|first| numbers.all(|number| number == Some(first)))
+    }
+
+    pub(crate) fn is_unsaved(&self) -> bool {
+        self.cells.iter().all(|cell| cell.number().is_none()) && self.cells.iter().any(Cell::may_set)
+    }
+
+    fn first_cell(&self) -> Place {
+        self.place(&0)
+    }
+
+    /// Letters are only useful where there are values to tell apart.
+    fn has_letters(&self) -> bool {
+        self.cells.iter().filter(|cell| !matches!(cell, Cell::Inherited { .. } | Cell::Unset { .. })).count()
+            > 1
     }
 
     pub(crate) fn label(&self) -> String {
@@ -208,7 +262,8 @@ struct Tab {
 
 impl Compare {
     /// Maximum number of sides, which keeps the table readable.
-    pub const SIDES_MAX: usize = 6;
+    pub const SIDES_MAX: usize = 8;
+    pub(crate) const ROWS_MAX: usize = 100;
     /// The name of a paste target that is the side's folder itself. No secret has it.
     pub(crate) const FOLDER_TARGET: &str = "/";
 
@@ -255,22 +310,84 @@ impl Compare {
     }
 
     fn previous_page(&self) -> usize {
-        self.after.saturating_sub(LIST_SECRETS_MAX)
+        self.after.saturating_sub(Compare::ROWS_MAX)
+    }
+
+    fn listed_projects(&self) -> Vec<&Project> {
+        self.projects.iter().skip(self.after).take(LIST_SECRETS_MAX).collect()
+    }
+
+    fn project_pages(&self) -> Vec<Link> {
+        let link = |label, after: usize| {
+            Link::new(label, query_string(&[("name", &self.project_search), ("after", &after.to_string())]))
+        };
+        let end = self.after.saturating_add(LIST_SECRETS_MAX);
+        let previous =
+            (self.after > 0).then(|| link("Previous page", self.after.saturating_sub(LIST_SECRETS_MAX)));
+        previous.into_iter().chain((end < self.projects.len()).then(|| link("Next page", end))).collect()
+    }
+
+    /// The address of one environment, or of all if `path` is empty.
+    fn environment_address(&self, path: &str) -> String {
+        format!(
+            "{}/compare{}",
+            self.frame.base(),
+            query_string(&[("project", &self.project), ("left", path)])
+        )
+    }
+
+    fn environment_name<'a>(&self, path: &'a str) -> &'a str {
+        relative_name(path, self.project.trim_end_matches('/')).unwrap_or(path)
+    }
+
+    fn environment_path(&self, name: &str) -> String {
+        join(&self.project, name)
+    }
+
+    fn only_environment(&self) -> Option<&str> {
+        if let [only] = self.sides.as_slice() { Some(self.environment_name(&only.value)) } else { None }
+    }
+
+    fn omitted_summary(&self) -> String {
+        display::first_of(&self.omitted)
+    }
+
+    /// Whether the columns are too narrow for a field, which then opens below its row.
+    fn is_crowded(&self) -> bool {
+        self.sides.len() > 2
+    }
+
+    fn offers_panel(&self, row: &ComparisonRow) -> bool {
+        !self.project.is_empty() && !row.key.is_empty()
+    }
+
+    fn panel_of(&self, row: &ComparisonRow) -> Option<&KeyPanel> {
+        self.panel.as_ref().filter(|panel| panel.row == row.first_cell())
+    }
+
+    fn renamed_sides(&self, panel: &KeyPanel) -> String {
+        Vec::from_iter(panel.renamable.iter().map(|side| self.heading(side))).join(", ")
+    }
+
+    fn is_blank(&self, comparison: &Comparison) -> bool {
+        self.search.is_empty() && comparison.count(ComparisonFilter::All) == 0
     }
 
     pub(crate) fn rows(&self) -> &[ComparisonRow] {
         self.comparison.as_ref().map_or(&[], |comparison| &comparison.rows)
     }
 
-    fn has_cell(&self, place: &Place) -> bool {
-        self.rows().iter().any(|row| row.name == place.name && row.key == place.key)
+    fn has_field(&self, place: &Place, draft: &Draft) -> bool {
+        draft.is_typed() && self.rows().iter().any(|row| row.name == place.name && row.key == place.key)
     }
 
     fn has_masks(&self) -> bool {
         self.rows().iter().any(|row| {
             let mut cells = row.cells.iter().enumerate();
             cells.any(|(side, cell)| {
-                matches!(cell, Cell::Value(_)) && self.editor.draft(&row.place(&side)).is_none()
+                // A value that is inherited from another side is revealed there.
+                (matches!(cell, Cell::Value(_)) || cell.number() >= Some(row.cells.len()))
+                    && self.editor.draft(&row.place(&side)).is_none()
             })
         })
     }

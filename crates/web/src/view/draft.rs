@@ -22,6 +22,8 @@ pub struct Editor {
     pub pasted: Option<Plaintext>,
     pub paste_error: Option<String>,
     pub notes: Vec<String>,
+    /// About layers that cannot be read, or about what the reviewed changes do to other keys.
+    pub warnings: Vec<String>,
     /// Replaces the table.
     pub review: Option<BTreeMap<Place, Reviewed>>,
 }
@@ -53,6 +55,8 @@ pub enum Intent {
     Text,
     Json,
     Remove,
+    /// The text is the key's new name.
+    Rename,
     /// Takes the stored value of the side with this index.
     Copy(usize),
 }
@@ -153,6 +157,10 @@ impl Draft {
         matches!(self.intent, Intent::Text | Intent::Json)
     }
 
+    pub(crate) fn has_text(&self) -> bool {
+        self.is_typed() || self.intent == Intent::Rename
+    }
+
     pub(crate) fn is_change(&self) -> bool {
         self.intent != Intent::Show && self.original != Some(self.hash())
     }
@@ -163,6 +171,7 @@ impl Draft {
             Intent::Text => "text",
             Intent::Json => "json",
             Intent::Remove => "remove",
+            Intent::Rename => "rename",
             Intent::Copy(side) => &format!("copy-{side}"),
         };
         let original = self.original.map(|hash| hash.to_string()).unwrap_or_default();
@@ -178,6 +187,7 @@ impl Draft {
             "text" => Intent::Text,
             "json" => Intent::Json,
             "remove" => Intent::Remove,
+            "rename" => Intent::Rename,
             copy => Intent::Copy(copy.strip_prefix("copy-")?.parse().ok()?),
         };
         let draft =
@@ -188,6 +198,7 @@ impl Draft {
     pub(super) fn verb(&self) -> &'static str {
         match self.intent {
             Intent::Remove => "remove",
+            Intent::Rename => "rename",
             _ if self.seen.is_empty() => "add",
             _ => "replace",
         }

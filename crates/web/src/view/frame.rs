@@ -155,7 +155,11 @@ impl Frame {
     }
 
     pub(crate) fn role_summary(&self) -> String {
-        if self.identity.is_admin { "Administrator".to_owned() } else { self.identity.roles.join(", ") }
+        if self.identity.is_admin {
+            "Administrator".to_owned()
+        } else {
+            display::first_of(&self.identity.roles)
+        }
     }
 
     pub(crate) fn ago(&self, then: &Timestamp) -> String {

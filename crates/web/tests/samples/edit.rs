@@ -2,10 +2,10 @@ use hyperion_vault_core::time::Seconds;
 use hyperion_vault_web::view::{
     Alphabet, Cell, Compare, Comparison, ComparisonFilter, ComparisonRow, Draft, Edit, EditPermissions,
     Editor, Entry, EnvLine, ExistingSecret, Field, Format, FoundKeys, Frame, Generated, Generator,
-    ImportEffect, Intent, Link, Pair, Place, Project, Reviewed, Settings,
+    ImportEffect, Intent, KeyEvent, KeyPanel, Link, Pair, Place, Project, Reviewed, Settings,
 };
 
-use super::{DAY, Sample, Text, frame, plain, sample, strings, toast};
+use super::{DAY, Sample, Text, ago, frame, plain, sample, strings, toast};
 
 const ENV: &str = "# orders-api, production\nDATABASE_POOL_SIZE=32\nSENTRY_DSN=\"https://0f3a@errors.internal/41\"\nexport QUEUE_URL=amqps://queue.internal/orders\nWORKERS 8\nSTRIPE_RESTRICTED_KEY=rk_made_up";
 const LONG_KEY: &str = "CARRIER_LABEL_RENDERING_SERVICE_FALLBACK_ACCOUNT_OAUTH_CLIENT_SECRET_EU_CENTRAL_1";
@@ -45,7 +45,11 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
         sample("04-new", new(text)),
         sample(
             "05-project-editor",
-            Compare { editor: editor(text), ..compare(text, Some(comparison(text))) },
+            Compare {
+                editor: editor(text),
+                panel: Some(panel(text)),
+                ..compare(text, Some(comparison(text)))
+            },
         ),
         sample("05-project-review", review(text)),
         sample("04-new-refused", login),
@@ -151,6 +155,9 @@ fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
         frame: Frame { toast: toast(text, "PRICE_GUARD_TOKEN copied to prod"), ..frame(text) },
         project: if comparison.is_some() { text("orders-api") } else { String::new() },
         projects: Vec::new(),
+        project_search: String::new(),
+        owners: strings(text, &["ada"]),
+        previews: vec![(Link::new(text("pr-12"), text("/ui/compare?project=shop")), ago(0))],
         links: vec![Link::new("Manage", text("/ui/project?path=orders-api"))],
         omitted: strings(text, &["sandbox"]),
         search: String::new(),
@@ -158,6 +165,7 @@ fn compare(text: Text, comparison: Option<Comparison>) -> Compare {
         after: 0,
         found_keys: None,
         editor: Editor::default(),
+        panel: None,
         sides: vec![
             Field::new(text("orders-api/dev")),
             Field::new(text("orders-api/staging")),
@@ -197,11 +205,13 @@ fn comparison(text: Text) -> Comparison {
         ),
         ("env#SENTRY_DSN", [a, missing, b]),
         ("env#DATABASE_URL", [a, b, c]),
+        ("env#REGION", [a, Cell::Inherited { layer: 0, value: 3 }, Cell::Unset { may_set: true }]),
         ("orders-db", [a, a, Cell::NoAccess]),
         ("tls/orders.internal.pem", [a, Cell::NoValue, b]),
     ];
     Comparison {
         columns: ["dev", "staging", "prod"].map(|name| (text("secret"), text(name))).into(),
+        layers: strings(text, &["base"]),
         counts: ComparisonFilter::all(3).zip([52, 6, 0, 2, 2, 2, 46]).collect(),
         rows: rows.into_iter().map(row).collect(),
         after: Some(text("50")),
@@ -220,10 +230,13 @@ fn editor(text: Text) -> Editor {
         draft(1, "DATABASE_URL", Intent::Remove),
         draft(2, "DATABASE_URL", Intent::Show),
         draft(1, "SENTRY_DSN", Intent::Copy(2)),
+        draft(0, "REGION", Intent::Rename),
+        draft(1, "REGION", Intent::Text),
         draft(0, LONG_KEY, Intent::Json),
     ];
     Editor {
         drafts: drafts.into(),
+        warnings: strings(text, &["DATABASE_URL refers to REGION."]),
         targets: vec![Place::new(0, &text("env"), "")],
         pasted: Some(plain(text, ENV)),
         paste_error: Some(text("Line 5 has no equals sign.")),
@@ -260,5 +273,19 @@ fn projects(text: Text) -> Compare {
         projects: vec![project("orders-api"), project("team/storefront")],
         sides: vec![Field::default(), Field::default()],
         ..compare(text, None)
+    }
+}
+
+fn panel(text: Text) -> KeyPanel {
+    KeyPanel {
+        events: vec![KeyEvent {
+            verb: "Changed in",
+            secret: Link::new(text("shop/dev"), text("/ui/secrets/shop/dev")),
+            at: ago(DAY),
+            by: text("ada"),
+            difference: Some(text("/ui/secrets/shop/dev?compare=1")),
+        }],
+        renamable: vec![0],
+        ..KeyPanel::new(Place::new(0, &text("env"), &text("REGION")))
     }
 }

@@ -1,5 +1,7 @@
 use hyperion_vault_app::problem::{Code, Problem, Subject};
-use hyperion_vault_web::view::{AdminPage, Alert, Block, Link, LinkStyle, Preview, Row, Table};
+use hyperion_vault_web::view::{
+    AccessRow, AccessTable, AdminPage, Alert, Block, HeldLevel, Link, LinkStyle, Preview, Row, Table,
+};
 
 use super::admin::link;
 use super::{HOUR, Sample, Text, ago, readers_frame, sample, strings};
@@ -43,6 +45,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
     };
     vec![
         sample("05-project", page("shop", overview)),
+        sample("05-members", page("shop", vec![Block::Access(access(text))])),
         sample("05-project-preview", page("Rename environment qa", vec![Block::Preview(rename)])),
     ]
 }
@@ -64,5 +67,21 @@ fn environments(text: Text) -> Table {
         rows: vec![row("dev"), row("prod")],
         empty: "",
         links: vec![link(text, "New environment", SHOP)],
+    }
+}
+
+fn access(text: Text) -> AccessTable {
+    let held = |level, through| Some(HeldLevel { level, through: text(through) });
+    let row = |name, kind| AccessRow {
+        name: text(name),
+        kind: text(kind),
+        levels: vec![held("read", "layer of shop/dev"), held("write", ""), None],
+        change: Some(text(SHOP)),
+    };
+    AccessTable {
+        environments: strings(text, &["base", "dev", "prod"]),
+        rows: vec![row("payments", "group"), row("userpass/ada", "")],
+        links: vec![link(text, "Give access", SHOP)],
+        next: Some(link(text, "Next page", SHOP)),
     }
 }

@@ -8,15 +8,15 @@ use crate::callers::token_with_permissions;
 use crate::vault::Vault;
 
 /// Returns the text of the table row for `name`, with one `|` before each side.
-fn row(tab: &Tab, name: &str) -> String {
-    let (_, rest) =
-        tab.html.split_once(&format!(">{name}</a></th>")).unwrap_or_else(|| panic!("{}", tab.html));
+pub(super) fn row(tab: &Tab, name: &str) -> String {
+    let found = ["a", "button"].iter().find_map(|tag| tab.html.split_once(&format!(">{name}</{tag}></th>")));
+    let (_, rest) = found.unwrap_or_else(|| panic!("{}", tab.html));
     let cells = rest.split_once("</tr>").unwrap().0.replace("<td", "|<td");
     let texts = cells.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
     texts.collect()
 }
 
-async fn save<'a>(tab: &'a mut Tab, typed: &[(&str, &str)]) -> &'a mut Tab {
+pub(super) async fn save<'a>(tab: &'a mut Tab, typed: &[(&str, &str)]) -> &'a mut Tab {
     tab.press("review", typed).await.press("save", &[]).await
 }
 
@@ -32,8 +32,8 @@ async fn compares_several_environments() {
     let mut tab = Tab::admin(&vault).await;
     tab.open("/ui/compare?left=dev&right=test&also=prod&also=").await.lacks(">same</a>");
     assert_eq!(row(&tab, "db"), "|A|B|A");
-    save(tab.press("stage=2:new:,copy-1,,", &[]).await, &[]).await;
-    assert_eq!(row(&tab, "new"), "|missingSetCopy from test: new in dev|A|A");
+    save(tab.press("open=2:new:", &[]).await.press("stage=2:new:,copy-1,,", &[]).await, &[]).await;
+    assert_eq!(row(&tab, "new"), "|missing|A|A");
     assert_eq!(read_secret(&vault, "prod/new").await, "n");
 
     // Regression test: secrets that were unreadable on one side were omitted, which looked like no differences.
@@ -80,7 +80,12 @@ async fn project_view_fills_missing_keys() {
     assert_eq!(row(tab.open(page).await.lacks("canary"), "HOST"), "|A|A|A");
     // A new first column must not change what the buttons of an open page do.
     tab.api.json(r#"POST /v1/secret/data/shop/base {"data":{"PORT":2}}"#).await;
-    tab.press("stage=1::PORT,copy-0,,", &[]).await.press("open=2::TOKEN", &[]).await;
+    tab.press("open=1::PORT", &[])
+        .await
+        .press("stage=1::PORT,copy-0,,", &[])
+        .await
+        .press("open=2::TOKEN", &[])
+        .await;
     save(&mut tab, &[("value:2::TOKEN", "typed")]).await.shows("not shown: base");
     save(&mut stale, &[("value:2::TOKEN", "too late")])
         .await
@@ -110,7 +115,7 @@ async fn forms_take_full_paths() {
 
     put(&vault, "app/b", "2").await;
     tab.open("/ui/compare?left=app&right=/live/app&show=all").await;
-    tab.press("stage=0:a:,copy-1,,", &[]).await.press("open=1:b:", &[]).await;
+    tab.press("open=0:a:", &[]).await.press("stage=0:a:,copy-1,,", &[]).await.press("open=1:b:", &[]).await;
     save(&mut tab, &[("value:1:b:", "3")]).await;
     assert_eq!([row(&tab, "a"), row(&tab, "b")], ["|A|A", "|A|B"]);
     tab.open("/ui/mounts/live/-/move-folder/app/").await.press("", &[("to", "/secret/moved")]).await;
@@ -132,7 +137,12 @@ async fn offboarding_follows_a_key_that_someone_else_copied() {
     let login = tab.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await;
     let read = vault.request(reqwest::Method::GET, "/v1/secret/data/shop/dev");
     crate::vault::expect(read.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 200).await;
-    tab.open("/ui/compare?project=shop").await.press("stage=1::TOKEN,copy-0,,", &[]).await;
+    tab.open("/ui/compare?project=shop")
+        .await
+        .press("open=1::TOKEN", &[])
+        .await
+        .press("stage=1::TOKEN,copy-0,,", &[])
+        .await;
     save(&mut tab, &[]).await;
     let report = tab.api.json(r#"POST /v1/admin/people/offboard {"name":"ada"}"#).await;
     let copy = &report["exposure"]["items"][1];

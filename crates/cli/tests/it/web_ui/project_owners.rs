@@ -8,10 +8,10 @@ use super::tab::Tab;
 use crate::vault::Vault;
 
 const SHOP: &str = "/ui/project?path=shop";
-const PASSWORD: &str = r#"{"password":"a long password"}"#;
+pub(super) const PASSWORD: &str = r#"{"password":"a long password"}"#;
 
 /// Fills in a form, and confirms its preview.
-async fn confirm<'a>(tab: &'a mut Tab, address: &str, typed: &[(&str, &str)]) -> &'a mut Tab {
+pub(super) async fn confirm<'a>(tab: &'a mut Tab, address: &str, typed: &[(&str, &str)]) -> &'a mut Tab {
     tab.open(address).await;
     if !typed.is_empty() {
         tab.press("preview", typed).await;
@@ -20,7 +20,7 @@ async fn confirm<'a>(tab: &'a mut Tab, address: &str, typed: &[(&str, &str)]) ->
 }
 
 /// Sets a checkbox of the current page.
-fn tick<'a>(tab: &'a mut Tab, name: &str, value: &str, is_set: bool) -> &'a mut Tab {
+pub(super) fn tick<'a>(tab: &'a mut Tab, name: &str, value: &str, is_set: bool) -> &'a mut Tab {
     let clear = format!("type=\"checkbox\" name=\"{name}\" value=\"{value}\"");
     let set = format!("{clear} checked=\"\"");
     let (old, new) = if is_set { (clear, set) } else { (set, clear) };
@@ -34,12 +34,12 @@ fn delivered(tab: &Tab) -> String {
     rest.split_once('<').unwrap().0.to_owned()
 }
 
-async fn log_in(admin: &Tab, name: &str) -> String {
+pub(super) async fn log_in(admin: &Tab, name: &str) -> String {
     let login = admin.api.json(&format!("POST /v1/auth/userpass/login/{name} {PASSWORD}")).await;
     login["auth"]["client_token"].as_str().unwrap().to_owned()
 }
 
-async fn reads(vault: &Vault, token: &str, name: &str) -> bool {
+pub(super) async fn reads(vault: &Vault, token: &str, name: &str) -> bool {
     let request = vault.request(Method::GET, &format!("/v1/secret/data/{name}"));
     request.header("x-vault-token", token).send().await.unwrap().status() == 200
 }

@@ -24,12 +24,12 @@ pub(super) async fn store(vault: &Vault, environment: &str, data: Value) {
     vault.expect(Method::POST, &path, json!({"data": data}), 200).await;
 }
 
-async fn stored(vault: &Vault, environment: &str) -> Value {
+pub(super) async fn stored(vault: &Vault, environment: &str) -> Value {
     vault.expect(Method::GET, &format!("/v1/secrets/shop/{environment}"), Value::Null, 200).await
 }
 
 /// Presses the first button whose value starts with `prefix`.
-async fn press_like(tab: &mut Tab, name: &str, prefix: &str) {
+pub(super) async fn press_like(tab: &mut Tab, name: &str, prefix: &str) {
     let (_, rest) = tab.html.split_once(&format!("name=\"{name}\" value=\"{prefix}")).unwrap();
     let button = format!("{name}={prefix}{}", rest.split_once('"').unwrap().0);
     tab.press(&button, &[]).await;
@@ -54,7 +54,7 @@ async fn changes_are_reviewed_and_saved_together() {
         .shows("no changes to save");
     press_like(&mut tab, "stage", "0::NOTE,remove").await;
     tab.press("conceal", &[("value:0::HOST", "\nnew\n<b>"), ("value:0::PORT", "x")]).await.lacks("prod-host");
-    tab.press("stage=0::STRIPE,copy-1,,", &[]).await;
+    tab.press("open=0::STRIPE", &[]).await.press("stage=0::STRIPE,copy-1,,", &[]).await;
     tab.press("paste", &[("env", "A=1\nB='open"), ("into", "1::")]).await.expect(400, "A=1");
     tab.press("paste", &[("env", "PORT=1\nexport NEW='a b'")]).await.shows("5 unsaved changes");
     tab.press("find", &[("q", "pem")]).await.shows("<mark>PEM").lacks(">HOST<");
@@ -145,10 +145,10 @@ async fn typed_values_do_not_rotate_unnoticed() {
 #[tokio::test]
 async fn production_is_shown_among_many_environments() {
     let vault = start().await;
-    for number in 1..=5 {
+    for number in 1..=7 {
         store(&vault, &format!("demo{number}"), json!({"A": "a"})).await;
     }
-    Tab::admin(&vault).await.open(SHOP).await.shows("(not shown: demo5)");
+    Tab::admin(&vault).await.open(SHOP).await.shows("(not shown: demo7)");
 }
 
 #[tokio::test]

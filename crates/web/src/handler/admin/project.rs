@@ -2,7 +2,9 @@
 //!
 //! The use cases decide what is allowed, and supply the previews and warnings.
 
+mod access_table;
 mod activity;
+mod layers;
 pub(crate) mod lifecycle;
 mod machines;
 mod members;
@@ -22,6 +24,7 @@ use super::{kept, links, notices};
 use crate::failure::HandlerResult;
 use crate::form::Form;
 use crate::frontend::WebUi;
+use crate::listing::stage_order;
 use crate::mount;
 use crate::session::User;
 use crate::view::{AdminPage, Block, Link, query_string};
@@ -31,6 +34,7 @@ const LIST: &str = "/ui/compare";
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tab {
     Environments,
+    Layers,
     Access,
     Machines,
     Readers,
@@ -38,11 +42,13 @@ enum Tab {
 }
 
 impl Tab {
-    const ALL: [Tab; 5] = [Tab::Environments, Tab::Access, Tab::Machines, Tab::Readers, Tab::Audit];
+    const ALL: [Tab; 6] =
+        [Tab::Environments, Tab::Layers, Tab::Access, Tab::Machines, Tab::Readers, Tab::Audit];
 
     fn code_and_label(self) -> (&'static str, &'static str) {
         match self {
             Tab::Environments => ("", "Environments"),
+            Tab::Layers => ("layers", "Layers"),
             Tab::Access => ("access", "Access"),
             Tab::Machines => ("machines", "Machines"),
             Tab::Readers => ("readers", "Readers"),
@@ -77,7 +83,8 @@ async fn respond(ui: &WebUi, user: &User, form: Option<&Form>, call: &mut Call) 
     let query = Form::parse(call.raw_query())?;
     call.audit.set_name(query.text("path"));
     let permit = ui.projects.authorize(&user.principal, query.text("path"))?;
-    let project = ui.projects.show(&user.principal, query.text("path"))?;
+    let mut project = ui.projects.show(&user.principal, query.text("path"))?;
+    project.environments.sort_by_key(|environment| stage_order(&environment.name));
     let request = Request { ui, user, permit, project, query, form };
     match request.query.text("do") {
         "" if form.is_none() => show_tab(&request, call).await,
@@ -98,6 +105,7 @@ async fn show_tab(request: &Request<'_>, call: &mut Call) -> HandlerResult {
     let mut page = request.tab_page(tab, call);
     match tab {
         Tab::Environments => overview::fill(request, &mut page, call.is_read_address_allowed()).await,
+        Tab::Layers => layers::fill(request, &mut page),
         Tab::Access => members::fill(request, &mut page).await?,
         Tab::Machines => machines::fill(request, &mut page).await?,
         Tab::Readers => activity::readers(request, &mut page).await?,
@@ -122,6 +130,12 @@ pub(crate) fn address(project: &ProjectSummary, query: &[(&str, &str)]) -> Strin
 /// The address of the editor for the variables of a folder's environments.
 pub(crate) fn editor_address(mount: &str, name: &str) -> String {
     format!("{}/compare{}", mount::base(mount), query_string(&[("project", name)]))
+}
+
+/// The address of the editor for the one environment or preview at `path`.
+pub(crate) fn environment_address(project: &ProjectSummary, path: &str) -> String {
+    let query = query_string(&[("project", &project.name), ("left", path)]);
+    format!("{}/compare{query}", mount::base(&project.mount))
 }
 
 impl Request<'_> {

@@ -17,7 +17,7 @@ pub(super) fn kept_variables(
     let mut variables = Variables::default();
     for key in secret.values.keys() {
         let change = changes.get(&Place::new(place.side, &place.name, key));
-        if change.is_none_or(|draft| draft.intent != Intent::Remove) {
+        if change.is_none_or(|draft| !matches!(draft.intent, Intent::Remove | Intent::Rename)) {
             // Only new names are judged.
             drop(variables.for_key(key));
         }
@@ -33,7 +33,10 @@ pub(super) fn of_name(place: &Place, variables: &mut Variables) -> Option<String
 
 /// Judges every change, because some variables are restricted only with certain values.
 pub(super) fn of_restriction(place: &Place, draft: &Draft) -> Option<String> {
-    let variable = variable(place, &mut Variables::default()).ok()?;
+    let variable = match draft.intent {
+        Intent::Rename => draft.text.as_input().to_owned(),
+        _ => variable(place, &mut Variables::default()).ok()?,
+    };
     let value = (draft.intent == Intent::Text).then(|| draft.text.as_input());
     let verb = if value.is_some() { "will" } else { "may" };
     (draft.intent != Intent::Remove && is_restricted(&variable, value)).then(|| {

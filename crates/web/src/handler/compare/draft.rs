@@ -28,7 +28,7 @@ impl Drafts {
         // A pressed button comes last, and replaces the draft of its cell.
         for code in form.all("draft").chain(form.button("stage")) {
             let (place, mut draft) = Draft::parse(code).ok_or_else(malformed)?;
-            if draft.is_typed() {
+            if draft.has_text() {
                 let text = fields.get(place.field().as_str()).ok_or_else(malformed)?;
                 draft.text = Plaintext::from((*text).to_owned());
             }

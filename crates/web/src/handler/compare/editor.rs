@@ -1,14 +1,20 @@
 //! Handles the buttons of the project editor. Every response carries the unsaved changes, also after a failure.
 
+use std::collections::BTreeSet;
+
 use axum::http::StatusCode;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::Action as AuditAction;
+use hyperion_vault_crypto::generate_from_alphabet;
 use hyperion_vault_formats::{ReadErrorCause, ReadOptions, read_file};
 use hyperion_vault_pipeline::Call;
+use zeroize::Zeroizing;
 
 use super::draft::{CHANGES_MAX, Drafts};
+use super::layers::{Inheritance, Recorded};
 use super::stored::{Purpose, Stored, begin_record, typed};
-use super::{blank, save};
+use super::{blank, key, outcome, save};
 use crate::display::pluralize;
 use crate::failure::{HandlerError, HandlerResult, Problem, sentence};
 use crate::form::Form;
@@ -18,9 +24,11 @@ use crate::handler::locate::Location;
 use crate::notice::{Notice, NoticeKind};
 use crate::response::{render_mode, render_view};
 use crate::session::User;
-use crate::view::{Cell, Compare, Intent, Place, Plaintext};
+use crate::view::{Cell, Compare, Draft, Field, Intent, KeyPanel, Place, Plaintext};
 
 const EXPECTED_LINES: &str = "enter lines such as KEY=value";
+const GENERATED_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+const GENERATED_CHARS: usize = 32;
 
 struct Submission<'a> {
     ui: &'a WebUi,
@@ -44,6 +52,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     page.editor.pasted = pasted.map(|text| Plaintext::from(text.to_owned()));
     page.editor.target = Place::parse(form.text("into"));
     page.editor.focus = Place::parse(form.text("open"));
+    page.panel = panel(&form);
     let mut submission = Submission { ui, user: &user, form: &form, drafts: Drafts::parse(&form)?, page };
     let step = submission.run(call).await;
     let Submission { mut page, drafts, .. } = submission;
@@ -69,6 +78,17 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     render_view(status, &page, render_mode(&call.headers))
 }
 
+/// Returns the panel that was just opened, or the one in which a new name was typed.
+fn panel(form: &Form) -> Option<KeyPanel> {
+    if let Some(opened) = form.button("details") {
+        return Place::parse(opened).map(KeyPanel::new);
+    }
+    let panel = KeyPanel::new(Place::parse(form.text("panel"))?);
+    let typed = form.text("new_name").trim();
+    (typed != panel.row.key || form.button("rename").is_some())
+        .then(|| KeyPanel { new_name: Field::new(typed), ..panel })
+}
+
 impl Submission<'_> {
     fn pressed(&self, button: &str) -> bool {
         self.form.button(button).is_some()
@@ -81,14 +101,22 @@ impl Submission<'_> {
             .iter()
             .map(|side| self.ui.locate(self.user, &side.value))
             .collect::<Result<_, _>>()?;
-        if (self.pressed("paste") || self.pressed("review"))
+        self.generate();
+        // Enter in the field for the new name presses the form's first button, which is `find`.
+        let renames = self.page.panel.is_some()
+            && ["rename", "review", "find"].iter().any(|button| self.pressed(button));
+        if (renames || self.pressed("paste") || self.pressed("review"))
             && let Err(failure) = self.paste(&sides, call).await
         {
             self.page.editor.paste_error = Some(failure.into_form_message()?);
             self.show_table(&sides, call).await?;
             return Ok(Step::Show(StatusCode::BAD_REQUEST));
         }
-        if ["review", "drop", "overwrite", "save"].iter().any(|button| self.pressed(button)) {
+        if renames && !self.rename(&sides, call).await? {
+            self.show_table(&sides, call).await?;
+            return Ok(Step::Show(StatusCode::BAD_REQUEST));
+        }
+        if renames || ["review", "drop", "overwrite", "save"].iter().any(|button| self.pressed(button)) {
             if let Some(step) = self.review(&sides, call).await? {
                 return Ok(step);
             }
@@ -96,6 +124,25 @@ impl Submission<'_> {
         }
         self.show_table(&sides, call).await?;
         Ok(Step::Show(StatusCode::OK))
+    }
+
+    fn generate(&mut self) {
+        let Some((place, draft)) = self.form.button("generate").and_then(Draft::parse) else { return };
+        let value =
+            generate_from_alphabet(GENERATED_ALPHABET, GENERATED_CHARS, |bytes| self.ui.entropy.fill(bytes));
+        let text = Plaintext::new(Zeroizing::new(value.expose().to_vec()));
+        self.drafts.changes.insert(place, Draft::new(Intent::Text, &draft.seen, text));
+    }
+
+    /// Turns the panel's new name into drafts. Returns `false` if the panel shows an error instead.
+    async fn rename(&mut self, sides: &[Location], call: &mut Call) -> Result<bool, HandlerError> {
+        let Some(panel) = &mut self.page.panel else { return Ok(true) };
+        let cells = panel.cells(sides.len());
+        let stored = Stored::load(self.ui, sides, &cells, Purpose::Compare, call).await?;
+        if let Err(error) = key::rename(&stored, &cells, &panel.new_name.value, &mut self.drafts) {
+            panel.new_name.error = Some(HandlerError::from(error).into_form_message()?);
+        }
+        Ok(panel.new_name.error.is_none())
     }
 
     /// Checks the changes, and saves them if that was asked for. Returns `None` if there are none.
@@ -108,6 +155,12 @@ impl Submission<'_> {
         }
         self.page.editor.review = Some(reviewed);
         if !self.pressed("save") {
+            if refusal.is_none() {
+                let project = self.ui.recorded(self.user, &self.page.project)?;
+                let warnings =
+                    outcome::warnings(self.ui, project.as_ref(), &stored, &self.drafts.changes, call).await?;
+                self.page.editor.warnings = warnings.into_iter().map(|warning| warning + ".").collect();
+            }
             return Ok(Some(Step::Show(StatusCode::OK)));
         }
         if let Some(status) = refusal {
@@ -123,22 +176,84 @@ impl Submission<'_> {
 
     async fn show_table(&mut self, sides: &[Location], call: &mut Call) -> Result<(), HandlerError> {
         let changed: Vec<_> = self.drafts.changes.keys().cloned().collect();
-        self.ui.compare(self.user, &mut self.page, &changed, call).await?;
+        let layered = Box::pin(self.ui.compare(self.user, &mut self.page, &changed, call)).await?;
+        self.reveal(sides, layered.as_ref(), call).await?;
+        self.fill_panel(sides, layered.as_ref(), call).await
+    }
+
+    async fn reveal(
+        &mut self,
+        sides: &[Location],
+        layered: Option<&(Recorded, Inheritance)>,
+        call: &mut Call,
+    ) -> Result<(), HandlerError> {
+        let own = self.open_cells(|cell| match cell {
+            Cell::Inherited { .. } => None,
+            cell => Some(matches!(cell, Cell::Value(_))),
+        });
+        let stored = Stored::load(self.ui, sides, &own, Purpose::Reveal, call).await?;
+        for place in own {
+            let revealed = stored.get(&place)?.reveal(&place.key);
+            self.page.editor.drafts.extend(revealed.map(|draft| (place, draft)));
+        }
+        let Some((project, inheritance)) = layered else { return Ok(()) };
+        let inherited = self.open_cells(|cell| match cell {
+            Cell::Inherited { layer, .. } => Some(!inheritance.is_shown(layer)),
+            _ => None,
+        });
+        let sources =
+            Vec::from_iter(inherited.iter().filter_map(|place| Some(inheritance.source(place)?.1.clone())));
+        let stored = Stored::load(self.ui, sides, &inherited, Purpose::Compare, call).await?;
+        let layers = project.open(self.ui, &sources, Purpose::Reveal, call).await?;
+        for place in inherited {
+            if let Some((_, source)) = inheritance.source(&place)
+                && let Some(value) = layers.get(source)?.values.get(&source.key)
+            {
+                let draft = stored.get(&place)?.offer(&place.key, value);
+                self.page.editor.drafts.insert(place, draft);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the unchanged cells to reveal. `select` skips a cell, or says whether `reveal_all` includes it.
+    fn open_cells(&self, select: impl Fn(Cell) -> Option<bool>) -> Vec<Place> {
         let reveals_all = self.pressed("reveal_all");
         let mut open = Vec::new();
         for row in self.page.rows() {
             for (side, cell) in row.cells.iter().enumerate() {
+                let Some(is_included) = select(*cell) else { continue };
                 let place = row.place(&side);
-                let is_open =
-                    self.drafts.open.contains(&place) || (reveals_all && matches!(cell, Cell::Value(_)));
+                let is_open = self.drafts.open.contains(&place) || (reveals_all && is_included);
                 open.extend((is_open && !self.drafts.changes.contains_key(&place)).then_some(place));
             }
         }
-        let stored = Stored::load(self.ui, sides, &open, Purpose::Reveal, call).await?;
-        for place in open {
-            let revealed = stored.get(&place)?.reveal(&place.key);
-            self.page.editor.drafts.extend(revealed.map(|draft| (place, draft)));
+        open
+    }
+
+    async fn fill_panel(
+        &mut self,
+        sides: &[Location],
+        layered: Option<&(Recorded, Inheritance)>,
+        call: &mut Call,
+    ) -> Result<(), HandlerError> {
+        let Some(panel) = &mut self.page.panel else { return Ok(()) };
+        let cells = panel.cells(sides.len());
+        let stored = Stored::load(self.ui, sides, &cells, Purpose::Compare, call).await?;
+        panel.renamable = key::renamable(&stored, &cells).iter().map(|cell| cell.side).collect();
+        for cell in &cells {
+            key::add_history(self.ui, stored.get(cell)?, &cell.key, panel).await?;
         }
+        if let Some((project, inheritance)) = layered {
+            let mut sources = BTreeSet::from_iter(cells.iter().filter_map(|cell| inheritance.source(cell)));
+            sources.retain(|(layer, _)| !inheritance.is_shown(*layer));
+            let sources = Vec::from_iter(sources.into_iter().map(|(_, source)| source.clone()));
+            let layers = project.open(self.ui, &sources, Purpose::Compare, call).await?;
+            for source in &sources {
+                key::add_history(self.ui, layers.get(source)?, &source.key, panel).await?;
+            }
+        }
+        self.page.editor.notes.extend(request::take_notices().iter().map(|notice| sentence(notice)));
         Ok(())
     }
 

@@ -8,31 +8,10 @@ use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::secret::{Secret, SecretFormat};
 
 use crate::handler::admin::{links, project};
-use crate::listing::{LIST_SECRETS_MAX, relative_name};
+use crate::listing::{LIST_SECRETS_MAX, STAGES, relative_name, stage, stage_order};
 use crate::view::{Link, Project};
 
 const PROJECTS_MAX: usize = 200;
-/// Common names of environments, in the order in which a change reaches them. Other names sort at the empty entry.
-const STAGES: [&str; 18] = [
-    "base",
-    "common",
-    "local",
-    "dev",
-    "development",
-    "ci",
-    "test",
-    "testing",
-    "qa",
-    "",
-    "uat",
-    "stg",
-    "stage",
-    "staging",
-    "preprod",
-    "prd",
-    "prod",
-    "production",
-];
 
 #[derive(Default)]
 pub(super) struct Children<'a> {
@@ -63,7 +42,7 @@ impl<'a> Children<'a> {
             if self.prefers_maps() { (&self.maps, &self.folders) } else { (&self.folders, &self.maps) };
         let others = others.difference(chosen).copied().collect();
         let mut chosen: Vec<_> = chosen.iter().copied().collect();
-        chosen.sort_by_key(|name| stage(name).or(STAGES.iter().position(|stage| stage.is_empty())));
+        chosen.sort_by_key(|name| stage_order(name));
         (chosen, others)
     }
 
@@ -82,12 +61,6 @@ pub(super) fn shown<'a>(environments: &[&'a str], limit: usize) -> Vec<&'a str> 
     preferred.sort_by_key(|name| (!STAGES.contains(name), Reverse(stage(name))));
     preferred.truncate(limit);
     environments.iter().copied().filter(|name| preferred.contains(name)).collect()
-}
-
-/// Also recognizes names such as `prod-eu`.
-fn stage(name: &str) -> Option<usize> {
-    let mut words = name.split(['-', '_', '.']).filter(|word| !word.is_empty());
-    words.find_map(|word| STAGES.iter().position(|stage| stage.eq_ignore_ascii_case(word)))
 }
 
 /// Returns the children of every folder. The root of the mount has an empty path.
@@ -130,6 +103,8 @@ pub(super) fn is_taken(recorded: &[ProjectSummary], mount: &str, folder: &str) -
 /// `mount` is that of the page.
 pub(super) fn row(mount: &str, recorded: &ProjectSummary) -> Project {
     let can_read = recorded.environments.iter().any(|environment| environment.can_read);
+    let mut environments = Vec::from_iter(recorded.environments.iter().map(|it| it.name.clone()));
+    environments.sort_by_key(|name| stage_order(name));
     Project {
         path: match recorded.mount == mount {
             true => recorded.name.clone(),
@@ -139,7 +114,7 @@ pub(super) fn row(mount: &str, recorded: &ProjectSummary) -> Project {
             true => project::address(recorded, &[]),
             false => project::editor_address(&recorded.mount, &recorded.name),
         },
-        environments: recorded.environments.iter().map(|environment| environment.name.clone()).collect(),
+        environments,
         owners: recorded.owners.iter().map(|owner| owner.name.clone()).collect(),
         action: manage_link(recorded),
     }

@@ -38,6 +38,9 @@ pub(super) fn compare(
             contents.iter().filter(|(_, (_, values))| values.get(key).is_some_and(|it| it.bytes.is_empty()));
         empty.map(|(side, _)| *side).collect()
     };
+    if lists_keys && row.name.is_empty() && keys.is_empty() && contents.len() == row.cells.len() {
+        return Vec::new();
+    }
     row.empty = empty_sides("");
     let has_keys = !row.cells.iter().any(Cell::is_missing)
         && contents.values().zip(contents.values().skip(1)).all(|(one, other)| one.0 == other.0)
@@ -103,7 +106,7 @@ mod tests {
         let opened = sides.into_iter().enumerate().filter(|(_, payload)| payload.is_some()).collect();
         let cell = |cell: &Cell| match cell {
             Cell::Value(number) => char::from(b'0' + number),
-            Cell::Missing { .. } => '-',
+            Cell::Missing { .. } | Cell::Unset { .. } | Cell::Inherited { .. } => '-',
             Cell::NoAccess | Cell::NoValue => '?',
         };
         let text =

@@ -9,12 +9,14 @@ use hyperion_vault_app::secrets::{ExpectedVersion, KeyChanges, NewSecret, NewSec
 use hyperion_vault_audit::Action as AuditAction;
 use hyperion_vault_core::policy::Operation;
 use hyperion_vault_core::secret::SecretKind;
+use hyperion_vault_core::vendor_expiry::{self, ExpiryChange};
 use hyperion_vault_formats::merge::{Resolution, Revision, last_author, resolve};
 use hyperion_vault_pipeline::Call;
 use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
 use super::caution;
+use super::outcome::Outcome;
 use super::stored::{Stored, StoredSecret, begin_record, end_record};
 use crate::failure::HandlerError;
 use crate::frontend::WebUi;
@@ -23,7 +25,7 @@ use crate::handler::edit::pairs::key_changes;
 use crate::payload::StoredValue;
 use crate::view::{Draft, Intent, Place, Reviewed};
 
-type Changes = BTreeMap<Place, Draft>;
+pub(super) type Changes = BTreeMap<Place, Draft>;
 
 /// Drops the changes that have no effect, and checks the others. Also returns the status with which to refuse a save.
 pub(super) async fn review(
@@ -41,7 +43,8 @@ pub(super) async fn review(
         let mut reviewed = Reviewed::default();
         match has_effect(stored, place, draft) {
             Ok(false) => continue,
-            Ok(true) if current == draft.seen => {}
+            // A rename takes whatever value the key has by then.
+            Ok(true) if current == draft.seen || draft.intent == Intent::Rename => {}
             Ok(true) => {
                 if let Some(author) = concurrent.conflict(ui, stored, place, draft).await? {
                     reviewed.conflict = Some(current);
@@ -58,6 +61,14 @@ pub(super) async fn review(
         if reviewed.error.is_none() {
             reviewed.cautions.extend(caution::of_value(draft));
             reviewed.cautions.extend(caution::of_restriction(place, draft));
+            if draft.intent == Intent::Rename
+                && !secret.user.may(Operation::UpdateMetadata, &secret.name)
+                && expiry_dates(ui, secret)?.contains_key(&place.key)
+            {
+                reviewed
+                    .cautions
+                    .push("You may not set expiry dates, so the new name will have none.".to_owned());
+            }
             if !secret.values.contains_key(&place.key) {
                 let kept = variables
                     .entry(place.secret())
@@ -87,6 +98,10 @@ fn has_effect(stored: &Stored<'_>, place: &Place, draft: &Draft) -> Result<bool,
         (intent, true) if intent != Intent::Text || draft.text.as_input().is_empty() => {
             invalid("enter a value")
         }
+        (Intent::Rename, _) if !secret.values.contains_key(&place.key) => {
+            invalid("the key was removed or renamed in the meantime")
+        }
+        (Intent::Rename, _) => Ok(true),
         (Intent::Json, _) if serde_json::from_str::<&RawValue>(draft.text.as_input()).is_err() => {
             invalid("this key holds JSON: enter a value such as 5432 or true, or put text in double quotes")
         }
@@ -145,8 +160,8 @@ impl Concurrent {
 enum Write {
     Value(Option<NewSecretValue>),
     Copy(usize),
-    /// With the sides from which keys are copied.
-    Keys(KeyChanges, BTreeSet<usize>),
+    /// With the sides from which keys are copied, and the old and new names of renamed keys.
+    Keys(KeyChanges, BTreeSet<usize>, Vec<(String, String)>),
 }
 
 /// Saves reviewed changes, and removes each from `changes` once it is saved.
@@ -181,15 +196,57 @@ fn prepare(stored: &Stored<'_>, secret: &Place, changes: &Changes) -> Result<Wri
             )?),
         });
     }
-    let mut keys = Vec::new();
-    let mut sources = BTreeSet::new();
-    for (place, draft) in changes.range(secret.clone()..).take_while(|(place, _)| place.secret() == *secret) {
-        keys.push((place.key.as_str(), new_value(stored, place, draft)?));
-        if let Intent::Copy(side) = draft.intent {
-            sources.insert(side);
-        }
+    let intents = || changes_of(secret, changes).map(|(_, draft)| draft.intent);
+    let sources =
+        intents().filter_map(|it| if let Intent::Copy(side) = it { Some(side) } else { None }).collect();
+    if intents().any(|intent| intent == Intent::Rename) {
+        let outcome = Outcome::of(stored, secret, changes)?;
+        return Ok(Write::Keys(outcome.patch()?, sources, outcome.renames));
     }
-    Ok(Write::Keys(key_changes(&keys)?, sources))
+    Ok(Write::Keys(value_changes(stored, secret, changes)?, sources, Vec::new()))
+}
+
+pub(super) fn changes_of<'a>(
+    secret: &'a Place,
+    changes: &'a Changes,
+) -> impl Iterator<Item = (&'a Place, &'a Draft)> {
+    changes.range(secret.clone()..).take_while(move |(place, _)| place.secret() == *secret)
+}
+
+/// Returns the keys of a map that are set or removed.
+pub(super) fn value_changes(
+    stored: &Stored<'_>,
+    map: &Place,
+    changes: &Changes,
+) -> Result<KeyChanges, AppError> {
+    let mut keys = Vec::new();
+    for (place, draft) in changes_of(map, changes).filter(|(_, draft)| draft.intent != Intent::Rename) {
+        keys.push((place.key.as_str(), new_value(stored, place, draft)?));
+    }
+    key_changes(&keys)
+}
+
+fn expiry_dates(ui: &WebUi, secret: &StoredSecret<'_>) -> Result<BTreeMap<String, String>, AppError> {
+    let opened = secret.opened.as_ref().ok_or_else(|| secret.unreadable())?;
+    let metadata = ui.secrets.describe(opened.secret.clone())?.settings.custom_metadata;
+    Ok(vendor_expiry::dates(&metadata).map(|(key, date)| (key.to_owned(), date.to_owned())).collect())
+}
+
+/// Moves the expiry dates of renamed keys, if the user may.
+fn moved_dates(
+    ui: &WebUi,
+    secret: &StoredSecret<'_>,
+    renames: &[(String, String)],
+) -> Result<Option<ExpiryChange>, AppError> {
+    let dates = expiry_dates(ui, secret)?;
+    let moves = renames.iter().filter_map(|(from, to)| {
+        Some([(from.as_str(), None), (to.as_str(), Some(dates.get(from)?.as_str()))])
+    });
+    let moves = Vec::from_iter(moves.flatten());
+    if moves.is_empty() || !secret.user.may(Operation::UpdateMetadata, &secret.name) {
+        return Ok(None);
+    }
+    ExpiryChange::parse(moves).map(Some).map_err(|error| AppError::Invalid(error.to_string()))
 }
 
 async fn apply(
@@ -218,9 +275,11 @@ async fn apply(
             audit(AuditAction::SecretUpdate, secret, call);
             update(ui, secret, SecretChange::parse(value, None, None, None, expected)?, call).await?;
         }
-        Write::Keys(keys, sources) => {
+        Write::Keys(keys, sources, renames) => {
             audit(AuditAction::SecretPatch, secret, call);
-            let change = SecretChange::parse(None, None, None, None, expected)?.with_keys(keys);
+            let change = SecretChange::parse(None, None, None, None, expected)?
+                .with_keys(keys)
+                .with_expiry(moved_dates(ui, secret, &renames)?);
             let change = if user.may(Operation::Update, name) { change } else { change.into_patch() };
             update(ui, secret, change, call).await?;
             // Offboarding follows the copied values by these records.

@@ -49,13 +49,15 @@ pub(super) async fn keys(
     Ok(found)
 }
 
-/// Leads to the editor if it has a column for the map.
+/// Leads to the editor if the map is an environment.
 fn address(page: &Compare, name: &str, key: &str) -> String {
     let (folder, environment) = folder_and_name(name);
     let folder = folder.trim_end_matches('/');
     let project = page.projects.iter().find(|project| project.path == folder);
-    if project.is_some_and(|it| it.environments.iter().take(Compare::SIDES_MAX).any(|it| it == environment)) {
-        return format!("{}/compare{}", page.frame.base(), query_string(&[("project", folder), ("q", key)]));
+    if let Some(project) = project.filter(|it| it.environments.iter().any(|it| it == environment)) {
+        let only = if project.environments.len() > Compare::SIDES_MAX { name } else { "" };
+        let query = query_string(&[("project", folder), ("left", only), ("q", key)]);
+        return format!("{}/compare{query}", page.frame.base());
     }
     secret_url(&page.frame.mounts.current, name)
 }

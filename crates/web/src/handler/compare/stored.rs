@@ -9,8 +9,9 @@ use hyperion_vault_core::limits::BATCH_NAMES_MAX;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::secret::{SecretFormat, SecretKind};
+use hyperion_vault_crypto::SecretPayload;
+use hyperion_vault_formats::Entries;
 use hyperion_vault_pipeline::Call;
-use zeroize::Zeroizing;
 
 use super::{DECRYPTED_SECRETS_MAX, NOT_REVEALED};
 use crate::escape::printable_text;
@@ -18,7 +19,7 @@ use crate::failure::HandlerError;
 use crate::frontend::WebUi;
 use crate::handler::edit::pairs::editable;
 use crate::handler::locate::Location;
-use crate::payload::{StoredValue, select_value, values};
+use crate::payload::{StoredValue, entries, select_value, values};
 use crate::session::User;
 use crate::view::{Draft, Intent, Place, Plaintext};
 
@@ -119,6 +120,18 @@ pub(super) fn typed(text: &str, is_json: bool, seen: &str) -> Draft {
 }
 
 impl StoredSecret<'_> {
+    pub(super) fn mount(&self) -> &str {
+        self.user.principal.mount.path()
+    }
+
+    /// Fails unless this is a readable map.
+    pub(super) fn entries(&self) -> Result<Entries, AppError> {
+        match self.opened.as_ref().map(|opened| &opened.payload) {
+            Some(SecretPayload::Map(json)) => entries(json),
+            _ => Err(self.unreadable()),
+        }
+    }
+
     pub(super) fn tag(&self) -> Option<VersionTag> {
         self.opened.as_ref().map(|opened| VersionTag::of(&opened.secret.id, opened.version))
     }
@@ -159,15 +172,20 @@ impl StoredSecret<'_> {
         if seen.is_empty() {
             return may_edit.then(|| typed("", false, "").unchanged());
         }
-        let shown = |bytes: Zeroizing<Vec<u8>>| Draft::new(Intent::Show, "", Plaintext::new(bytes));
         let Some(value) = self.values.get(key) else {
-            return select_value(&self.opened.as_ref()?.payload, key).ok().map(shown);
+            let bytes = select_value(&self.opened.as_ref()?.payload, key).ok()?;
+            return Some(Draft::new(Intent::Show, "", Plaintext::new(bytes)));
         };
+        Some(self.offer(key, value))
+    }
+
+    /// Shows a cell's own or inherited value. Editing an inherited one overrides it.
+    pub(super) fn offer(&self, key: &str, value: &StoredValue) -> Draft {
         // A textarea cannot preserve CR, and only a key's value can be edited as JSON instead.
         let text = printable_text(&value.bytes).filter(|text| !key.is_empty() || !text.contains('\r'));
-        Some(match text.filter(|_| may_edit) {
-            Some(text) => typed(text, value.is_json, &seen).unchanged(),
-            None => shown(value.bytes.clone()),
-        })
+        match text.filter(|_| self.check_editable(key).is_ok()) {
+            Some(text) => typed(text, value.is_json && !key.is_empty(), &self.seen(key)).unchanged(),
+            None => Draft::new(Intent::Show, "", Plaintext::new(value.bytes.clone())),
+        }
     }
 }

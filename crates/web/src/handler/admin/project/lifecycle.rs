@@ -12,6 +12,7 @@ use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_pipeline::Call;
 
+use super::layers::LayerTask;
 use super::{LIST, Request, Tab, address, members, path_of};
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
@@ -36,6 +37,7 @@ enum Task {
     AddOwner,
     RemoveOwner,
     Invitations(bool),
+    Layers(LayerTask),
 }
 
 /// What a form asks for, with the permit for the project that it changes.
@@ -49,6 +51,10 @@ impl Task {
             "copy" => Task::Copy,
             "rename" => Task::Rename,
             "delete" => Task::Delete,
+            "add-layer" => Task::Layers(LayerTask::Add),
+            "remove-layer" => Task::Layers(LayerTask::Remove),
+            "share" => Task::Layers(LayerTask::Share),
+            "withdraw" => Task::Layers(LayerTask::Withdraw),
             "add-owner" => Task::AddOwner,
             "remove-owner" => Task::RemoveOwner,
             "allow-invitations" => Task::Invitations(true),
@@ -64,6 +70,7 @@ impl Task {
             Task::Copy => "Copy",
             Task::Rename => "Rename",
             Task::Delete => "Delete",
+            Task::Layers(task) => task.label(),
             Task::AddOwner => "Add owner",
             Task::RemoveOwner => "Remove owner",
             Task::Invitations(true) => "Allow invitations",
@@ -79,6 +86,7 @@ impl Task {
             Task::Copy => (Action::ProjectWrite, NoticeKind::Copied, Tab::Environments),
             Task::Rename => (Action::ProjectRename, NoticeKind::Renamed, Tab::Environments),
             Task::Delete => (Action::ProjectDelete, NoticeKind::Deleted, Tab::Environments),
+            Task::Layers(_) => (Action::ProjectWrite, NoticeKind::Saved, Tab::Layers),
             Task::AddOwner | Task::RemoveOwner | Task::Invitations(_) => {
                 (Action::ProjectOwners, NoticeKind::Saved, Tab::Access)
             }
@@ -139,6 +147,7 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
     let (.., tab) = task.outcome();
     let (noun, title) = match environment {
         _ if tab == Tab::Access => ("Owners", task.label().to_owned()),
+        _ if tab == Tab::Layers => ("Layers", task.label().to_owned()),
         _ if task == Task::Create => ("Environment", "New environment".to_owned()),
         Some(name) => ("Environment", format!("{} environment {name}", task.label())),
         None => ("Project", format!("{} project {}", task.label(), request.project.name)),
@@ -155,6 +164,7 @@ pub(super) async fn change(request: &Request<'_>, call: &mut Call) -> HandlerRes
         Task::Delete if request.permit.is_admin() => {
             vec![Input::select("secrets", "Secrets and roles", &SECRETS, "delete")]
         }
+        Task::Layers(task) => task.inputs(request),
         Task::AddOwner => members::grantee_inputs(),
         Task::Adopt | Task::Delete | Task::RemoveOwner | Task::Invitations(_) => Vec::new(),
     };
@@ -194,6 +204,7 @@ fn plan(request: &Request<'_>, task: Task, form: &Form) -> Planned {
         }
         Task::Rename => Change::Rename { environment, to: form.required_name()?.to_owned() },
         Task::Delete => Change::Delete { environment, keep_secrets: form.text("secrets") == "keep" },
+        Task::Layers(task) => Change::Layers(task.change(&request.query, form)?),
         Task::AddOwner => Change::Owners(OwnersChange { add: vec![owner(form)?], ..OwnersChange::default() }),
         Task::RemoveOwner => {
             Change::Owners(OwnersChange { remove: vec![owner(&request.query)?], ..OwnersChange::default() })
@@ -267,7 +278,10 @@ impl Flow<'_> {
         let preview = Preview {
             steps: report.steps.iter().map(|step| sentence(step)).collect(),
             warnings: report.warnings.into_iter().map(|warning| sentence(&warning)).collect(),
-            fields: page.inputs().map(|input| (input.key, form.text(input.key).to_owned())).collect(),
+            fields: page
+                .inputs()
+                .map(|input| (input.key, Vec::from_iter(form.all(input.key)).join("\n")))
+                .collect(),
             label: task.label(),
             is_destructive: task == Task::Delete,
         };

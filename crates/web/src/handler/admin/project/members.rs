@@ -8,7 +8,7 @@ use hyperion_vault_audit::Action;
 use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_pipeline::Call;
 
-use super::{Request, Tab, temporary};
+use super::{Request, Tab, access_table, temporary};
 use crate::failure::HandlerResult;
 use crate::form::Form;
 use crate::handler::admin::invite;
@@ -20,11 +20,6 @@ const KINDS: [(&str, &str); 2] = [("person", "Person"), ("group", "Group")];
 const LEVELS: [&str; 2] = ["read", "write"];
 
 pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<(), AppError> {
-    let members = request.ui.owners.access(&request.permit).await?.members;
-    let mut grouped = BTreeMap::<_, Vec<&Member>>::new();
-    for member in &members {
-        grouped.entry((member.kind, member.name.as_str())).or_default().push(member);
-    }
     let mut links = Vec::new();
     if !request.adopted().is_empty() {
         links.push(request.link("Give access", &[("do", "access")]));
@@ -32,14 +27,8 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<
         let may_invite = request.permit.is_admin() || request.project.owners_may_invite;
         links.extend(may_invite.then(|| request.link(invite::TITLE, &[("do", "invite")])));
     }
-    let table = Table {
-        title: "Members",
-        columns: &["Name", "Kind", "Access", "Actions"],
-        rows: grouped.iter().map(|((kind, name), held)| member_row(request, kind, name, held)).collect(),
-        empty: "Nobody has one of the project's roles yet.",
-        links,
-    };
-    page.blocks.push(Block::Table(table.paged(request.query.button("from"), &page.address)));
+    let table = access_table::build(request, links, &page.address).await?;
+    page.blocks.push(Block::Access(table));
     let temporary = temporary::table(request, &page.frame).await?;
     page.blocks.extend(temporary.map(Block::Table));
     page.blocks.push(Block::Table(owners(request)));
@@ -49,20 +38,6 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage) -> Result<
     };
     page.blocks.push(Block::Text(invitations.to_owned()));
     Ok(())
-}
-
-fn member_row(request: &Request<'_>, kind: &str, name: &str, held: &[&Member]) -> Row {
-    let access = held.iter().map(|member| {
-        let source = if member.is_removable { "" } else { " (set by an admin)" };
-        Link::plain(format!("{} {}{source}", member.level, member.environment))
-    });
-    let change = held.iter().any(|member| member.is_removable).then(|| {
-        request.link("Change", &[("do", "access"), ("kind", kind), ("name", name)]).styled(LinkStyle::Button)
-    });
-    let label = held.iter().find_map(|member| member.known_as.as_deref()).unwrap_or(name);
-    let mut row = Row::new(Link::plain(label), [kind.replace('-', " ")]);
-    row.cells.extend([access.collect(), Vec::from_iter(change)]);
-    row
 }
 
 fn owners(request: &Request<'_>) -> Table {

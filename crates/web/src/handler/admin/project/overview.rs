@@ -2,8 +2,7 @@
 
 use hyperion_vault_app_governance::projects::EnvironmentSummary;
 
-use super::Request;
-use crate::response::secret_url;
+use super::{Request, environment_address};
 use crate::view::{AdminPage, Alert, Block, Link, LinkStyle, Row, Table};
 
 /// Returns tasks with their labels. Copying counts as reading.
@@ -36,8 +35,7 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage, may_copy: 
 }
 
 fn row(request: &Request<'_>, environment: &EnvironmentSummary, may_copy: bool) -> Row {
-    let end = if environment.is_folder { "/" } else { "" };
-    let address = environment.can_read.then(|| secret_url(&request.project.mount, &environment.path) + end);
+    let address = environment.can_read.then(|| environment_address(&request.project, &environment.path));
     let access = match (environment.can_read, environment.can_write) {
         (true, true) => "read and write",
         (true, false) => "read",

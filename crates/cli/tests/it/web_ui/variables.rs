@@ -1,0 +1,190 @@
+//! A team's daily work in a project with layers.
+
+use serde_json::json;
+
+use super::compare::{row, save};
+use super::project_owners::{PASSWORD, confirm, log_in, reads, tick};
+use super::projects::{press_like, store, stored};
+use super::tab::Tab;
+use crate::callers::token_with_permissions;
+use crate::vault::Vault;
+
+const EDITOR: &str = "/ui/compare?project=shop";
+const DEV: &str = "/ui/compare?project=shop&left=shop/dev";
+const MANAGE: &str = "/ui/project?path=shop";
+
+/// Ada owns and writes shop, and Bob writes dev. Both dev and prod inherit base.
+struct Team {
+    vault: Vault,
+    admin: Tab,
+    ada: Tab,
+    bob: Tab,
+}
+
+async fn start() -> Team {
+    let vault = Vault::start(&[]);
+    store(&vault, "base", json!({"URL": "pg://${HOST}/db", "REGION": "eu-west"})).await;
+    store(&vault, "dev", json!({"HOST": "dev-host", "PORT": 1, "PING": "${HOST}:${PORT}"})).await;
+    store(&vault, "prod", json!({"HOST": "prod-host"})).await;
+    let admin = Tab::admin(&vault).await;
+    admin.api.json(r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#).await;
+    let ada = person(&vault, &admin, "ada").await;
+    let bob = person(&vault, &admin, "bob").await;
+    for request in [
+        r#"PUT /v1/admin/projects/shop {"adopt":true}"#,
+        r#"PATCH /v1/admin/projects/shop {"add_people":["ada"]}"#,
+        r#"POST /v1/admin/projects/shop/access {"kind":"person","name":"ada","access":{"base":"write","dev":"write","prod":"write"}}"#,
+        r#"POST /v1/admin/projects/shop/access {"kind":"person","name":"bob","access":{"dev":"write"}}"#,
+        r#"POST /v1/admin/projects/shop/layers {"environments":["dev","prod"],"add":["base"]}"#,
+    ] {
+        admin.api.json(request).await;
+    }
+    Team { vault, admin, ada, bob }
+}
+
+async fn person(vault: &Vault, admin: &Tab, name: &str) -> Tab {
+    admin.api.json(&format!("POST /v1/auth/userpass/users/{name} {PASSWORD}")).await;
+    Tab::new(vault, &log_in(admin, name).await).await
+}
+
+/// Returns the first address on the page that contains `part`.
+fn link(tab: &Tab, part: &str) -> String {
+    tab.html.split('"').find(|text| text.contains(part)).unwrap().replace("&#38;", "&")
+}
+
+#[tokio::test]
+async fn developer_overrides_an_inherited_value_and_undoes_that() {
+    let Team { vault, mut ada, mut bob, .. } = start().await;
+    ada.open(EDITOR).await.shows("Not in prod").lacks("Not in dev").lacks("Not in base").lacks("eu-west");
+    assert_eq!(["REGION", "PORT"].map(|key| row(&ada, key)), ["||from base|from base", "|–|A|missing"]);
+    save(&mut ada, &[("env", "NEW=1")]).await;
+    assert_eq!(stored(&vault, "dev").await["data"]["NEW"], "1");
+
+    bob.open("/ui/secrets/?home").await.shows(EDITOR);
+    assert_eq!(bob.open("/ui/edit/shop/dev").await.path, DEV);
+    bob.press("open=0::REGION", &[]).await.shows("eu-west").lacks("pg://");
+    bob.press("review", &[]).await.shows("no changes to save");
+    save(&mut bob, &[("value:0::REGION", "local")]).await;
+    assert_eq!(stored(&vault, "dev").await["data"]["REGION"], "local");
+    assert_eq!(stored(&vault, "base").await["version"], 1);
+    press_like(bob.press("open=0::REGION", &[]).await, "stage", "0::REGION,remove").await;
+    bob.press("review", &[]).await.shows("will inherit REGION from shop/base").press("save", &[]).await;
+    assert_eq!(row(&bob, "REGION"), "|from base");
+
+    bob.press("details=0::REGION", &[])
+        .await
+        .shows("Removed from")
+        .shows("shop/base#history")
+        .lacks("new_name");
+    bob.open("/ui/secrets/shop/dev?compare=3").await.press("key=REGION", &[]).await;
+    assert_eq!(stored(&vault, "dev").await["data"]["REGION"], "local");
+    press_like(bob.open(DEV).await.press("open=0::NEW", &[]).await, "generate", "0::NEW").await;
+    save(&mut bob, &[]).await;
+    assert_eq!(stored(&vault, "dev").await["data"]["NEW"].as_str().unwrap().len(), 32);
+}
+
+#[tokio::test]
+async fn removals_and_renames_consider_references() {
+    const BROKEN: &str = "URL in shop/base refers to HOST, which shop/dev will no longer have";
+    let Team { vault, mut admin, mut ada, .. } = start().await;
+    press_like(ada.open(DEV).await.press("open=0::HOST", &[]).await, "stage", "0::HOST,remove").await;
+    ada.press("review", &[]).await.shows(BROKEN).shows("PING in shop/dev refers to HOST").lacks("pg://");
+
+    let settings = "/ui/edit/shop/dev?settings";
+    admin.open(settings).await.press("save", &[("expires", "HOST=2099-01-01")]).await;
+    ada.open(EDITOR).await.press("details=0::HOST", &[]).await.shows("Applies to dev, prod.");
+    ada.press("rename", &[("new_name", "PORT")])
+        .await
+        .expect(400, "PORT already exists")
+        .lacks("data-unsaved");
+    ada.press("rename", &[("new_name", "a b")]).await.expect(400, "value=\"a b\"");
+    ada.press("rename", &[("new_name", "SERVER")]).await.shows(BROKEN).lacks("dev-host");
+    ada.press("back", &[]).await.shows("will be named SERVER").press("open=0::URL", &[]).await;
+    ada.press("review", &[("value:0::URL", "pg://${SERVER}/db")]).await.lacks("no longer have");
+
+    store(&vault, "prod", json!({"HOST": "newer", "SERVER": "taken meanwhile"})).await;
+    ada.press("save", &[]).await.expect(400, "SERVER already exists");
+    assert_eq!(stored(&vault, "base").await["version"], 1);
+    store(&vault, "prod", json!({"HOST": "newer"})).await;
+    ada.press("save", &[]).await;
+    assert_eq!(stored(&vault, "prod").await["data"], json!({"SERVER": "newer"}));
+    assert_eq!(
+        stored(&vault, "dev").await["data"],
+        json!({"SERVER": "dev-host", "PORT": 1, "PING": "${SERVER}:${PORT}"})
+    );
+    admin.open(settings).await.shows("value=\"SERVER=2099-01-01\"");
+}
+
+#[tokio::test]
+async fn settings_leave_the_variables_alone() {
+    let Team { vault, mut bob, .. } = start().await;
+    let settings = link(bob.open(DEV).await, "?settings");
+    bob.open(&settings).await.lacks("pair_key");
+    store(&vault, "dev", json!({"LATER": "kept"})).await;
+    bob.press("save", &[("description", "Laptops"), ("expires", "soon")]).await.expect(400, "expires-error");
+    bob.press("save", &[("expires", "")]).await.shows("Laptops");
+    assert_eq!(stored(&vault, "dev").await["data"], json!({"LATER": "kept"}));
+}
+
+#[tokio::test]
+async fn owner_adds_a_shared_layer_and_loses_it() {
+    let Team { vault, mut admin, mut ada, mut bob } = start().await;
+    let token = log_in(&admin, "bob").await;
+    admin.api.json(r#"POST /v1/secret/data/platform/common {"data":{"DSN":"d","REGION":"r"}}"#).await;
+    confirm(&mut admin, "/ui/new-project?path=platform", &[]).await;
+    confirm(&mut admin, "/ui/project?path=platform&do=share", &[("name", "shop")]).await;
+    ada.open(&format!("{MANAGE}&do=add-layer")).await.shows("platform/common");
+    ada.press("preview", &[("name", "platform/common")]).await.expect(400, "at least one environment");
+    tick(
+        tick(ada.open(&format!("{MANAGE}&do=add-layer")).await, "environment", "dev", true),
+        "environment",
+        "prod",
+        true,
+    );
+    ada.press("preview", &[("name", "platform/common")]).await.shows("bob");
+    assert!(!reads(&vault, &token, "platform/common").await);
+    ada.press("save", &[]).await.open(EDITOR).await;
+    assert_eq!(row(&ada, "REGION"), "||from platform/common|from platform/common");
+    assert_eq!(row(bob.open(DEV).await, "DSN"), "|from platform/common");
+
+    ada.open(&format!("{MANAGE}&show=access")).await.shows("layer of shop/dev");
+    let bobs = ada.html.split("<tr").find(|row| row.contains("bob")).unwrap();
+    assert!(bobs.contains("read base") && bobs.contains("write dev") && !bobs.contains("prod"), "{bobs}");
+
+    let withdraw = link(&admin, "do=withdraw");
+    confirm(&mut admin, &withdraw, &[]).await;
+    bob.open(DEV).await.shows("platform/common is no longer shared").lacks("DSN");
+    ada.open(&format!("{MANAGE}&show=layers")).await.shows("no longer shared");
+    let remove = link(&ada, "name=platform/common");
+    confirm(&mut ada, &remove, &[]).await;
+    assert_eq!(row(bob.open(DEV).await.lacks("platform"), "REGION"), "|from base");
+}
+
+#[tokio::test]
+async fn only_members_learn_whom_to_ask() {
+    let Team { vault, bob, .. } = start().await;
+    let mut outsider =
+        Tab::new(&vault, &token_with_permissions(&vault, "other", &[("read", "other")]).await).await;
+    outsider.open("/ui/secrets/?home").await.shows("<h1>Secrets");
+    for address in [MANAGE, "/ui/secrets/shop/prod", "/ui/secrets/shop/absent", "/ui/edit/shop/base"] {
+        for (tab, is_member) in [(&bob, true), (&outsider, false)] {
+            let page = tab.api.build(&format!("GET {address}")).send().await.unwrap().text().await.unwrap();
+            assert_eq!(page.contains("Ask an owner: ada"), is_member, "{address}: {page}");
+        }
+    }
+    let mut reader =
+        Tab::new(&vault, &token_with_permissions(&vault, "dev", &[("read", "shop/dev")]).await).await;
+    reader.open(EDITOR).await.shows("shop/base could not be read").shows("ask an owner: ada").lacks("REGION");
+}
+
+#[tokio::test]
+async fn many_projects_are_paged_and_filtered() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    for number in 0..=50 {
+        tab.api.json(&format!("PUT /v1/admin/projects/app{number:02} {{}}")).await;
+    }
+    tab.open("/ui/compare").await.shows("path=app49").lacks("path=app50").shows("?after=50");
+    tab.open("/ui/compare?after=50").await.shows("path=app50").lacks("path=app49").lacks("Next page");
+    tab.open("/ui/compare?name=P5").await.shows("path=app50").shows(">1 project<");
+}

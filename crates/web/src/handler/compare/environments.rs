@@ -1,0 +1,120 @@
+//! Finds the project of a page, and chooses the environments to show.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app_governance::projects::ProjectSummary;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::policy::Operation;
+
+use super::layers::Recorded;
+use super::projects;
+use crate::frontend::WebUi;
+use crate::handler::admin::project::environment_address;
+use crate::handler::edit::settings_address;
+use crate::handler::locate::Location;
+use crate::listing::{is_direct_child, join};
+use crate::response::secret_url;
+use crate::session::User;
+use crate::view::{Compare, Field, Link};
+
+const OFFERED_MAX: usize = 100;
+
+impl WebUi {
+    fn visible_project(&self, user: &User, folder: &str) -> Result<Option<ProjectSummary>, AppError> {
+        match self.projects.show(&user.principal, folder) {
+            Ok(project) => Ok(Some(project)),
+            // Not every folder has a name that a project can have.
+            Err(AppError::NotFound(_) | AppError::Invalid(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(super) fn recorded(&self, user: &User, path: &str) -> Result<Option<Recorded>, AppError> {
+        let Location { user, name } = self.locate(user, path.trim_end_matches('/'))?;
+        let Some(summary) = self.visible_project(&user, &name)? else { return Ok(None) };
+        let previews = self.projects.previews(&user.principal, &name)?;
+        Ok(Some(Recorded { summary, previews, root: Location { user, name: String::new() } }))
+    }
+
+    /// Returns the editor's address for a map that is an environment of a project, or directly inside one.
+    pub(crate) fn variables_address(
+        &self,
+        user: &User,
+        map: &SecretName,
+    ) -> Result<Option<String>, AppError> {
+        let map = map.as_str();
+        for folder in map.rmatch_indices('/').take(2).filter_map(|(end, _)| map.get(..end)) {
+            if let Some(project) = self.visible_project(user, folder)?
+                && project
+                    .environments
+                    .iter()
+                    .any(|it| it.path == map || (it.is_folder && is_direct_child(map, &it.path)))
+            {
+                return Ok(Some(environment_address(&project, map)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes the project's environments the sides, unless the address already selects some. Also returns whether a map
+    /// takes precedence over the folder of its name.
+    pub(super) async fn select_environments(
+        &self,
+        user: &User,
+        page: &mut Compare,
+    ) -> Result<(Option<Recorded>, bool), AppError> {
+        let at = self.locate(user, page.project.trim_end_matches('/'))?;
+        let listed = self.list_visible(&at.user, &at.name).await?;
+        let recorded = self.recorded(user, &page.project)?;
+        let mut children = projects::children(&listed).remove(at.name.as_str()).unwrap_or_default();
+        if let Some(project) = &recorded {
+            // Loading the side reports any other error.
+            let has_map =
+                |name: &str| !matches!(self.describe(&at, name), Ok(None) | Err(AppError::Denied(_)));
+            children = children.recorded(&project.summary, has_map);
+            describe_project(project, page);
+        } else if user.is_admin()
+            && !at.name.is_empty()
+            && !projects::is_taken(&self.projects.list(&user.principal)?, at.mount(), &at.name)
+        {
+            page.links = vec![projects::new_link(at.mount(), &at.name)];
+        }
+        let (environments, others) = children.environments();
+        if page.is_start() {
+            if environments.is_empty() {
+                let reason = "a project needs a subfolder or key-value secret that you can list";
+                return Err(AppError::Invalid(reason.to_owned()));
+            }
+            let shown = projects::shown(&environments, Compare::SIDES_MAX);
+            page.sides = shown.into_iter().map(|name| Field::new(join(&page.project, name))).collect();
+        }
+        let is_omitted = |name: &&str| page.sides.iter().all(|side| side.value != join(&page.project, name));
+        let omitted = environments.into_iter().chain(others).filter(is_omitted).take(OFFERED_MAX);
+        page.omitted = omitted.map(str::to_owned).collect();
+        let prefers_maps = children.prefers_maps() || (recorded.is_some() && page.sides.len() == 1);
+        Ok((recorded, prefers_maps))
+    }
+}
+
+fn describe_project(Recorded { summary, previews, root }: &Recorded, page: &mut Compare) {
+    page.links = Vec::from_iter(projects::manage_link(summary));
+    if !summary.can_manage {
+        page.owners = summary.owners.iter().map(|owner| owner.name.clone()).collect();
+    }
+    for preview in previews {
+        let may_open = root.secret(&preview.path).is_ok_and(|name| root.user.may(Operation::Read, &name));
+        let address = may_open.then(|| environment_address(summary, &preview.path));
+        let link = Link::optional(join(&preview.environment, &preview.name), address);
+        page.previews.push((link, preview.expires_at));
+    }
+}
+
+/// Returns the links to the other pages of a map that is shown alone.
+pub(super) fn links_of(map: &Location) -> Result<Vec<Link>, AppError> {
+    let name = map.secret("")?;
+    let may = |operation: Operation| map.user.may(operation, &name);
+    let history = may(Operation::ReadMetadata)
+        .then(|| Link::new("History", secret_url(map.mount(), &map.name) + "#history"));
+    let settings =
+        may(Operation::Update).then(|| Link::new("Settings", settings_address(map.mount(), &map.name)));
+    Ok(history.into_iter().chain(settings).collect())
+}
