@@ -74,8 +74,8 @@ pub use proposal::ProposeError;
 pub use state::{Applied, StateView};
 pub use stats::{Counter, StorageStats};
 pub use storage::{
-    CheckReport, RecoverError, Recovery, SalvageError, check, inspect_offline, recover, replay_offline,
-    salvage,
+    CheckReport, RecoverError, Recovery, SalvageError, check, inspect_offline, peers_offline, recover,
+    replay_offline, salvage,
 };
 
 /// Entry points for the fuzz targets. Each panics if its input violates an invariant.

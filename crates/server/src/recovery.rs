@@ -1,5 +1,6 @@
 //! Offline recovery of a stopped node after damage, or the loss of quorum or of the last admin token.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use hyperion_vault_app_operations::admin_recovery::{AdminRecoveryError, write_admin_recovery};
@@ -10,8 +11,8 @@ use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_kms::{Identities, KeyProvider};
 use hyperion_vault_raft::{
-    DataDir, DataDirError, Disk, RecoverError, SalvageError, check, inspect_offline, recover, replay_offline,
-    salvage,
+    DataDir, DataDirError, Disk, RecoverError, SalvageError, check, inspect_offline, peers_offline, recover,
+    replay_offline, salvage,
 };
 use zeroize::Zeroizing;
 
@@ -45,6 +46,11 @@ pub fn recover_node(state_file: &Path, entropy: &dyn Entropy) -> Result<Recovery
     let mut lineage = [0; 16];
     entropy.fill(&mut lineage);
     Ok(recover(&open_existing(state_file)?, lineage)?)
+}
+
+/// Returns the addresses of a stopped node's fellow members by their IDs, and changes no file. Blocks.
+pub fn peers_of_node(state_file: &Path) -> Result<BTreeMap<u64, String>, RecoveryError> {
+    Ok(peers_offline(&open_existing(state_file)?)?)
 }
 
 /// Discards the secrets of a stopped single node that have no intact copy, and returns their names. Blocks.

@@ -1,18 +1,25 @@
 //! `hyperion-vault cluster recover`: continues with one node after quorum is lost.
 
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
+use futures::future::join_all;
+use hyperion_vault_app_operations::cluster::HostPort;
 use hyperion_vault_platform::OsEntropy;
-use hyperion_vault_server::recovery::{Recovery, recover_node};
+use hyperion_vault_server::recovery::{Recovery, peers_of_node, recover_node};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::state_file_in;
 use crate::confirm::confirm;
-use crate::output::ignore_broken_pipe;
+use crate::output::{ignore_broken_pipe, printable, report_error};
+use crate::remote::block_on;
 
 const CONFIRMATION_WORD: &str = "recover";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Turn this node into a single-node cluster after quorum is permanently lost.
 ///
@@ -32,6 +39,7 @@ pub(crate) struct RecoverArgs {
 
 pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     let state_file = state_file_in(&args.data_dir);
+    warn_about_live_peers(&state_file).context("nothing was changed")?;
     let warning = format!(
         "The node at {} will become a single-node cluster.\nWrites that never reached it will be lost, and \
          the other members must rejoin with empty data directories.\nContinue only if quorum is permanently \
@@ -41,6 +49,32 @@ pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
     confirm(args.yes, &warning, CONFIRMATION_WORD)?;
     let recovery = recover_node(&state_file, &OsEntropy).context("nothing was changed")?;
     ignore_broken_pipe(report(&recovery))
+}
+
+/// The command has no cluster secret, so it can tell only that something listens at a member's address.
+fn warn_about_live_peers(state_file: &Path) -> anyhow::Result<()> {
+    let peers = peers_of_node(state_file)?;
+    let probes = peers.iter().map(|(id, address)| async move {
+        accepts_connections(address).await.then(|| format!("node {id} at {}", printable(address)))
+    });
+    let live = Vec::from_iter(block_on(async { Ok(join_all(probes).await) })?.into_iter().flatten());
+    if !live.is_empty() {
+        report_error(&format!(
+            "warning: other members seem to be running: {}.\nIf they form a majority with this node, start it again \
+             instead of recovering it. Otherwise stop them first, because a recovery discards the writes that only \
+             they have.",
+            live.join(", ")
+        ));
+    }
+    Ok(())
+}
+
+async fn accepts_connections(address: &str) -> bool {
+    let Ok(HostPort { host, port }) = address.parse() else { return false };
+    let resolved = hyperion_vault_dns::resolve_current(&host, port).await.into_iter().flatten();
+    let attempts =
+        join_all(resolved.map(|address| timeout(CONNECT_TIMEOUT, TcpStream::connect(address)))).await;
+    attempts.iter().any(|attempt| matches!(attempt, Ok(Ok(_))))
 }
 
 fn report(recovery: &Recovery) -> io::Result<()> {

@@ -26,7 +26,7 @@ use diagnosis::{Depth, Diagnosis, Remedy, diagnose};
 pub(crate) use free_space::FreeSpace;
 pub use inspect::inspect_offline;
 pub(crate) use rebuild::open_or_rebuild;
-pub use recover::{RecoverError, Recovery, recover};
+pub use recover::{RecoverError, Recovery, peers_offline, recover};
 pub use replay::replay_offline;
 pub use salvage::{SalvageError, salvage};
 pub(crate) use scrub::{Scrubber, marking_suspect};

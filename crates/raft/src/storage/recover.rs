@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::disk::{DataDirError, Disk};
+use crate::disk::{DataDir, DataDirError, Disk};
 use crate::fault::Fault;
 use crate::identity::{Boot, LineageId};
 use crate::log_store::{LogFile, RecoveredLog};
@@ -84,6 +84,26 @@ pub fn recover(disk: &dyn Disk, random: [u8; 16]) -> Result<Recovery, RecoverErr
     log.close()?;
     state.close()?;
     Ok(plan.recovery(lineage_id))
+}
+
+/// Returns the addresses of a stopped node's fellow members by their IDs, and changes no file. Blocks.
+///
+/// # Errors
+/// [`RecoverError`].
+pub fn peers_offline(files: &DataDir) -> Result<BTreeMap<u64, String>, RecoverError> {
+    let disk = files.read_only();
+    let stats = Arc::new(StorageStats::default());
+    let (mut log, identity) = LogFile::load(&disk, &stats)?;
+    let own = identity.ok_or(DataDirError::LogMissing)?.node_id;
+    let (state, _) = StateFile::open(&disk, STATE_CACHE_BYTES, &stats)?;
+    let state = state.recover()?;
+    let view = state.durable().view()?;
+    log.close_gap(view.applied())?;
+    let written = log.recover()?;
+    let members = last_membership(&log, &written, view.applied())?
+        .unwrap_or_else(|| view.membership().membership().clone());
+    let others = members.nodes().filter(|(id, _)| **id != own);
+    Ok(others.map(|(id, member)| (*id, member.address.clone())).collect())
 }
 
 /// Inputs for the membership entry that recovery appends.

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::recover::recover_admin;
+use crate::terminal::{expect_code, run};
 use crate::vault::{MASTER_KEY, expect};
 
 impl Cluster {
@@ -31,9 +32,18 @@ async fn recovered_cluster_rejects_old_members() {
     let (succeeded, text) = cluster.recover(1);
     assert!(!succeeded && text.contains("in use by another process"), "{text}");
 
-    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.kill(1);
+    cluster.kill(2);
+    let data_dir = cluster.nodes[&1].data_dir();
+    let files = || ["vault.redb", "vault.raft.log"].map(|name| std::fs::read(data_dir.join(name)).unwrap());
+    let before = files();
+    let declined = run(&cluster.nodes[&3], &["cluster", "recover", "--data-dir", data_dir.to_str().unwrap()]);
+    expect_code(&declined, 1, &format!("seem to be running: node 3 at {}.", cluster.raft_address(3)));
+    assert!(files() == before, "a declined recovery changed a file");
+
+    cluster.kill(3);
     let (succeeded, text) = cluster.recover(1);
-    assert!(succeeded, "{text}");
+    assert!(succeeded && !text.contains("warning"), "{text}");
     cluster.start_node(1).await;
     let status = cluster.wait_status("node 1 leads alone", |status| status.leader() == Some(1)).await;
     assert_eq!(status.voters(), [1].into());
