@@ -82,6 +82,31 @@ pub(super) fn without_late_copies<'a>(
     timely.map(|backup| &backup.name).collect()
 }
 
+/// Leaves only this cluster's backups, if it has taken over from the others and they have written none since. It has
+/// taken over through `cluster recover`, or by restoring a whole backup of another cluster at `rebuilt_at`.
+///
+/// `names` are sorted by [`newest_first`].
+pub(super) fn without_predecessors<'a>(
+    now: &BackupName,
+    names: Vec<&'a BackupName>,
+    rebuilt_at: Option<Timestamp>,
+) -> Vec<&'a BackupName> {
+    // Names have one-second resolution, so this leaves out a backup from the second of the restore.
+    let is_own = |name: &&BackupName| {
+        name.cluster() == now.cluster() && name.lineage() == now.lineage() && Some(name.at()) > rebuilt_at
+    };
+    let own = Vec::from_iter(names.iter().copied().filter(is_own));
+    let Some(first) = own.iter().copied().min_by_key(|name| name.at()) else { return names };
+    let others = Vec::from_iter(names.iter().copied().filter(|name| !name.is_same_cluster(now)));
+    let precedes =
+        |name: &&BackupName| name.at() <= first.at() && (rebuilt_at.is_some() || is_other_lineage(name, now));
+    if others.is_empty() || !others.iter().all(precedes) {
+        return names;
+    }
+    // The backup that followed the rebuild stands in for the first scheduled one.
+    if own.iter().any(|name| name.is_scheduled()) { own } else { vec![first] }
+}
+
 /// Chooses among names that are sorted by [`newest_first`].
 ///
 /// This cluster's unscheduled backups count only if there is no other. They are taken during a repair, and hold the

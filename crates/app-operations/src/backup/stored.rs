@@ -11,7 +11,7 @@ use hyperion_vault_core::state::table::{meta, restore};
 use hyperion_vault_core::time::Timestamp;
 use tokio::time::timeout;
 
-use super::chronology::{NoLatest, latest, newest_first, without_late_copies};
+use super::chronology::{NoLatest, latest, newest_first, without_late_copies, without_predecessors};
 use super::{BackupName, BackupStore, Backups, SpooledBackup, StoreError, StoredFile};
 
 /// Maximum number of backups in a listing. The newest are kept.
@@ -96,6 +96,13 @@ impl Backups {
         Ok(restore::get(&*self.dependencies.replica.view())?.last.map(|last| last.at))
     }
 
+    /// When a whole backup of another cluster was last restored. A damaged access record must not hide the backups,
+    /// and without this time no cluster's backups are ruled out.
+    fn rebuilt_at(&self) -> Option<Timestamp> {
+        // The record notes a restore just before it takes effect.
+        self.restored_at().ok()?.and(self.access_record.get()?.last_foreign_restore().ok()?)
+    }
+
     async fn listing(&self) -> Result<BackupListing, AppError> {
         let own = self.next_name()?;
         let mut backups = Vec::new();
@@ -114,10 +121,8 @@ impl Backups {
         let dated = newest_first(&own, backups, |backup: &StoredBackup| &backup.name);
         let mut backups: Vec<_> = dated.into_iter().map(|(_, backup)| backup).collect();
         let latest = if errors.is_empty() {
-            latest(
-                &own,
-                self.schedule.map(|schedule| without_late_copies(&backups, &schedule)).unwrap_or_default(),
-            )
+            let timely = self.schedule.map(|schedule| without_late_copies(&backups, &schedule));
+            latest(&own, without_predecessors(&own, timely.unwrap_or_default(), self.rebuilt_at()))
         } else {
             Err(NoLatest::Incomplete(errors.clone()))
         };

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::backup::StoredBackup;
-use crate::backup::chronology::{NoLatest, latest, without_late_copies};
+use crate::backup::chronology::{NoLatest, latest, without_late_copies, without_predecessors};
 
 const DAY: Schedule = Schedule { interval: Seconds::new(86_400), keep: 2 };
 const HOUR_MS: u64 = 3_600_000;
@@ -189,6 +189,29 @@ fn latest_never_chooses_between_lineages() {
     for (older, now) in [(daily(1, 5), recovered.clone()), (name(1, 5), daily(1, 6))] {
         assert!(matches!(chosen(&[older, recovered.clone()], &now), Err(NoLatest::SeveralClusters(_))));
     }
+}
+
+#[test]
+fn a_successor_chooses_among_its_own_backups() {
+    let choose = |stored: &[BackupName], rebuilt_at| {
+        let now = daily(2, 9);
+        latest(&now, without_predecessors(&now, sorted(stored, &now).iter().collect(), rebuilt_at)).ok()
+    };
+    let rebuilt_at = Some(time(5, 8));
+    let first = taken(2, 5, 9, Reason::Restore);
+    let mut stored = vec![daily(1, 5), first.clone(), taken(2, 5, 10, Reason::Restore)];
+    assert_eq!(choose(&stored, None), Some(daily(1, 5)), "only folders were restored");
+    stored.extend([daily(3, 1), taken(2, 5, 7, Reason::Scheduled)]);
+    assert_eq!(choose(&stored, rebuilt_at), Some(first));
+    stored.push(daily(2, 6));
+    assert_eq!(choose(&stored, rebuilt_at), Some(daily(2, 6)));
+    assert_eq!(choose(&stored, None), None, "the clusters are unrelated");
+    stored.push(daily(1, 6));
+    assert_eq!(choose(&stored, rebuilt_at), None, "the other cluster still runs");
+
+    let former_lineage = |day| name(2, day).labelled(&[9; 16], Reason::Scheduled);
+    assert_eq!(choose(&[name(2, 4), former_lineage(5), daily(2, 6)], None), Some(daily(2, 6)));
+    assert_eq!(choose(&[daily(2, 6), former_lineage(7)], None), None);
 }
 
 /// Regression test: after a failover, the new leader's directory got a backup of the damage, which became the latest.

@@ -51,6 +51,12 @@ async fn newest_of(vault: &Vault, count: usize) -> Value {
         .remove(0)
 }
 
+#[track_caller]
+fn expect_latest(vault: &Vault, name: &str) {
+    let preview = run(vault, &["restore", "--scheduled", "latest", "--dry-run"]);
+    expect_code(&preview, 0, &format!("the latest backup is {name}"));
+}
+
 /// Regression test: an empty backup became the newest, and the next followed only a day later.
 #[tokio::test]
 async fn takes_a_backup_after_the_restore_and_none_before() {
@@ -70,6 +76,7 @@ async fn takes_a_backup_after_the_restore_and_none_before() {
     // The backup after a second restore leaves the one that was restored, although only one is to be kept.
     expect_code(&run(&vault, &["restore", "--scheduled", own, "--prefix", "a", "--yes"]), 0, "restored");
     assert_eq!(newest_of(&vault, 3).await["own"], true);
+    expect_latest(&vault, own);
     // A clean shutdown lets the job finish its round.
     vault.terminate();
     assert!(directory.path().join(own).exists());
@@ -217,6 +224,8 @@ async fn latest_repairs_one_folder_after_another_until_the_cluster_is_recovered(
     expect_code(&recover.output().unwrap(), 0, "");
     vault.resume();
     newest_of(&vault, 4).await;
+    let own = listed(&vault).await.into_iter().find(|backup| backup["own"] == true).unwrap();
+    expect_latest(&vault, own["name"].as_str().unwrap());
     vault.terminate();
     expect_code(&run(&replacement(&directory, &[]).await, &LATEST), 1, "several clusters");
 }
