@@ -50,7 +50,7 @@ impl LastExchange {
             Ok(reply) => credentials_failure(reply.status, &reply.body),
             Err(error) => CallError::Unavailable(error.to_string()),
         };
-        *self.0.lock() = Some((authority(url).to_owned(), meaning));
+        *self.0.lock() = Some((shown_host(url).to_owned(), meaning));
     }
 }
 
@@ -102,8 +102,13 @@ fn response(mut reply: outbound::Reply) -> Result<HttpResponse, Box<dyn Error + 
     Ok(response)
 }
 
+/// Leaves out any username and password of a configured endpoint.
+fn shown_host(url: &str) -> &str {
+    authority(url).rsplit('@').next().unwrap_or_default()
+}
+
 fn connector_error(error: &outbound::Error, url: &str) -> ConnectorError {
-    let cause = format!("{}: {error}", authority(url)).into();
+    let cause = format!("{}: {error}", shown_host(url)).into();
     match error {
         outbound::Error::Setup(_) => ConnectorError::user(cause),
         _ if error.is_timeout() => ConnectorError::timeout(cause),

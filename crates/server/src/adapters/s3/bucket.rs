@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use async_trait::async_trait;
 use hyperion_vault_app_operations::backup::StoreError;
-use hyperion_vault_aws::{Ambient, Environment, FETCH_MAX, REGION_DEFAULT, Service, Variant};
+use hyperion_vault_aws::{Ambient, Environment, FETCH_MAX, REGION_DEFAULT, Service, Variant, authority};
 use hyperion_vault_outbound::Client;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 use object_store::{ClientConfigKey, CredentialProvider};
@@ -91,6 +91,14 @@ impl Access {
     }
 }
 
+/// The library quotes URLs in its errors. A username and password have no use, because the signature takes their header.
+fn without_user(endpoint: &str) -> String {
+    match authority(endpoint).rsplit_once('@') {
+        Some((user, _)) => endpoint.replacen(&format!("{user}@"), "", 1),
+        None => endpoint.to_owned(),
+    }
+}
+
 /// Returns the library's settings with an endpoint, and the URL of the bucket.
 fn addressed(
     library: AmazonS3Builder,
@@ -110,7 +118,7 @@ fn addressed(
                 "the S3 endpoint must begin with https:// or http://; check AWS_ENDPOINT_URL_S3 and AWS_ENDPOINT_URL",
             ));
         }
-        Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
+        Some(endpoint) => without_user(endpoint.trim_end_matches('/')),
         None => Service::S3.endpoint(region, variant).map_err(StoreError::of)?,
     };
     if is_standard && is_virtual {
@@ -162,6 +170,13 @@ mod tests {
             assert_eq!(endpoint, expected.trim_end_matches("/b"));
             assert_eq!(is_enabled(&library, AmazonS3ConfigKey::VirtualHostedStyleRequest), is_fips);
         }
+    }
+
+    #[test]
+    fn the_library_gets_no_password_to_quote() {
+        let library = AmazonS3Builder::new().with_endpoint("https://ada:pw@s3.example");
+        let (library, _) = addressed(library, "b", REGION_DEFAULT, Variant::default()).unwrap();
+        assert_eq!(library.get_config_value(&AmazonS3ConfigKey::S3Endpoint).unwrap(), "https://s3.example");
     }
 
     /// Regression test: the library panicked.
