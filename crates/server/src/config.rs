@@ -16,12 +16,14 @@ mod environment;
 mod error;
 mod hosts;
 mod keys;
+pub mod kit;
 mod listen;
 mod log;
 mod node;
 mod peer_security;
 mod service_links;
 pub mod settings_table;
+mod spellings;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -56,6 +58,7 @@ use listen::{read_listen, read_plain_listen};
 pub use log::{Log, LogFormat};
 pub use node::{Node, PEERS_MAX};
 pub use peer_security::PeerSecurity;
+pub use spellings::{ANY_NETWORK, expand_spellings};
 pub use storage::{Storage, state_file};
 use tls::read_tls;
 pub use workers::Workers;
@@ -79,6 +82,8 @@ pub struct Settings {
     pub certificate: Option<crate::certificate::Managed>,
     /// The public part of the private CA that issues it.
     pub private_ca: Option<ServerCa>,
+    /// Set if the private CA still serves its clients after a change of name or issuer.
+    pub kept_ca: Option<crate::certificate::KeptCa>,
     pub storage: Storage,
     pub keys: Keys,
     pub access: Access,
@@ -92,6 +97,8 @@ pub struct Settings {
     pub log: Log,
     /// The settings that must agree between nodes, by name. None is secret.
     pub shared: BTreeMap<String, String>,
+    /// What is compared with the recovery kit. `None` on a server that runs with temporary settings.
+    pub kit: Option<kit::KitSettings>,
     /// Set only by `server --dev`, and by no variable.
     pub dev: Option<crate::dev::DevSetup>,
 }
@@ -105,8 +112,12 @@ impl Settings {
         vars: impl Iterator<Item = (OsString, OsString)>,
         mut read_file: impl FnMut(&Path) -> io::Result<Zeroizing<Vec<u8>>>,
     ) -> Result<(Settings, Vec<Warning>), Vec<SettingError>> {
-        let vars: Vec<_> = vars.collect();
+        let mut vars: Vec<_> = vars.collect();
+        expand_spellings(&mut vars, |path| {
+            read_file(path).is_err_and(|error| error.kind() == io::ErrorKind::IsADirectory)
+        });
         let unused_credentials = credentials::find_unused(&vars, &mut read_file);
+        let libraries = kit::library_variables(&vars);
         let mut env = Environment::collect(vars.into_iter(), &mut read_file);
         let listen = read_listen(&mut env);
         let ca_listen = read_plain_listen(&mut env, &settings_table::CA_LISTEN, &listen);
@@ -117,7 +128,8 @@ impl Settings {
         let memory_limit_bytes = env.is_set(memory_limit).then(|| env.number(memory_limit));
         let storage = Storage::read(&mut env);
         let tls = read_tls(&mut env, &storage);
-        let (certificate, private_ca) = certificate::read_certificate(&mut env, &listen, &mut read_file);
+        let (certificate, private_ca, kept_ca) =
+            certificate::read_certificate(&mut env, &listen, &mut read_file);
         let keys = Keys::read(&mut env);
         let access = Access::read(&mut env);
         let hosts = read_hosts(&mut env, &listen, access.behind_proxy());
@@ -133,6 +145,7 @@ impl Settings {
         credentials::report_unused(&mut env, unused_credentials);
         let mut shared = agreement::read_shared(&env);
         shared.extend(agreement::issuer(certificate.as_ref()));
+        let kit = Some(kit::KitSettings::read(&env, &libraries));
         let warnings = env.finish()?;
         let settings = Settings {
             listen,
@@ -143,6 +156,7 @@ impl Settings {
             tls,
             certificate,
             private_ca,
+            kept_ca,
             storage,
             keys,
             access,
@@ -154,6 +168,7 @@ impl Settings {
             peer_security,
             log,
             shared,
+            kit,
             dev: None,
         };
         Ok((settings, warnings))

@@ -7,6 +7,7 @@ pub mod auth_methods;
 pub mod certificate;
 pub mod config;
 pub mod dev;
+pub mod kit;
 pub mod log_filter;
 pub mod preflight;
 pub mod private_ca;

@@ -116,6 +116,8 @@ codes! {
     RewrapUnknown = "rewrap_unknown", Warning, Risk, "It is unknown whether keys need rewrapping";
     NoRecoveryKey = "no_recovery_key", Warning, Risk, "There is no recovery key";
     RecoveryIncomplete = "recovery_incomplete", Warning, Transient, "The recovery key does not cover everything";
+    KitUnknown = "kit_unknown", Warning, Risk, "It is unknown whether the recovery kit is current";
+    KitOutdated = "kit_outdated", Warning, Risk, "The recovery kit is outdated" => KitUnknown;
 
     BackupFailing = "backup_failing", Critical, Transient, "Scheduled backups are failing";
     BackupOverdue = "backup_overdue", Warning, Transient, "A scheduled backup is overdue" => BackupFailing;

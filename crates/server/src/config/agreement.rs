@@ -8,7 +8,7 @@ use crate::certificate::Managed;
 
 /// A difference in these makes the vault behave differently from one request, or one leader, to the next. Addresses of
 /// proxies and of the KMS are left out, because they often differ by region. A wrong local key shows as `kms_unusable`.
-const SHARED: &[Setting] = &[
+pub(super) const SHARED: &[Setting] = &[
     table::ALLOWED_IPS,
     table::TRUST_PROXY,
     table::READ_AUTH,
@@ -56,7 +56,8 @@ pub(super) fn read_shared(env: &Environment) -> BTreeMap<String, String> {
     let values = SHARED.iter().map(|setting| {
         let text =
             env.bytes(setting).map(String::from_utf8_lossy).or(setting.default.value().map(Into::into));
-        (setting.name.to_owned(), text.map(|text| normalized(setting, &text)).unwrap_or_default())
+        let text = text.map(|text| table::shown(setting.name, &normalized(setting, &text)));
+        (setting.name.to_owned(), text.unwrap_or_default())
     });
     values.collect()
 }
@@ -73,7 +74,7 @@ pub(super) fn issuer(managed: Option<&Managed>) -> Option<(String, String)> {
 }
 
 /// Gives the spellings of one value the same text.
-fn normalized(setting: &Setting, text: &str) -> String {
+pub(super) fn normalized(setting: &Setting, text: &str) -> String {
     match (setting.values, text) {
         // The replicas of a multi-Region key differ only in the region of their ARNs.
         _ if *setting == table::KMS_KEY_ID => {

@@ -62,7 +62,7 @@ pub(super) struct Environment {
 }
 
 /// Variables of the CLI client. They cause no warning, because a server is often started from the same shell.
-const CLIENT_VARIABLES: [&str; 13] = [
+pub(super) const CLIENT_VARIABLES: [&str; 13] = [
     "VAULT_ADDR",
     "VAULT_CACERT",
     "VAULT_CA_FINGERPRINT",

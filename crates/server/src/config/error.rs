@@ -106,8 +106,9 @@ pub enum Warning {
     NoPeerCredentials,
 }
 
-/// Quotes, escapes and truncates a value for a one-line message.
+/// Quotes, escapes and truncates a value for a one-line message, and hides the credentials in it.
 pub(super) fn quote(value: &str) -> String {
+    let value = super::settings_table::without_credentials(value);
     let mut chars = value.chars();
     let mut text: String = chars.by_ref().take(QUOTED_CHARS_MAX).collect();
     if chars.next().is_some() {

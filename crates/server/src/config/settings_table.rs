@@ -4,6 +4,7 @@ mod audit;
 mod document;
 mod keys;
 mod sharing;
+mod shown;
 mod tls;
 
 use hyperion_vault_core::limits::PERIOD_MAX;
@@ -13,6 +14,8 @@ pub use audit::*;
 pub use document::document;
 pub use keys::*;
 pub use sharing::Sharing;
+pub(super) use shown::without_credentials;
+pub use shown::{is_library_variable, setting_of, shown};
 pub use tls::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -176,7 +179,7 @@ pub const ALLOWED_IPS: Setting = Setting {
     name: "VAULT_ALLOWED_IPS",
     values: Values::List("addresses and networks (CIDR), IPv4 and IPv6"),
     default: Default::Unset("all reads are denied"),
-    doc: "Client addresses that may read secrets. If empty, all reads are denied.",
+    doc: "Client addresses that may read secrets. If empty, all reads are denied. `any` allows every address, and requires a token unless `VAULT_READ_AUTH` is set.",
 };
 pub const METRICS_ALLOWED_IPS: Setting = Setting {
     name: "VAULT_METRICS_ALLOWED_IPS",
@@ -254,7 +257,7 @@ pub const BACKUP_DIR: Setting = Setting {
     name: "VAULT_BACKUP_DIR",
     values: Values::Path,
     default: Default::Unset("no scheduled backups to a directory"),
-    doc: "Directory that the leader writes scheduled backups to.",
+    doc: "Directory that the leader writes scheduled backups to. `local` means `backups` in the data directory.",
 };
 pub const BACKUP_S3_URL: Setting = Setting {
     name: "VAULT_BACKUP_S3_URL",
@@ -454,6 +457,7 @@ pub const TABLE: &[&Setting] = &[
     &TLS_NAMES,
     &TLS_CA_CERT,
     &TLS_CA_KEY,
+    &TLS_CA_NAMES,
     &ACME_DIRECTORY,
     &ACME_ACCEPT_TERMS,
     &ACME_ACCOUNT_KEY,

@@ -27,6 +27,7 @@ use crate::adapters::membership::RaftMembership;
 use crate::adapters::peers::RaftPeers;
 use crate::certificate::Renewal;
 use crate::config::Settings;
+use crate::kit::KitProblems;
 
 pub(super) fn list(replica: &Arc<Replica>, grants: &Arc<GrantVerifier>, node: &Arc<Node>) -> Arc<Problems> {
     let peers = Arc::new(RaftPeers(Arc::clone(node)));
@@ -120,6 +121,9 @@ impl Components {
                 started_at: Instant::now(),
             }),
         ];
+        if let Some(kit) = settings.kit.clone() {
+            sources.push(Arc::new(KitProblems::new(settings.node.id, &settings.storage.state_file, kit)));
+        }
         if settings.access.read_auth != ReadAuth::Token && !settings.access.readers.is_empty() {
             sources.push(Arc::new(TokenlessReads(Arc::clone(&self.replica))));
         }

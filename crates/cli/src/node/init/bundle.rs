@@ -1,12 +1,12 @@
 //! Packs a node's shared settings and files for another machine, and unpacks them there.
 
-use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_backup_format::bundle::{BUNDLE_BYTES_MAX, Bundle, BundledFile, is_file_name};
 use hyperion_vault_core::text_file;
+use hyperion_vault_server::config::kit::is_portable_listener;
 use hyperion_vault_server::config::read_secret_file;
 use hyperion_vault_server::config::settings_table::{self as table, Sharing};
 use zeroize::Zeroizing;
@@ -52,7 +52,7 @@ pub(super) fn pack(layout: &Layout, node: &Draft) -> anyhow::Result<Bundle> {
 }
 
 /// Keeps a byte-order mark, because it is part of a cluster secret.
-fn content_of(layout: &Layout, node: &Draft, path: &Path) -> anyhow::Result<Zeroizing<String>> {
+pub(super) fn content_of(layout: &Layout, node: &Draft, path: &Path) -> anyhow::Result<Zeroizing<String>> {
     let text = node.read(layout, path)?;
     let mark = "\u{feff}";
     let is_marked = read_secret_file(path).is_ok_and(|bytes| bytes.starts_with(mark.as_bytes()));
@@ -85,9 +85,7 @@ pub(super) fn move_listeners(bundle: &mut Bundle, host: &str) {
     for (_, value) in
         bundle.settings.iter_mut().filter(|(variable, _)| Sharing::of(variable) == Sharing::Port)
     {
-        let is_portable = value.starts_with("localhost:")
-            || value.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_unspecified() || at.ip().is_loopback());
-        if let Some((_, port)) = value.rsplit_once(':').filter(|_| !is_portable) {
+        if let Some((_, port)) = value.rsplit_once(':').filter(|_| !is_portable_listener(value)) {
             *value = format!("{host}:{port}");
         }
     }
@@ -116,6 +114,9 @@ pub(super) fn unpack(
             "--unset takes the name of a setting in the file; --dry-run lists them"
         );
     }
+    // Earlier releases also packed a client's variables, such as VAULT_TOKEN.
+    let is_shared = |name: &str| Sharing::of(name) != Sharing::Nothing || table::setting_of(name).is_some();
+    bundle.settings.retain(|name, _| is_shared(name));
     let is_own = |name: &&String| args.kit.is_some() || !is_among(name, &["VAULT_", table::NODE_ID.name]);
     for variable in draft.settings.keys().filter(is_own) {
         omit(&mut bundle, variable);

@@ -1,6 +1,9 @@
 //! The recovery kit: the recovery key, and the settings and files that a rebuild needs.
 //!
-//! It omits the local master key and the cluster secret. A rebuild makes new ones, so replacing them never outdates a kit.
+//! It omits the local master key and the cluster secret. A rebuild makes new ones.
+
+mod renewal;
+mod summary;
 
 use std::io::{BufReader, Seek, Write};
 use std::os::unix::fs::MetadataExt;
@@ -14,71 +17,62 @@ use hyperion_vault_app::problem::Code;
 use hyperion_vault_app_operations::backup::verify_recoverable;
 use hyperion_vault_backup_format::bundle::{BUNDLE_BYTES_MAX, Bundle};
 use hyperion_vault_kms::{Identities, Recipients, generate_recovery_key};
+use hyperion_vault_platform::private;
+use hyperion_vault_server::config::kit::NOT_IN_KIT;
 use hyperion_vault_server::config::settings_table::{
-    BACKUP_DIR, BACKUP_READ_ONLY, BACKUP_S3_URL, DATA_DIR, RECOVERY_RECIPIENTS, TLS_NAMES,
+    BACKUP_DIR, BACKUP_READ_ONLY, BACKUP_S3_URL, DATA_DIR, RECOVERY_RECIPIENTS,
 };
 use rustix::fs::{Access, access};
 use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
+pub(super) use self::renewal::{is_update, update};
+pub(super) use self::summary::after_change;
 use super::args::InitArgs;
 use super::bundle;
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
-use super::record::{Record, Stage};
 use crate::backup::{create_partial, persist};
 use crate::failure::with_hint;
 use crate::input::read_text;
-use crate::node::backup_recover::read_identity;
 use crate::output::{line, printable};
 
 const PATH_DEFAULT: &str = "hyperion-vault-kit.txt";
 /// Entries of the draft's memo.
 const TEXT: &str = "kit";
 pub(super) const PATH: &str = "kit-path";
+/// The kit from which the vault is rebuilt, without its key.
+pub(super) const USED: &str = "used-kit";
+const WRITE_NOTE: &str = "Write the recovery kit to";
+const OPENS_ALONE: &str =
+    "This kit also holds AWS credentials for the backups' bucket, so the kit alone reveals every secret.";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const FAILURE_WAIT: Duration = Duration::from_secs(10);
 /// How long the server may make no progress.
 const STALL_MAX: Duration = Duration::from_secs(120);
 
-/// Gives a new vault its recovery key.
+/// Gives a new vault its recovery key, unless an earlier run has.
 pub(super) fn draft(args: &InitArgs, layout: &Layout, draft: &mut Draft) -> anyhow::Result<()> {
+    let earlier_path = draft.memo.get(PATH).map_or(PATH_DEFAULT, SecretText::expose);
+    let path = args.save_kit.clone().unwrap_or_else(|| earlier_path.into());
+    let key = match draft.memo.get(TEXT) {
+        Some(text) => key_in(text.expose())?,
+        None => add_recovery_key(draft),
+    };
+    compose(&path, key, layout, draft)
+}
+
+fn add_recovery_key(draft: &mut Draft) -> Zeroizing<String> {
     let (key, recipient) = generate_recovery_key();
     let others = draft.get(RECOVERY_RECIPIENTS.name).filter(|others| !others.is_empty());
     let recipients = others.map_or(recipient.clone(), |others| format!("{recipient},{others}"));
     draft.set(RECOVERY_RECIPIENTS.name, recipients);
-    compose(args.save_kit.as_deref().unwrap_or(Path::new(PATH_DEFAULT)), key, layout, draft)
+    key
 }
 
-/// Whether the options ask only for a new kit.
-pub(super) fn is_update(args: &InitArgs) -> anyhow::Result<bool> {
-    let is_alone =
-        args.given()?.keys().all(|option| ["identity", "save-kit", "name"].contains(&option.as_str()));
-    ensure!(
-        is_alone || args.identity.is_none(),
-        "a new kit takes its settings from vault.env; omit the other options"
-    );
-    Ok(args.identity.is_some())
-}
-
-/// Writes a kit with this node's current settings, and changes nothing else.
-pub(super) fn update(args: &InitArgs, layout: &Layout) -> anyhow::Result<()> {
-    let record = Record::read(layout)?.filter(|record| record.stage == Stage::Finished);
-    let mut draft = record.context("`server init` has set up no node here; use sudo or --dir")?.draft;
-    let key = read_identity(args.identity.as_deref().context("--identity is required")?)?;
-    check_key(&key, &draft)?;
-    // A node that joined has the vault's name first, and then its own.
-    let shared = draft.get(TLS_NAMES.name).and_then(|names| names.split(',').next()).map(str::to_owned);
-    if let Some(name) = args.name.clone().or(shared).filter(|name| *name != draft.name) {
-        draft.remove(&[TLS_NAMES.name]);
-        draft.name = name;
-    }
-    compose(args.save_kit.as_deref().unwrap_or(Path::new(PATH_DEFAULT)), key, layout, &mut draft)?;
-    if args.dry_run {
-        return line("The key is this vault's. This was a dry run, so no kit was written.");
-    }
-    save(&draft)?;
-    line(&advice(&draft))
+fn key_in(kit: &str) -> anyhow::Result<Zeroizing<String>> {
+    let key = Bundle::parse(kit)?.recovery_key.context("the kit has no recovery key")?;
+    Ok(Zeroizing::new(key.expose().to_owned()))
 }
 
 /// Checks that the key will open the backups that are taken with these settings.
@@ -104,7 +98,8 @@ pub(super) fn compose(
     ensure!(path != Path::new("-"), "--save-kit takes the name of a file");
     let path = absolute(path)?;
     ensure!(
-        Path::new(&path).symlink_metadata().is_err(),
+        Path::new(&path).symlink_metadata().is_err()
+            || draft.memo.get(PATH).is_some_and(|own| own.expose() == path),
         "{path} exists, and may be another vault's recovery kit; name a new file with --save-kit"
     );
     if let Some(parent) = Path::new(&path).parent().filter(|parent| *parent != layout.config) {
@@ -112,25 +107,54 @@ pub(super) fn compose(
             format!("cannot write the recovery kit to {path}; name another file with --save-kit")
         })?;
     }
-    let mut kit = Bundle { recovery_key: Some(SecretText::new(key)), ..bundle::pack(layout, draft)? };
-    bundle::remove(&mut kit, &["VAULT_LOCAL_", "VAULT_CLUSTER_", "VAULT_RAFT_TLS_"]);
-    let text = kit.to_text(&instructions(draft))?;
-    draft.notes.push(format!("Write the recovery kit to {path}."));
+    let text = pack(key, layout, draft)?.to_text(&instructions(draft))?;
+    draft.notes.retain(|note| !note.starts_with(WRITE_NOTE));
+    draft.notes.push(format!("{WRITE_NOTE} {path}."));
     draft.memo.insert(TEXT.to_owned(), SecretText::new(text));
     draft.memo.insert(PATH.to_owned(), SecretText::new(Zeroizing::new(path)));
     Ok(())
+}
+
+fn pack(key: Zeroizing<String>, layout: &Layout, draft: &Draft) -> anyhow::Result<Bundle> {
+    let mut kit = Bundle { recovery_key: Some(SecretText::new(key)), ..bundle::pack(layout, draft)? };
+    bundle::remove(&mut kit, &NOT_IN_KIT);
+    Ok(kit)
+}
+
+/// Packs the composed kit again, because the settings may have been corrected since.
+fn final_kit(layout: &Layout, draft: &Draft) -> anyhow::Result<Option<Bundle>> {
+    let Some(text) = draft.memo.get(TEXT) else { return Ok(None) };
+    let key = key_in(text.expose())?;
+    check_key(&key, draft)?;
+    pack(key, layout, draft).map(Some)
+}
+
+/// Whether the kit has credentials with which to fetch a backup.
+fn opens_backups_alone(draft: &Draft) -> bool {
+    let has_key = |text: &str| Zeroizing::new(text.to_ascii_lowercase()).contains("aws_secret_access_key");
+    // A file that is not written yet may have one too.
+    let in_file = ["AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE"]
+        .iter()
+        .filter_map(|variable| draft.get(variable))
+        .any(|path| read_text(Path::new(path), BUNDLE_BYTES_MAX).ok().is_none_or(|text| has_key(&text)));
+    draft.get(BACKUP_S3_URL.name).is_some() && (in_file || draft.get("AWS_SECRET_ACCESS_KEY").is_some())
 }
 
 fn instructions(draft: &Draft) -> String {
     let address = draft.address();
     let places =
         Vec::from_iter(bundle::BACKUP_PLACES.iter().filter_map(|place| draft.get(place))).join(" and ");
+    let backups = match places.as_str() {
+        "" => "The vault takes no scheduled backups.".to_owned(),
+        _ if opens_backups_alone(draft) => format!("Backups go to {places}.\n{OPENS_ALONE}"),
+        _ => format!("Backups go to {places}."),
+    };
     format!(
         "hyperion-vault recovery kit for {address}
 
 Keep this file off the vault's machines and apart from its backups, for example in a password manager.
 It is not encrypted. Whoever has it and a backup can read every secret.
-It holds the recovery key and the vault's settings, but no data. Backups go to {places}.
+It holds the recovery key and the vault's settings, but no data. {backups}
 
 To test a backup:
 
@@ -147,15 +171,38 @@ If the KMS key is gone, choose another with --master-key.
 }
 
 /// Writes the kit, if the draft has one. This precedes the first use of its recipient.
-pub(super) fn save(draft: &Draft) -> anyhow::Result<()> {
-    let (Some(path), Some(text)) = (draft.memo.get(PATH), draft.memo.get(TEXT)) else { return Ok(()) };
+pub(super) fn save(layout: &Layout, draft: &Draft) -> anyhow::Result<()> {
+    let Some((path, kit)) = draft.memo.get(PATH).zip(final_kit(layout, draft)?) else { return Ok(()) };
     let path = Path::new(path.expose());
-    if read_text(path, BUNDLE_BYTES_MAX).is_ok_and(|saved| saved.as_str() == text.expose()) {
+    let text = kit.to_text(&instructions(draft))?;
+    // Only the kit that an earlier run of this setup wrote is replaced.
+    if let Ok(saved) = read_text(path, BUNDLE_BYTES_MAX)
+        && key_in(&saved).ok() == Some(key_in(&text)?)
+    {
+        if saved != text {
+            private::replace(path, text.as_bytes()).with_context(|| path.display().to_string())?;
+            line(&format!(
+                "The settings were corrected, so discard any earlier copy of {}.",
+                path.display()
+            ))?;
+        }
         return Ok(());
     }
     let mut partial = create_partial(path).context("cannot write the recovery kit")?;
-    partial.write_all(text.expose().as_bytes()).with_context(|| path.display().to_string())?;
+    partial.write_all(text.as_bytes()).with_context(|| path.display().to_string())?;
     persist(partial, path)
+}
+
+/// Ends a setup with a kit that has the final settings, and tells the node what its kit holds. A joining node learns
+/// that from its peers.
+pub(super) fn settle(layout: &Layout, draft: &Draft) -> anyhow::Result<()> {
+    if let Some(kit) = final_kit(layout, draft)? {
+        save(layout, draft)?;
+        return summary::record(layout, draft, &kit);
+    }
+    let Some(used) = draft.memo.get(USED) else { return Ok(()) };
+    summary::record(layout, draft, &Bundle::parse(used.expose())?)?;
+    after_change(layout, draft)?.map_or(Ok(()), |advice| line(&advice))
 }
 
 /// Takes a backup, opens it with the saved kit, and checks that scheduled backups reach their destination.
@@ -244,5 +291,6 @@ pub(super) fn advice(draft: &Draft) -> String {
              copy them elsewhere every day, or set VAULT_BACKUP_S3_URL."
         )
     });
-    Vec::from_iter(kit.into_iter().chain(backups)).join("\n\n")
+    let alone = (kit.is_some() && opens_backups_alone(draft)).then(|| OPENS_ALONE.to_owned());
+    Vec::from_iter(kit.into_iter().chain(alone).chain(backups)).join("\n\n")
 }

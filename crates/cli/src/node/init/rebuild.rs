@@ -10,8 +10,11 @@ use anyhow::{Context, ensure};
 use hyperion_vault_admin::Admin;
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_api::time::parse_rfc3339;
 use hyperion_vault_backup_format::BackupName;
-use hyperion_vault_platform::private;
+use hyperion_vault_core::ports::Clock;
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_platform::{SystemClock, private};
 use hyperion_vault_server::config::settings_table as table;
 use zeroize::Zeroizing;
 
@@ -19,6 +22,7 @@ use super::args::InitArgs;
 use super::draft::Draft;
 use super::layout::{Layout, absolute};
 use super::{bundle, kit};
+use crate::duration::format_secs;
 use crate::failure::with_hint;
 use crate::input::environment;
 use crate::node::backup_recover::{LATEST, read_identity};
@@ -27,6 +31,13 @@ use crate::output::line;
 /// Entries of the draft's memo. The backup is an absolute path, or a name in the destination.
 const KEY: &str = "recovery-key";
 const BACKUP: &str = "backup";
+/// The plan's note about the backup, and the warning in it.
+const NOTE: &str = "backup-note";
+const WARNING: &str = "backup-warning";
+/// A backup that is older than this many intervals of the schedule, and than an hour, is probably not the last one.
+const INTERVALS_MAX: u64 = 3;
+const HOUR_SECS: u64 = 3_600;
+const DAY_SECS: u64 = 24 * HOUR_SECS;
 const SETUP_SETTINGS: [(&str, &str); 3] = [
     // A backup from before the recovery copies are complete would be the latest, and the kit would not open it.
     (table::BACKUP_READ_ONLY.name, "true"),
@@ -39,6 +50,13 @@ pub(super) fn draft(args: &InitArgs, layout: &Layout, draft: &mut Draft) -> anyh
     let mut kit = bundle::read(args.kit.as_deref().context("--kit is required")?)?;
     let key = kit.recovery_key.take().context("this is a join file, for --join, and not a recovery kit")?;
     let key = args.identity.as_deref().map(read_identity).transpose()?.map_or(key, SecretText::new);
+    // An earlier release left the names out of a kit that was written on a joined node.
+    let has_issuer = kit.files.contains_key(table::TLS_CA_CERT.name)
+        || kit.settings.contains_key(table::ACME_DIRECTORY.name);
+    if has_issuer && !kit.files.contains_key(table::TLS_CERT.name) {
+        kit.settings.entry(table::TLS_NAMES.name.to_owned()).or_insert_with(|| kit.name.clone());
+    }
+    draft.memo.insert(kit::USED.to_owned(), SecretText::new(kit.to_text("")?));
     if args.name.as_ref().is_some_and(|name| *name != kit.name) {
         bundle::remove(&mut kit, &[table::TLS_NAMES.name]);
     }
@@ -70,17 +88,65 @@ pub(super) fn check(args: &InitArgs, layout: &Layout, draft: &mut Draft) -> anyh
     let summary = recover(layout, draft, &backup, None).context("cannot rebuild from this --backup")?;
     let (backup, details) =
         summary.split_once(": OK\n").context("`backup recover` did not name the backup")?;
-    let details: Vec<_> = details.lines().take(3).collect();
-    draft.notes.push(format!("Restore {backup}, which the kit opens:\n      {}", details.join("\n      ")));
-    if !is_rehearsal(draft) {
-        draft.notes.push(
-            "Take over database accounts and notifications. The old nodes must not be running.".to_owned(),
-        );
-    }
+    add_note(backup, details, draft)?;
     draft.memo.insert(BACKUP.to_owned(), SecretText::new(Zeroizing::new(backup.to_owned())));
     let Some(path) = &args.save_kit else { return Ok(()) };
     let key = Zeroizing::new(memo(draft, KEY)?.to_owned());
     kit::compose(path, key, layout, draft)
+}
+
+/// Describes the backup in the plan, in place of the one that an earlier run chose.
+fn add_note(backup: &str, details: &str, draft: &mut Draft) -> anyhow::Result<()> {
+    let created = details.lines().find_map(|line| line.strip_prefix("created")?.trim().split(',').next());
+    let created = created
+        .and_then(|time| parse_rfc3339(time).ok())
+        .context("`backup recover` did not date the backup")?;
+    let interval_secs = draft.get(table::BACKUP_INTERVAL_SECS.name).map_or(Ok(DAY_SECS), str::parse);
+    let now = SystemClock.now();
+    let warning = age_warning(created, now, interval_secs.context(table::BACKUP_INTERVAL_SECS.name)?);
+    let mut lines = vec![format!("Restore {backup}, which the kit opens:")];
+    lines.extend(details.lines().take(3).map(|detail| format!("      {detail}")));
+    lines.push(format!("The backup is {} old.", span(now.ms_since(created) / 1_000)));
+    if !is_rehearsal(draft) {
+        lines.push(
+            "Take over database accounts and notifications. The old nodes must not be running.".to_owned(),
+        );
+    }
+    lines.extend(warning.clone());
+    let earlier = draft.memo.insert(NOTE.to_owned(), SecretText::new(Zeroizing::new(lines.join("\n"))));
+    draft.notes.retain(|note| earlier.as_ref().is_none_or(|earlier| earlier.expose() != note));
+    draft.notes.push(lines.join("\n"));
+    draft.memo.remove(WARNING);
+    draft.memo.extend(warning.map(|text| (WARNING.to_owned(), SecretText::new(Zeroizing::new(text)))));
+    Ok(())
+}
+
+fn age_warning(created: Timestamp, now: Timestamp, interval_secs: u64) -> Option<String> {
+    let ahead_secs = created.ms_since(now) / 1_000;
+    if ahead_secs > HOUR_SECS {
+        return Some(format!(
+            "Warning: this backup is dated {} in the future, so its real age is unknown. Check this machine's clock.",
+            span(ahead_secs)
+        ));
+    }
+    let age_secs = now.ms_since(created) / 1_000;
+    (age_secs > interval_secs.saturating_mul(INTERVALS_MAX).max(HOUR_SECS)).then(|| {
+        format!(
+            "Warning: this backup is {} old, although one is due every {}. It lacks every later write and revocation.\n\
+             If the backups have moved, the kit is outdated: rebuild with their new place in --backup-to, and with the \
+             current networks in --allow.",
+            span(age_secs),
+            format_secs(interval_secs)
+        )
+    })
+}
+
+fn span(secs: u64) -> String {
+    let units = [(DAY_SECS, "days"), (HOUR_SECS, "hours"), (60, "minutes")];
+    match units.into_iter().find(|(unit, _)| secs >= 2 * unit) {
+        Some((unit, name)) => format!("{} {name}", secs / unit),
+        None => "less than 2 minutes".to_owned(),
+    }
 }
 
 pub(super) async fn restore(client: &Client, layout: &Layout, draft: &Draft) -> anyhow::Result<()> {
@@ -101,7 +167,9 @@ pub(super) async fn restore(client: &Client, layout: &Layout, draft: &Draft) -> 
     }
     line(&format!(
         "Restored {backup}. The kit also opens future backups: remove it from this machine, and keep it."
-    ))
+    ))?;
+    // With --yes, nobody has read the plan.
+    draft.memo.get(WARNING).map_or(Ok(()), |warning| line(warning.expose()))
 }
 
 fn is_rehearsal(draft: &Draft) -> bool {
@@ -156,4 +224,19 @@ fn recover(layout: &Layout, draft: &Draft, backup: &str, output: Option<&Path>) 
     ensure!(done.status.code().is_some(), "`backup recover` ended with {}", done.status);
     ensure!(done.status.success(), "{}", error.trim().trim_start_matches("hyperion-vault: "));
     Ok(String::from_utf8_lossy(&done.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warns_about_an_age_that_the_schedule_does_not_explain() {
+        let hour = |hours: u64| Timestamp::from_unix_ms(hours * HOUR_SECS * 1_000);
+        assert_eq!(age_warning(hour(0), hour(72), DAY_SECS), None);
+        assert_eq!(age_warning(hour(0), hour(1), 1), None);
+        assert!(age_warning(hour(0), hour(73), DAY_SECS).unwrap().contains("3 days old"));
+        assert!(age_warning(hour(0), hour(4), HOUR_SECS).unwrap().contains("4 hours old"));
+        assert!(age_warning(hour(48), hour(0), DAY_SECS).unwrap().contains("2 days in the future"));
+    }
 }

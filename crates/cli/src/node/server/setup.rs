@@ -28,6 +28,8 @@ pub(super) enum Task {
     Create,
     /// Issue a token as `cluster recover-admin` does, print the address and the token, and serve
     Serve,
+    /// Serve as `server` does, to try changed settings
+    Try,
 }
 
 pub(super) async fn run(task: Task, settings: Settings) -> anyhow::Result<()> {
@@ -48,11 +50,15 @@ pub(super) async fn run(task: Task, settings: Settings) -> anyhow::Result<()> {
 }
 
 async fn begin(task: Task, mut settings: Settings) -> anyhow::Result<Option<Server>> {
-    // Standard output carries the token.
-    settings.audit.runs_devices = false;
+    if !matches!(task, Task::Try) {
+        // Standard output carries the token.
+        settings.audit.runs_devices = false;
+        settings.kit = None;
+    }
     let start = |settings| Server::start(settings, Arc::new(|fault| exit_on_fault(fault)));
     match task {
         Task::Check => preflight::check_services(settings).await?,
+        Task::Try => return Ok(Some(start(settings).await?)),
         Task::Create => {
             settings.backup.is_read_only = true;
             start(settings).await?.stop().await?;

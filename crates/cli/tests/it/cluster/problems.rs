@@ -5,6 +5,7 @@ mod audit;
 mod commands;
 mod files;
 mod keys;
+mod kit;
 mod long_logins;
 mod nodes;
 mod outside;
@@ -58,6 +59,7 @@ scenarios! {
     setup::restores => NotificationsLost | NotificationsPaused | EnginesPaused;
     work::missed_deadlines => RotationFailing | RotationOverdue | RevocationOverdue | BackupOverdue | TokenExpiring
         | TimeAhead;
+    kit::changed_networks => KitUnknown | KitOutdated;
     tokens::forgotten_tokens => TokenExpired;
     outside::stale_password => CredentialUnverified | CredentialRejected | ConnectionFailing;
     #[ignore = "long: cargo xtask soak problems"]

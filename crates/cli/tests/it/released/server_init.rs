@@ -104,9 +104,12 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
     unpack(release, "init", &first.server);
     move_home(&first.server, manifest.home.as_ref().unwrap());
     first.start().await;
+    let has_record = first.server.data_dir().join("data/vault.kit").exists();
+    assert_eq!(first.run("status --json").contains("kit_unknown"), !has_record);
     // Writing a new kit reads the release's `init.json`.
     first.copy_from(release, KIT);
     first.run(&format!("server init --dir data --identity {KIT} --save-kit new-kit.txt"));
+    assert!(!first.run("status --json").contains("kit_"));
     assert_joins(release, &first, Machine::new(manifest, SECOND_HOST, &offset)).await;
     first.server.kill();
 
@@ -116,6 +119,7 @@ pub(super) async fn assert_joins_and_rebuilds(release: &Path, manifest: &Manifes
     rebuilt.init(&format!("--kit {KIT} --backup {BACKUP}"));
     rebuilt.start().await;
     assert_eq!(rebuilt.run("secret get greeting"), VALUE);
+    assert!(!rebuilt.run("status --json").contains("kit_"));
     assert_eq!(rebuilt.ca(), first.ca());
 }
 

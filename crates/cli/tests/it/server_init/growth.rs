@@ -13,13 +13,13 @@ use super::machine::{Machine, Server, outcome};
 use super::{expect_healthy_without_tokens, log_in};
 
 /// Omits the options that a join file or kit answers.
-const INHERITED: &str = "--name= --master-key= --tls= --allow= --backup-to= --admin=";
+pub(super) const INHERITED: &str = "--name= --master-key= --tls= --allow= --backup-to= --admin=";
 
 fn run(machine: &Machine, line: &str) -> String {
     outcome(&mut machine.cli(line), 0, "")
 }
 
-fn kit_of(machine: &Machine) -> PathBuf {
+pub(super) fn kit_of(machine: &Machine) -> PathBuf {
     machine.home.path().join("hyperion-vault-kit.txt")
 }
 
@@ -91,6 +91,11 @@ async fn grows_to_three_loses_all_and_rebuilds() {
     let server = first.start(&printed, "ca.crt").await;
     wait_for_voters(&ada, 3).await;
 
+    until("the node has the record of the kit again", async || {
+        first.file("data/vault.kit").exists().then_some(())
+    })
+    .await;
+
     let empty = Machine { port: first.port, ..Machine::new() };
     outcome(ada.cli("backup").arg(empty.home.path().join("backup")), 0, "");
     let pasted = format!("\u{feff}{}", fs::read_to_string(kit_of(&first)).unwrap().replace('\n', "\r\n"));
@@ -152,6 +157,7 @@ async fn rebuilds_from_the_bucket_after_the_hsm_is_lost() {
     first.write("vault.env", &settings.join("\n"));
     let printed = outcome(&mut first.init("--master-key=pkcs11 --backup-to=s3://bucket/vault"), 0, "");
     assert!(!printed.contains("still on this machine"), "{printed}");
+    assert!(printed.contains("the kit alone reveals every secret"), "{printed}");
     let empty = Machine::new();
     fs::copy(kit_of(&first), kit_of(&empty)).unwrap();
     drop((first, hsm));

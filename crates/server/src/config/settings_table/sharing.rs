@@ -3,8 +3,9 @@
 use super::{
     ACME_LISTEN, API_LISTEN, AUDIT_DEVICE_DIR, AUDIT_PATH, BACKUP_DIR, BOOTSTRAP_TOKEN, CA_LISTEN, DATA_DIR,
     DB_PATH, FORM_CLUSTER, MEMORY_LIMIT_BYTES, NODE_ID, PEERS, PKCS11_MODULE, RAFT_TLS_CERT, RAFT_TLS_KEY,
-    Setting, TABLE, TRANSIT_JWT_FILE, Values,
+    Setting, TRANSIT_JWT_FILE, Values, setting_of,
 };
+use crate::config::environment::CLIENT_VARIABLES;
 
 const PER_NODE: [Setting; 10] = [
     NODE_ID,
@@ -41,11 +42,11 @@ impl Sharing {
     /// Follows from the declared type of the setting, with the exceptions above.
     #[must_use]
     pub fn of(variable: &str) -> Sharing {
-        let secret = variable.strip_suffix("_FILE");
-        let mut table = TABLE.iter().copied();
-        let Some(setting) =
-            table.find(|it| it.name == variable || (it.is_secret() && Some(it.name) == secret))
-        else {
+        // They belong to the person who uses this machine, and include an admin's token.
+        if CLIENT_VARIABLES.contains(&variable) {
+            return Sharing::Nothing;
+        }
+        let Some(setting) = setting_of(variable) else {
             return if LIBRARY_FILES.contains(&variable) { Sharing::File } else { Sharing::Value };
         };
         match setting.values {
@@ -61,6 +62,7 @@ impl Sharing {
 
 #[cfg(test)]
 mod tests {
+    use super::super::TABLE;
     use super::*;
 
     #[test]
@@ -70,6 +72,7 @@ mod tests {
             assert!(names_file || Sharing::of(name) != Sharing::File, "{name}");
             assert_eq!(name.ends_with("_LISTEN"), Sharing::of(name) == Sharing::Port, "{name}");
         }
+        assert_eq!(Sharing::of("VAULT_TOKEN"), Sharing::Nothing);
         assert_eq!(Sharing::of("VAULT_BOOTSTRAP_TOKEN_FILE"), Sharing::Nothing);
         assert_eq!(Sharing::of("VAULT_CLUSTER_SECRET_FILE"), Sharing::File);
     }
