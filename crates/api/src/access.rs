@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::layers::EffectiveAccess;
 use crate::owners::ProjectAccess;
 use crate::text::SecretText;
 
@@ -127,6 +128,12 @@ pub struct ProjectAccessListing {
     /// For each person whose `name` has an ID from their provider, the name that colleagues know.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known_as: BTreeMap<String, String>,
+    /// Everyone but admins who has access by any means. A group stands for its members.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub effective: Vec<EffectiveAccess>,
+    /// Whether every allowed address can read the environments without a token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tokenless_reads: bool,
 }
 
 /// `POST /v1/admin/people/disable`, `enable` and `offboard`.

@@ -20,6 +20,7 @@ mod error;
 mod gateway;
 mod history;
 mod idempotency;
+mod layers;
 mod locate;
 mod login;
 mod lookup;
@@ -30,6 +31,7 @@ mod owners;
 mod path;
 mod people;
 mod permissions;
+mod previews;
 mod problems;
 mod progress;
 mod projects;
@@ -71,6 +73,7 @@ pub use watch::Watch;
 
 use crate::backup::{RestoreEffects, RestorePlan, RestorePreview};
 use crate::cluster::STALE_HEADER;
+use crate::layers::LAYERS_HEADER;
 use crate::material::MERGE_PATCH_MEDIA_TYPE;
 use idempotency::{IDEMPOTENCY_KEY, KeySupport, KeyedWrite};
 use path::Path;
@@ -106,6 +109,7 @@ pub struct Client {
     on_lookalike: Option<locate::LookalikeHandler>,
     on_notice: Option<people::NoticeHandler>,
     on_temporary_read: Option<Arc<dyn Fn() + Send + Sync>>,
+    on_layers: Option<layers::LayersHandler>,
     on_progress: progress::ProgressHandler,
 }
 
@@ -213,6 +217,7 @@ impl Client {
             on_lookalike: None,
             on_notice: None,
             on_temporary_read: None,
+            on_layers: None,
             on_progress: |_| {},
         })
     }
@@ -465,6 +470,9 @@ impl Client {
         if let Some(authorization) = authorization {
             request = request.header(AUTHORIZATION, authorization.clone());
         }
+        if self.on_layers.is_some() {
+            request = request.header(LAYERS_HEADER, "true");
+        }
         if path.is_vault_api() {
             request = request.header(X_VAULT_REQUEST, "true");
         }
@@ -499,6 +507,7 @@ impl Client {
                 self.note_index(&response, freshness);
                 self.note_lookalike(&response);
                 self.report_notices(&response);
+                self.report_layers(&response);
                 classify(response, call.is_idempotent).await
             }
             Err(error) if error.is_connect() || error::was_never_read(&error) => {

@@ -118,7 +118,7 @@ fn parse_level(text: &str) -> Result<Option<AccessLevel>, AppError> {
 
 /// An audit record lists `/MOUNT/PROJECT/ENVIRONMENT#LEVEL`, so that a search for the project finds it.
 fn audited_level(permit: &ProjectPermit, environment: &str, level: &str) -> (String, Option<u64>) {
-    (format!("{}/{environment:.128}#{level:.5}", full_folder(permit)), None)
+    (format!("{}/{environment:.128}#{level:.8}", full_folder(permit)), None)
 }
 
 fn audited_levels(

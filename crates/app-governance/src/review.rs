@@ -6,10 +6,13 @@
 mod decision;
 mod deleted;
 mod directory;
+mod effective;
 pub(crate) mod kept;
+pub(crate) mod layers;
 mod namesakes;
 mod owner_names;
 mod ownership;
+mod previews;
 mod question;
 mod reasons;
 mod resolve;
@@ -27,6 +30,7 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::policy::ReviewPermit;
 
 pub use directory::{Directory, Scope};
+pub use effective::Effective;
 pub use question::{FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub(crate) use resolve::only;
@@ -90,11 +94,11 @@ impl AccessReview {
                     "no person, machine, group, token, role or policy has this name",
                 ));
             }
-            let project = review.project_of(&question)?;
+            let projects = review.projects_of(&question)?;
             let decide = |mut subject: Subject| {
                 subject.name = subject.exact_name().to_owned();
                 let mut finding = review.decide(subject, &question)?;
-                finding.reasons.extend(finding.subject.ownership(project.as_ref()));
+                finding.reasons.extend(finding.subject.ownership(&projects));
                 Ok(reasons::with_tokenless(finding, &question))
             };
             let mut findings = subjects.into_iter().map(decide).collect::<Result<Vec<_>, AppError>>()?;
@@ -116,9 +120,9 @@ impl AccessReview {
         self.blocking(move |review| {
             let Directory { subjects, is_partial } = review.load(scope)?;
             let mut findings = Vec::from_iter(reasons::tokenless_reader(&question));
-            let project = review.project_of(&question)?;
+            let projects = review.projects_of(&question)?;
             for subject in subjects {
-                let ownership = subject.ownership(project.as_ref());
+                let ownership = subject.ownership(&projects);
                 if review.allowing(&subject, &question)?.is_some() {
                     let mut finding = review.decide(subject, &question)?;
                     finding.reasons.retain(|reason| reason.verdict != Verdict::Irrelevant);

@@ -2,23 +2,33 @@
 //!
 //! The secrets and roles are ordinary ones, so the ACL knows nothing about projects.
 
+mod reach;
+
 use std::collections::BTreeSet;
 use std::fmt;
 
 use minicbor::{Decode, Encode};
 
+pub use self::reach::{InvalidRulePath, Place, Reach, rule_path};
 use crate::auth::AuthName;
 use crate::identity::{IdentityId, IdentityKind};
-use crate::mount::Mount;
 use crate::name::{NameError, RoleName, SecretName};
-use crate::policy::{Action, Role};
 use crate::project_credential::ProjectCredential;
+use crate::project_preview::Preview;
+use crate::project_rename::Rename;
 
 /// The feature level of projects and of [`Batch`](crate::state::command::Batch).
 pub const PROJECTS_SINCE: u32 = 16;
 pub const PROJECTS_MAX: usize = 1_000;
 pub const PROJECT_ENVIRONMENTS_MAX: usize = 64;
 pub const PROJECT_OWNERS_MAX: usize = 32;
+/// The feature level of layers, sharing, previews and recorded renames.
+pub const LAYERS_SINCE: u32 = 17;
+pub const ENVIRONMENT_LAYERS_MAX: usize = 8;
+/// The most projects with which one environment is shared.
+pub const ENVIRONMENT_SHARES_MAX: usize = 256;
+
+pub type ProjectId = [u8; 16];
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Project {
@@ -37,6 +47,8 @@ pub struct Project {
     pub owners_may_invite: bool,
     #[n(5)]
     pub credentials: Vec<ProjectCredential>,
+    #[n(6)]
+    pub renames: Option<Vec<Rename>>,
 }
 
 /// Tokens refer to roles by name, so the roles keep their names when an environment or project is renamed.
@@ -51,6 +63,24 @@ pub struct Environment {
     pub read_role: RoleName,
     #[n(3)]
     pub write_role: RoleName,
+    /// See [`Environment::layers`]. Never empty, so that an unused field leaves the encoding of level 16.
+    #[n(4)]
+    pub layers: Option<Vec<Layer>>,
+    /// The projects that may use it as a layer. Never empty. May include deleted projects, which are ignored.
+    #[n(5)]
+    pub shared_with: Option<BTreeSet<ProjectId>>,
+    #[n(6)]
+    pub previews: Option<Vec<Preview>>,
+}
+
+/// An environment in the same mount whose variables another one inherits. Its own layers are not inherited.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Layer {
+    /// Keeps a later project of the same name from supplying the values.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub project: ProjectId,
+    #[n(1)]
+    pub path: SecretName,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,6 +136,56 @@ impl Project {
         Ok(SecretName::parse(&format!("{}/{environment}", self.folder))?.in_mount(self.folder.mount()))
     }
 
+    pub fn place_of(&self, environment: &Environment) -> Result<Place, NameError> {
+        Ok(Place { path: self.path_of(&environment.name)?, is_folder: environment.is_folder })
+    }
+
+    /// Returns the environment to which the secret `name` belongs.
+    #[must_use]
+    pub fn environment_at(&self, name: &SecretName) -> Option<&Environment> {
+        let rest = name.as_qualified().strip_prefix(self.folder.as_qualified())?.strip_prefix('/')?;
+        match rest.split_once('/') {
+            Some((folder, _)) => self.environment(folder).filter(|environment| environment.is_folder),
+            None => self.environment(rest),
+        }
+    }
+
+    /// A layer of another project is in force only if that project is among `others`, and shares it with this one.
+    pub fn reach(&self, environment: &Environment, others: &[Project]) -> Result<Reach, NameError> {
+        let in_force = |layer: &Layer| {
+            let source = [self].into_iter().chain(others).find(|source| source.id == layer.project)?;
+            let found = source.environment_at(&layer.path)?;
+            (source.id == self.id || found.is_shared_with(&self.id))
+                .then(|| Place { path: layer.path.clone(), is_folder: found.is_folder })
+        };
+        let layers = environment.layers().iter().filter_map(in_force).collect();
+        Ok(Reach { own: self.place_of(environment)?, layers })
+    }
+
+    /// Whether the environment is shared, or is a layer within this project.
+    #[must_use]
+    pub fn is_layer(&self, environment: &Environment) -> bool {
+        let path = self.path_of(&environment.name).ok();
+        let mut layers = self.environments.iter().flat_map(Environment::layers);
+        environment.shared_with.is_some() || layers.any(|layer| Some(&layer.path) == path.as_ref())
+    }
+
+    /// Whether any environment has a layer or is shared.
+    #[must_use]
+    pub fn has_layers(&self) -> bool {
+        self.environments.iter().any(|it| it.layers.is_some() || it.shared_with.is_some())
+    }
+
+    /// The feature level that this record needs.
+    #[must_use]
+    pub fn level(&self) -> u32 {
+        if self.has_layers() || self.has_previews() || self.renames.is_some() {
+            LAYERS_SINCE
+        } else {
+            PROJECTS_SINCE
+        }
+    }
+
     /// Whether `name` is below the project's folder.
     #[must_use]
     pub fn contains(&self, name: &SecretName) -> bool {
@@ -127,25 +207,44 @@ impl Project {
 
 impl Environment {
     #[must_use]
+    pub fn new(
+        name: EnvironmentName,
+        is_folder: bool,
+        read_role: RoleName,
+        write_role: RoleName,
+    ) -> Environment {
+        Environment {
+            name,
+            is_folder,
+            read_role,
+            write_role,
+            layers: None,
+            shared_with: None,
+            previews: None,
+        }
+    }
+
+    /// In order of increasing precedence. Includes those that are no longer shared, unlike [`Project::reach`].
+    #[must_use]
+    pub fn layers(&self) -> &[Layer] {
+        self.layers.as_deref().unwrap_or_default()
+    }
+
+    pub fn set_layers(&mut self, layers: Vec<Layer>) {
+        self.layers = (!layers.is_empty()).then_some(layers);
+    }
+
+    #[must_use]
+    pub fn is_shared_with(&self, project: &ProjectId) -> bool {
+        self.shared_with.as_ref().is_some_and(|projects| projects.contains(project))
+    }
+
+    #[must_use]
     pub fn role(&self, level: AccessLevel) -> &RoleName {
         match level {
             AccessLevel::Read => &self.read_role,
             AccessLevel::Write => &self.write_role,
         }
-    }
-}
-
-impl Role {
-    /// Whether the role grants nothing but access to the secret `path` and to those below it.
-    #[must_use]
-    pub fn is_confined_to(&self, mount: &Mount, path: &SecretName) -> bool {
-        let is_inside = |pattern: &str| pattern == path.as_str() || is_below(pattern, path.as_str());
-        !self.is_admin && self.rules.iter().all(|rule| rule.path.within(mount.path()).is_some_and(is_inside))
-    }
-
-    #[must_use]
-    pub fn is_read_only(&self) -> bool {
-        !self.is_admin && self.rules.iter().all(|rule| rule.action == Action::Read)
     }
 }
 
@@ -164,41 +263,43 @@ fn is_below(name: &str, folder: &str) -> bool {
 mod tests {
     use super::*;
     use crate::auth::ClusterSetting;
-    use crate::policy::{PathPattern, Rule};
-    use crate::time::Timestamp;
 
-    #[test]
-    fn encoding_is_stable() {
-        let setting = ClusterSetting::Project(Box::new(Project {
+    fn project() -> Project {
+        let role = |name| RoleName::parse(name).unwrap();
+        Project {
             id: [1; 16],
             folder: SecretName::parse("a").unwrap(),
-            environments: vec![Environment {
-                name: EnvironmentName::parse("b").unwrap(),
-                is_folder: false,
-                read_role: RoleName::parse("c").unwrap(),
-                write_role: RoleName::parse("d").unwrap(),
-            }],
+            environments: vec![Environment::new(
+                EnvironmentName::parse("b").unwrap(),
+                false,
+                role("c"),
+                role("d"),
+            )],
             owners: [(IdentityKind::Group, IdentityId::from_bytes([1; 16]))].into(),
             owners_may_invite: true,
             credentials: Vec::new(),
-        }));
-        let id = "01".repeat(16);
-        let expected = format!("821819818650{id}616181846162f46163616481820150{id}f580");
-        assert_eq!(hex::encode(minicbor::to_vec(setting).unwrap()), expected);
+            renames: None,
+        }
     }
 
     #[test]
-    fn confinement_ends_at_a_segment_of_one_mount() {
-        let is_confined = |text: &str, is_admin| {
-            let rules = vec![Rule { action: Action::Read, path: PathPattern::parse_full(text).unwrap() }];
-            let role = Role { rules, is_admin, ..Role::built_in(Timestamp::EPOCH).unwrap() };
-            role.is_confined_to(&Mount::default(), &SecretName::parse("shop/dev").unwrap())
-        };
-        for inside in ["/secret/shop/dev", "/secret/shop/dev/*", "/secret/shop/dev/db"] {
-            assert!(is_confined(inside, false) && !is_confined(inside, true), "{inside}");
-        }
-        for outside in ["/secret/shop/dev*", "/secret/shop/dev2", "/secret/shop/*", "/kv/shop/dev"] {
-            assert!(!is_confined(outside, false), "{outside}");
-        }
+    fn encoding_is_stable() {
+        let setting = ClusterSetting::Project(Box::new(project()));
+        let id = "01".repeat(16);
+        let expected = format!("821819818650{id}616181846162f46163616481820150{id}f580");
+        assert_eq!(hex::encode(minicbor::to_vec(setting).unwrap()), expected);
+        assert_eq!(project().level(), PROJECTS_SINCE);
+    }
+
+    #[test]
+    fn encoding_of_layers_is_stable() {
+        let mut project = project();
+        let environment = project.environments.first_mut().unwrap();
+        environment.set_layers(vec![Layer { project: [2; 16], path: SecretName::parse("e/f").unwrap() }]);
+        environment.shared_with = Some([[2; 16]].into());
+        let id = "02".repeat(16);
+        let expected = format!("866162f461636164818250{id}63652f668190{id}");
+        assert_eq!(hex::encode(minicbor::to_vec(&*environment).unwrap()), expected);
+        assert_eq!(project.level(), LAYERS_SINCE);
     }
 }

@@ -1,17 +1,21 @@
 //! Handlers for projects and their environments.
 
-use axum::http::StatusCode;
+use axum::http::{HeaderValue, StatusCode};
 use hyperion_vault_api::json;
+use hyperion_vault_api::layers::{EnvironmentLayers, LayerInfo, LayersRequest, ProjectDetails};
 use hyperion_vault_api::material::MERGE_PATCH_MEDIA_TYPE;
 use hyperion_vault_api::projects::{
-    DeleteProjectRequest, EnvironmentInfo, ProjectChange, ProjectInfo, ProjectOwner, ProjectOwnersRequest,
-    PutProjectRequest, RenameProjectRequest,
+    DeleteProjectRequest, EnvironmentInfo, EnvironmentRename, ProjectChange, ProjectInfo, ProjectOwner,
+    ProjectOwnersRequest, PutProjectRequest, RenameProjectRequest,
 };
+use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::projects::{
-    Change, NewEnvironment, OwnersChange, ProjectSummary, Projects, PutProject,
+    Change, Inherited, LayerSummary, LayersChange, NewEnvironment, OwnersChange, ProjectSummary, Projects,
+    PutProject,
 };
 use hyperion_vault_core::identity::IdentityKind;
-use hyperion_vault_core::policy::ProjectPermit;
+use hyperion_vault_core::policy::{ProjectPermit, SecretPermit};
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
@@ -26,7 +30,13 @@ pub(crate) async fn list(projects: &Projects, call: &mut Call) -> HandlerResult 
 pub(crate) async fn read(projects: &Projects, call: &mut Call) -> HandlerResult {
     let caller = call.principal()?;
     call.no_query()?;
-    Ok(respond::json(StatusCode::OK, &info(projects.show(&caller, &call.parameter)?)))
+    let summary = projects.show(&caller, &call.parameter)?;
+    let renames = projects.renames(&caller, &summary)?.into_iter();
+    let mut details = details(summary);
+    details.renames = renames
+        .map(|it| EnvironmentRename { at: rfc3339(it.at), from: it.from.to_string(), to: it.to.to_string() })
+        .collect();
+    Ok(respond::json(StatusCode::OK, &details))
 }
 
 pub(crate) async fn put(projects: &Projects, call: &mut Call) -> HandlerResult {
@@ -79,6 +89,27 @@ pub(crate) async fn delete(projects: &Projects, call: &mut Call) -> HandlerResul
     apply(projects, &permit, change, request.dry_run, call).await
 }
 
+pub(crate) async fn change_layers(projects: &Projects, call: &mut Call) -> HandlerResult {
+    let (caller, request) = call.principal_with::<LayersRequest>().await?;
+    let permit = projects.authorize(&caller, &call.parameter)?;
+    let LayersRequest { environments, add, remove, share_with, withdraw_from, dry_run } = request;
+    let change = LayersChange { environments, add, remove, share_with, withdraw_from };
+    apply(projects, &permit, Change::Layers(change), dry_run, call).await
+}
+
+/// Returns the header that lists the layers of a secret's environment, if it has any.
+pub(crate) fn layers_header(
+    projects: &Projects,
+    permit: &SecretPermit,
+) -> Result<Option<HeaderValue>, AppError> {
+    let Some(Inherited { project, environment, layers }) = projects.inherited_by(permit)? else {
+        return Ok(None);
+    };
+    let listed = EnvironmentLayers { project, environment, layers: layers.into_iter().map(layer).collect() };
+    let text = serde_json::to_vec(&listed).map_err(AppError::internal)?;
+    HeaderValue::try_from(text).map(Some).map_err(AppError::internal)
+}
+
 async fn apply(
     projects: &Projects,
     permit: &ProjectPermit,
@@ -99,7 +130,27 @@ fn with_kinds(people: Vec<String>, groups: Vec<String>) -> Vec<(IdentityKind, St
     people.chain(groups.into_iter().map(|name| (IdentityKind::Group, name))).collect()
 }
 
-fn info(project: ProjectSummary) -> ProjectInfo {
+fn layer(LayerSummary { path, is_folder, is_lost }: LayerSummary) -> LayerInfo {
+    LayerInfo { path, is_folder, is_lost }
+}
+
+fn details(project: ProjectSummary) -> ProjectDetails {
+    let mut details = ProjectDetails::from(info(project.clone()));
+    details.offered = project.offered;
+    for environment in project.environments {
+        if !environment.layers.is_empty() {
+            details
+                .layers
+                .insert(environment.name.clone(), environment.layers.into_iter().map(layer).collect());
+        }
+        if !environment.shared_with.is_empty() {
+            details.shares.insert(environment.name, environment.shared_with);
+        }
+    }
+    details
+}
+
+pub(crate) fn info(project: ProjectSummary) -> ProjectInfo {
     let environments = project.environments.into_iter().map(|environment| EnvironmentInfo {
         name: environment.name,
         path: environment.path,

@@ -8,11 +8,13 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use hyperion_vault_api::history::RollbackBody;
+use hyperion_vault_api::layers::LAYERS_HEADER;
 use hyperion_vault_api::material::{ChangeSecretBody, CreateSecretBody, MERGE_PATCH_MEDIA_TYPE};
 use hyperion_vault_api::secrets::{BatchReadRequest, VerifyAnswer, VerifyRequest};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::SecretMounts;
 use hyperion_vault_app::secrets::{SecretChange, Secrets, VerifyOutcome};
+use hyperion_vault_app_governance::projects::Projects;
 use hyperion_vault_audit::{AccessEffect, Action as AuditAction};
 use hyperion_vault_core::policy::{Action, Operation, SecretPermit};
 use hyperion_vault_core::secret::VersionNumber;
@@ -20,6 +22,7 @@ use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_pipeline::query::parse_flag;
 use hyperion_vault_pipeline::{Call, RequestError, respond};
 
+use crate::projects::layers_header;
 use crate::{HandlerResult, if_match, lookalike};
 
 pub(crate) async fn create(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {
@@ -66,11 +69,13 @@ pub(crate) async fn list(secrets: &Arc<Secrets>, mounts: &SecretMounts, call: &m
     Ok(lookalike::with_warning(response, &prefix, mounts, &caller, call))
 }
 
-pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
+pub(crate) async fn read(secrets: &Secrets, projects: &Projects, call: &mut Call) -> HandlerResult {
     let reader = call.reader()?;
     let name = request::parse_parameter(call)?;
     let permit = reader.permit(&name)?;
     let (version, part) = request::parse_read(call)?;
+    let layers =
+        if call.headers.contains_key(LAYERS_HEADER) { layers_header(projects, &permit)? } else { None };
     let opened = match version {
         Some(number) if secrets.is_past(&name, number)? => {
             secrets.read_past(call.optional_principal()?.as_ref(), &name, number).await?
@@ -87,7 +92,11 @@ pub(crate) async fn read(secrets: &Secrets, call: &mut Call) -> HandlerResult {
         }
     };
     call.audit.version(opened.version.get());
-    response::value(StatusCode::OK, opened)
+    let mut response = response::value(StatusCode::OK, opened)?;
+    if let Some(layers) = layers {
+        response.headers_mut().insert(LAYERS_HEADER, layers);
+    }
+    Ok(response)
 }
 
 pub(crate) async fn update(secrets: &Secrets, mounts: &SecretMounts, call: &mut Call) -> HandlerResult {

@@ -15,13 +15,13 @@ use hyperion_vault_core::identity::IdentityKind;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::policy_name::PolicyNames;
-use hyperion_vault_core::project::{AccessLevel, Project};
+use hyperion_vault_core::project::{AccessLevel, Environment, Project};
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 
 use super::temporary::end_grants;
 use super::{ListedCredential, Owners, audited_levels, parse_level};
-use crate::review::{Directory, Grant, Subject, SubjectKind};
+use crate::review::{Directory, Effective, Grant, Subject, SubjectKind};
 
 pub struct Access {
     pub members: Vec<Member>,
@@ -76,6 +76,12 @@ impl Owners {
             }));
         }
         Ok(Access { members, credentials })
+    }
+
+    /// Lists everyone but admins who has access to an environment, by any role or policy.
+    pub async fn effective_access(&self, permit: &ProjectPermit) -> Result<Vec<Effective>, AppError> {
+        let project = self.projects.record(&self.replica.view(), permit)?;
+        self.review.effective_access(permit, project).await
     }
 
     pub(super) async fn directory(&self, permit: &ProjectPermit) -> Result<Directory, AppError> {
@@ -137,7 +143,11 @@ impl Owners {
         for (name, wanted) in access {
             let wanted = parse_level(wanted)?;
             let environment = project.environment(name).ok_or(crate::projects::NO_SUCH_ENVIRONMENT)?;
+            let reach = self.projects.reach(view, project, environment)?;
             for level in [AccessLevel::Read, AccessLevel::Write] {
+                let former = self.projects.former_role(view, &permit.caller().mount, &reach, level)?;
+                change.lost.extend(former.clone().filter(|_| wanted < Some(level)));
+                change.taken.extend(former);
                 let role = environment.role(level);
                 if wanted == Some(level) {
                     change.given.push(self.projects.confined_role(view, permit, project, name, level)?);
@@ -145,21 +155,34 @@ impl Owners {
                 }
                 // A role that an admin has widened is not the owner's to take either.
                 if !permit.is_admin() && subject.direct_roles().contains(role) {
-                    self.projects.confined_role(view, permit, project, name, level).map_err(|error| {
-                        match error {
-                            AppError::Conflict(_) => AppError::Conflict(format!(
-                                "an admin has changed the role {role}; ask an admin to take it from {}",
-                                subject.name
-                            )),
-                            other => other,
-                        }
-                    })?;
+                    self.check_takable(view, permit, (project, subject), environment, level)?;
                 }
                 change.taken.push(role.clone());
                 change.lost.extend((wanted < Some(level)).then(|| role.clone()));
             }
         }
         Ok(change)
+    }
+
+    fn check_takable(
+        &self,
+        view: &View,
+        permit: &ProjectPermit,
+        (project, subject): (&Project, &Subject),
+        environment: &Environment,
+        level: AccessLevel,
+    ) -> Result<(), AppError> {
+        let name = environment.name.as_str();
+        match self.projects.confined_role(view, permit, project, name, level) {
+            Err(AppError::Conflict(_)) => {}
+            other => return other.map(drop),
+        }
+        let advice = self.projects.layer_advice(view, permit, project, name, level)?;
+        let advice = advice.unwrap_or_else(|| format!("ask an admin to take it from {}", subject.name));
+        Err(AppError::Conflict(format!(
+            "an admin has changed the role {}; {advice}",
+            environment.role(level)
+        )))
     }
 
     /// Returns the subject's user or group mapping, in which an admin may have put a role.

@@ -11,7 +11,7 @@ use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, TEMPORARY_SINCE, TemporaryGrant};
 use hyperion_vault_core::policy::ProjectPermit;
-use hyperion_vault_core::project::{AccessLevel, Project};
+use hyperion_vault_core::project::{AccessLevel, Environment, Project};
 use hyperion_vault_core::state::table::timeline;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
@@ -40,6 +40,8 @@ pub struct ListedGrant {
     pub level: &'static str,
     pub is_active: bool,
     pub grant: TemporaryGrant,
+    /// The environments of the same project that are now layers of this one.
+    pub layers: Vec<String>,
     entities: Vec<IdentityId>,
 }
 
@@ -47,7 +49,12 @@ impl ListedGrant {
     fn new(project: &Project, holder: &Subject, grant: TemporaryGrant, is_active: bool) -> ListedGrant {
         let last_name = grant.paths.last().and_then(|(_, path)| path.rsplit('/').next()).unwrap_or_default();
         let entity = holder.record().filter(|record| record.kind == IdentityKind::Entity);
+        let granted =
+            project.environments.iter().filter(|it| [&it.read_role, &it.write_role].contains(&&grant.role));
+        let layers =
+            granted.flat_map(Environment::layers).filter_map(|layer| project.environment_at(&layer.path));
         ListedGrant {
+            layers: layers.map(|layer| layer.name.to_string()).collect(),
             kind: holder.kind.as_str(),
             name: holder.label().to_owned(),
             environment: level_of(project, &grant.role)

@@ -117,6 +117,8 @@ pub struct Item {
     pub at: Timestamp,
     pub state: State,
     pub(super) advice: &'static str,
+    /// The environments that have this secret as a layer.
+    pub(super) heirs: Option<String>,
     /// When it stops working by itself.
     pub valid_until: Option<Timestamp>,
     pub(super) step: Step,
@@ -133,6 +135,7 @@ impl Item {
             at,
             state,
             advice,
+            heirs: None,
             valid_until: None,
             step,
             sources: Vec::new(),
@@ -146,10 +149,10 @@ impl Item {
 
     #[must_use]
     pub fn advice(&self) -> String {
-        match self.valid_until {
-            Some(end) => format!("They work until {}. {}", rfc3339(end), self.advice),
-            None => self.advice.to_owned(),
-        }
+        let end = self.valid_until.map(|end| format!("They work until {}.", rfc3339(end)));
+        let heirs =
+            self.heirs.as_ref().map(|heirs| format!("It is a layer, so changing it also changes {heirs}."));
+        Vec::from_iter([end.as_deref(), Some(self.advice), heirs.as_deref()].into_iter().flatten()).join(" ")
     }
 
     #[must_use]
@@ -263,6 +266,7 @@ impl People {
         items.extend(self.created_factors(names, &evidence.holdings).await?);
         let findings = findings::complete(findings, &items, evidence);
         merge_duplicates(&mut items);
+        self.mark_layers(&mut items)?;
         drop_confirmed_steps(&mut items, &findings);
         let is_kept =
             |item: &Item| keep.contains(&item.id()) || item.sources.iter().any(|id| keep.contains(id));

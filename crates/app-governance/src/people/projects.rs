@@ -1,19 +1,33 @@
-//! Lists the projects that a person owns, and the CI logins that they added to any project.
+//! Lists the projects that a person owns and the CI logins that they added, and marks the layers that they know.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::full_path::FullPath;
+use hyperion_vault_core::project::Project;
 use hyperion_vault_core::project_credential::CredentialRow;
 
 use super::exposure::{Item, Place, State, Step};
 use super::{Names, People};
 use crate::projects::credentials::revocation;
 use crate::review::Subject;
+use crate::review::layers::heirs;
 
 const OWNER: &str =
     "They could give anyone access. Check who has it, and that the project has another owner.";
 const LOGIN: &str = "They chose which jobs can log in. Keep it only if they no longer control those jobs.";
 
 impl People {
+    pub(super) fn mark_layers(&self, items: &mut [Item]) -> Result<(), AppError> {
+        let mut projects = self.review.projects()?;
+        projects.retain(Project::has_layers);
+        let mounts = self.kv_mounts()?;
+        for item in items {
+            let Place::Secret { mount, name } = &item.place else { continue };
+            let name = mounts.iter().find(|it| it.path() == mount).and_then(|mount| mount.name(name).ok());
+            item.heirs = name.and_then(|name| heirs(&projects, &name));
+        }
+        Ok(())
+    }
+
     /// The access record has the tokens and invitations that they created.
     pub(super) fn project_items(&self, person: &Subject, names: &Names) -> Result<Vec<Item>, AppError> {
         let view = self.replica.view();

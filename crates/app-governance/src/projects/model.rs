@@ -1,6 +1,7 @@
 //! The inputs and results of the use cases of projects.
 
 use hyperion_vault_core::identity::{IdentityId, IdentityKind};
+use hyperion_vault_core::project::{LAYERS_SINCE, PROJECTS_SINCE};
 use zeroize::Zeroizing;
 
 /// A project, as far as the caller may see it.
@@ -12,6 +13,9 @@ pub struct ProjectSummary {
     pub owners: Vec<OwnerSummary>,
     pub owners_may_invite: bool,
     pub can_manage: bool,
+    /// The environments that other projects share with it. Only [`Projects::show`](super::Projects::show) lists them, to
+    /// those who manage it.
+    pub offered: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -25,6 +29,39 @@ pub struct EnvironmentSummary {
     pub write_role: Option<String>,
     pub can_read: bool,
     pub can_write: bool,
+    pub has_previews: bool,
+    /// In order of increasing precedence.
+    pub layers: Vec<LayerSummary>,
+    /// The projects that may use it as a layer. Listed like [`ProjectSummary::offered`].
+    pub shared_with: Vec<String>,
+}
+
+#[derive(Debug, Clone)]
+pub struct LayerSummary {
+    /// The name of its map or folder in the project's mount.
+    pub path: String,
+    pub is_folder: bool,
+    /// Whether its project has deleted it or stopped sharing it.
+    pub is_lost: bool,
+}
+
+/// The layers of the environment to which a secret belongs.
+pub struct Inherited {
+    pub project: String,
+    pub environment: String,
+    pub layers: Vec<LayerSummary>,
+}
+
+/// Applies to each of the `environments`. Removals come first.
+#[derive(Debug, Default)]
+pub struct LayersChange {
+    pub environments: Vec<String>,
+    /// Environments such as `base` or `platform/common`, which go above the existing layers.
+    pub add: Vec<String>,
+    pub remove: Vec<String>,
+    /// Projects in the same mount.
+    pub share_with: Vec<String>,
+    pub withdraw_from: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -70,6 +107,14 @@ pub enum Change {
     Rename { environment: Option<String>, to: String },
     Delete { environment: Option<String>, keep_secrets: bool },
     Owners(OwnersChange),
+    Layers(LayersChange),
+}
+
+impl Change {
+    /// The feature level that the change needs.
+    pub(super) fn level(&self) -> u32 {
+        if matches!(self, Change::Layers(_)) { LAYERS_SINCE } else { PROJECTS_SINCE }
+    }
 }
 
 /// What a change did, or would do.

@@ -1,26 +1,28 @@
-//! The roles of environments. Owners can hand these out, so none may reach outside its environment.
+//! The roles of environments. Owners can hand these out, so none may reach outside its environment and layers.
 
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::{RoleName, SecretName};
 use hyperion_vault_core::policy::{Action, PathPattern, ProjectPermit, Role, Rule};
-use hyperion_vault_core::project::{AccessLevel, EnvironmentName, Project};
+use hyperion_vault_core::project::{
+    AccessLevel, EnvironmentName, InvalidRulePath, Place, Project, Reach, rule_path,
+};
+use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::{CreateRole, SetRules};
 use hyperion_vault_core::state::table::roles;
 
 use super::plan::{Planner, parse_environment, taken};
-use super::{NO_SUCH_ENVIRONMENT, Projects, folder};
+use super::{NO_SUCH_ENVIRONMENT, Projects, folder, project_argument};
 
 /// The highest number that is appended to a role's name that is taken.
 const SUFFIX_MAX: usize = 100;
 
 impl Projects {
-    /// Returns the role that gives `level` of access to an environment, and to nothing else.
+    /// Returns the role that gives `level` of access to an environment, read access to its layers, and nothing else.
     ///
     /// # Errors
     /// [`AppError::Conflict`] if an admin has widened or deleted it.
@@ -34,16 +36,74 @@ impl Projects {
     ) -> Result<RoleName, AppError> {
         let found = project.environment(environment).ok_or(NO_SUCH_ENVIRONMENT)?;
         let name = found.role(level);
-        let (_, path) = parse_environment(project, environment)?;
-        if self
-            .role(view, name)?
-            .is_some_and(|role| fits(&role, &permit.caller().mount, (&path, found.is_folder), level))
-        {
+        let mount = &permit.caller().mount;
+        let reach = self.reach(view, project, found)?;
+        if self.role(view, name)?.is_some_and(|role| reach.fits(mount, &role, level)) {
             return Ok(name.clone());
         }
+        let advice = self.layer_advice(view, permit, project, environment, level)?.unwrap_or_else(|| {
+            let folder = project_argument(mount, project.folder.as_str());
+            let command = ShellCommand::new("project create").arg(folder).option("-e", environment);
+            format!("adopt the project again to get a new role: `{command}`")
+        });
         Err(AppError::Conflict(format!(
-            "the role {name} no longer gives just this access to {path}; adopt the project again to get a new role"
+            "the role {name} no longer gives just this access to {}; {advice}",
+            reach.own.path
         )))
+    }
+
+    /// If a widened role only reads environments that could be its layers, says how to record them.
+    pub(crate) fn layer_advice(
+        &self,
+        view: &View,
+        permit: &ProjectPermit,
+        project: &Project,
+        environment: &str,
+        level: AccessLevel,
+    ) -> Result<Option<String>, AppError> {
+        let Some(found) = project.environment(environment) else { return Ok(None) };
+        let Some(role) = self.role(view, found.role(level))? else { return Ok(None) };
+        let mount = &permit.caller().mount;
+        let mut reach = self.reach(view, project, found)?;
+        let mut missing = Vec::new();
+        for source in self.all(view)? {
+            let usable = source
+                .environments
+                .iter()
+                .filter(|it| source.id == project.id || it.is_shared_with(&project.id));
+            missing.extend(usable.filter_map(|it| source.place_of(it).ok()));
+        }
+        missing.retain(|it| {
+            *it != reach.own && !reach.layers.contains(it) && it.is_covered(mount, &role.rules, Action::Read)
+        });
+        let command = ShellCommand::new("project layer")
+            .arg(project_argument(mount, project.folder.as_str()))
+            .option("-e", environment)
+            .options("--add", missing.iter().map(|place| &place.path));
+        reach.layers.extend(missing);
+        Ok(reach
+            .fits(mount, &role, level)
+            .then(|| format!("record what else it reads as a layer with `{command}`")))
+    }
+
+    /// Returns the role that an adoption passed over because it reads what has since become a layer.
+    pub(crate) fn former_role(
+        &self,
+        view: &View,
+        mount: &Mount,
+        reach: &Reach,
+        level: AccessLevel,
+    ) -> Result<Option<RoleName>, AppError> {
+        let alone = Reach { own: reach.own.clone(), layers: Vec::new() };
+        for name in ["-read", ""].into_iter().filter_map(|suffix| role_name(&reach.own.path, suffix).ok()) {
+            let is_layered = |role: Role| reach.fits(mount, &role, level) && !alone.confines(mount, &role);
+            if self.role(view, &name)?.is_some_and(is_layered)
+                && self.all(view)?.iter().flat_map(Project::roles).all(|claimed| *claimed != name)
+            {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns `None` also for a row that was altered.
@@ -52,30 +112,13 @@ impl Projects {
     }
 }
 
-/// Whether the role gives `level` of access to the whole environment, and none outside it.
-fn fits(role: &Role, mount: &Mount, (path, is_folder): (&SecretName, bool), level: AccessLevel) -> bool {
-    let whole = if is_folder { format!("{path}/") } else { path.to_string() };
-    let has = |action: Action| {
-        let mut rules = role.rules.iter().filter(|rule| rule.action == action || rule.action == Action::Any);
-        rules.any(|rule| rule.path.covers(mount.path(), &whole))
-    };
-    role.is_confined_to(mount, path)
-        && has(Action::Read)
-        && match level {
-            AccessLevel::Read => role.is_read_only(),
-            AccessLevel::Write => has(Action::Update),
-        }
+/// See [`rule_path`].
+pub(crate) fn pattern(mount: &Mount, text: &str) -> Result<PathPattern, AppError> {
+    rule_path(mount, text).map_err(|error| invalid_rule(&error))
 }
 
-/// Builds the path of a rule. Those of the built-in mount are bare names, which every client can show.
-pub(crate) fn pattern(mount: &Mount, text: &str) -> Result<PathPattern, AppError> {
-    let parsed = match mount.additional_path() {
-        Some(mount) => {
-            PathPattern::parse_full(FullPath::of(mount, text).as_str()).map_err(|rule| rule.to_string())
-        }
-        None => PathPattern::parse(text).map_err(|rule| rule.to_string()),
-    };
-    parsed.map_err(|rule| AppError::Invalid(format!("the path {text} {rule}")))
+pub(crate) fn invalid_rule(error: &InvalidRulePath) -> AppError {
+    AppError::Invalid(error.to_string())
 }
 
 fn role_name(path: &SecretName, suffix: &str) -> Result<RoleName, AppError> {
@@ -131,14 +174,25 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
-    /// Keeps, adopts or creates a role of the environment at `path`. `claimed` has the roles of all environments.
+    /// Returns the reach of the environment at `path`, with the layers that it had before this change.
+    pub(super) fn reach_of(&self, path: &SecretName, is_folder: bool) -> Result<Reach, AppError> {
+        let stored = self.projects.find(self.view, self.permit.folder())?;
+        let recorded = stored.as_ref().and_then(|project| Some((project, project.environment_at(path)?)));
+        let reach =
+            recorded.map(|(project, environment)| self.projects.reach(self.view, project, environment));
+        let layers = reach.transpose()?.map(|reach| reach.layers).unwrap_or_default();
+        Ok(Reach { own: Place { path: path.clone(), is_folder }, layers })
+    }
+
+    /// Keeps, adopts or creates a role of an environment. `claimed` has the roles of all environments.
     pub(super) fn provide_role(
         &mut self,
-        (path, is_folder): (&SecretName, bool),
+        reach: &Reach,
         level: AccessLevel,
         recorded: Option<&RoleName>,
         claimed: &mut BTreeSet<RoleName>,
     ) -> Result<RoleName, AppError> {
+        let path = &reach.own.path;
         let suffix = if level == AccessLevel::Read { "-read" } else { "" };
         let usual = role_name(path, suffix)?;
         let namesakes = [usual.clone(), role_name(path, "")?];
@@ -147,7 +201,7 @@ impl Planner<'_, '_> {
             if self
                 .projects
                 .role(self.view, &name)?
-                .is_some_and(|role| fits(&role, self.mount(), (path, is_folder), level))
+                .is_some_and(|role| reach.fits(self.mount(), &role, level))
             {
                 if claimed.insert(name.clone()) {
                     self.note("adopt", format_args!("role {name}"));
@@ -168,13 +222,15 @@ impl Planner<'_, '_> {
         for number in 1..=SUFFIX_MAX {
             let name =
                 if number == 1 { usual.clone() } else { role_name(path, &format!("{suffix}-{number}"))? };
-            if (recorded == Some(&name) || !claimed.contains(&name)) && self.is_unused(&name)? {
+            if (recorded == Some(&name) || !claimed.contains(&name))
+                && (self.is_unused(&name)? || (name == usual && self.takes_assigned_name(&name, path)?))
+            {
                 if name != usual {
                     self.warn(format!(
                         "the role name {usual} is in use for something else, so {path} gets the role {name}"
                     ));
                 }
-                self.create_role(&name, (path, is_folder), level)?;
+                self.create_role(&name, reach, level)?;
                 claimed.insert(name.clone());
                 return Ok(name);
             }
@@ -188,27 +244,16 @@ impl Planner<'_, '_> {
         Ok(self.holders.of(name).is_none() && roles::get(&**self.view, name)?.is_none_or(is_empty))
     }
 
-    fn create_role(
-        &mut self,
-        name: &RoleName,
-        (path, is_folder): (&SecretName, bool),
-        level: AccessLevel,
-    ) -> Result<(), AppError> {
-        let (actions, verbs): (&[Action], _) = match level {
-            AccessLevel::Read => (&[Action::Read], "read"),
-            AccessLevel::Write if is_folder => {
-                (&[Action::Read, Action::Update, Action::Create], "read and change")
-            }
-            AccessLevel::Write => (&[Action::Read, Action::Update], "read and change"),
-        };
-        let own = pattern(self.mount(), path.as_str())?;
-        let more = if is_folder { " and the secrets below it" } else { "" };
-        self.note("create", format_args!("role {name}, which can {verbs} only {}{more}", own.as_str()));
-        let inside = is_folder.then(|| pattern(self.mount(), &format!("{path}/*"))).transpose()?;
-        let mut rules = Vec::new();
-        for path in [own].into_iter().chain(inside) {
-            rules.extend(actions.iter().map(|action| Rule { action: *action, path: path.clone() }));
-        }
+    fn create_role(&mut self, name: &RoleName, reach: &Reach, level: AccessLevel) -> Result<(), AppError> {
+        let verbs = if level == AccessLevel::Read { "read" } else { "read and change" };
+        let own = pattern(self.mount(), reach.own.path.as_str())?;
+        let more = if reach.own.is_folder { " and the secrets below it" } else { "" };
+        let layers = if reach.layers.is_empty() { "" } else { ", and read its layers" };
+        self.note(
+            "create",
+            format_args!("role {name}, which can {verbs} only {}{more}{layers}", own.as_str()),
+        );
+        let rules = reach.rules(self.mount(), level).map_err(|error| invalid_rule(&error))?;
         if let Some(emptied) = self.projects.role(self.view, name)? {
             return self.set_rules(&emptied, rules);
         }

@@ -38,8 +38,12 @@ impl Projects {
         let (caller, folder) = self.locate(caller, name)?.ok_or(AppError::NO_SUCH_PROJECT)?;
         let view = self.replica.view();
         let project = self.find(&view, &folder)?.ok_or(AppError::NO_SUCH_PROJECT)?;
-        self.visible(&view, &caller, &self.identities_of(&view, &caller)?, &project)?
-            .ok_or(AppError::NO_SUCH_PROJECT)
+        let summary = self.visible(&view, &caller, &self.identities_of(&view, &caller)?, &project)?;
+        let mut summary = summary.ok_or(AppError::NO_SUCH_PROJECT)?;
+        if summary.can_manage {
+            self.all(&view)?.iter().for_each(|other| add_shares(&mut summary, &project, other));
+        }
+        Ok(summary)
     }
 
     fn visible(
@@ -52,7 +56,12 @@ impl Projects {
         let can_manage = caller.authorize_project(&project.folder, Some(project), identities).is_ok();
         let mut unadopted = folder::children(view, &project.folder)?;
         unadopted.retain(|child| project.environment(child.name.as_str()).is_none());
-        let summary = self.summarize(view, caller, project, &unadopted, can_manage)?;
+        let mut summary = self.summarize(view, caller, project, &unadopted, can_manage)?;
+        for environment in &project.environments {
+            if !folder::exists(view, project, environment)? {
+                summary.environments.retain(|listed| listed.name != environment.name.as_str());
+            }
+        }
         Ok((can_manage || !summary.environments.is_empty()).then_some(summary))
     }
 
@@ -77,6 +86,7 @@ impl Projects {
             let can_write = may(Operation::Update) || may(Operation::Patch);
             if can_manage || can_read || can_write || may(Operation::List) {
                 let recorded = project.environment(name);
+                let layers = recorded.map(|it| self.layers_of(view, project, it)).transpose()?;
                 environments.push(EnvironmentSummary {
                     name: name.to_owned(),
                     path: path.to_string(),
@@ -85,6 +95,9 @@ impl Projects {
                     write_role: recorded.map(|it| it.write_role.to_string()),
                     can_read,
                     can_write,
+                    has_previews: recorded.is_some_and(|it| it.previews.is_some()),
+                    layers: layers.unwrap_or_default(),
+                    shared_with: Vec::new(),
                 });
             }
         }
@@ -96,6 +109,7 @@ impl Projects {
             owners: self.owners(view, project)?,
             owners_may_invite: project.owners_may_invite,
             can_manage,
+            offered: Vec::new(),
         })
     }
 
@@ -115,5 +129,17 @@ impl Projects {
         owners.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
         owners.dedup_by_key(|owner| (owner.kind, owner.id));
         Ok(owners)
+    }
+}
+
+/// Adds what `project` and `other` share with each other.
+fn add_shares(summary: &mut ProjectSummary, project: &Project, other: &Project) {
+    let offered = other.environments.iter().filter(|environment| environment.is_shared_with(&project.id));
+    summary.offered.extend(offered.map(|environment| format!("{}/{}", other.folder, environment.name)));
+    for listed in &mut summary.environments {
+        if project.environment(&listed.name).is_some_and(|environment| environment.is_shared_with(&other.id))
+        {
+            listed.shared_with.push(other.folder.to_string());
+        }
     }
 }

@@ -9,7 +9,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Attempt, ProjectPermit};
+use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::Project;
 
 use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
@@ -41,13 +41,20 @@ impl AccessReview {
         ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)).projects()
     }
 
-    /// Returns the project that contains the question's secret.
-    pub(super) fn project_of(&self, question: &Question) -> Result<Option<Project>, AppError> {
-        Ok(self.projects()?.into_iter().find(|project| {
-            let is_inside =
-                |attempt: &Attempt| matches!(attempt, Attempt::Secret { name, .. } if project.contains(name));
-            question.attempts.iter().any(is_inside)
-        }))
+    /// Returns the projects whose owners can give what the question asks: that of its secret, and for a read also those
+    /// with which it is shared.
+    pub(super) fn projects_of(&self, question: &Question) -> Result<Vec<Project>, AppError> {
+        let Some(Attempt::Secret { name, operation, .. }) = question.attempts.first() else {
+            return Ok(Vec::new());
+        };
+        let mut projects = self.projects()?;
+        let Some(own) = projects.iter().find(|project| project.contains(name)).cloned() else {
+            return Ok(Vec::new());
+        };
+        let readable = own.environment_at(name).filter(|_| *operation == Operation::Read);
+        projects.retain(|other| readable.is_some_and(|environment| environment.is_shared_with(&other.id)));
+        projects.insert(0, own);
+        Ok(projects)
     }
 }
 
@@ -57,19 +64,25 @@ impl Subject {
     }
 
     /// Ownership grants no operation on a secret, but a review that omitted it would mislead.
-    pub(super) fn ownership(&self, project: Option<&Project>) -> Option<Reason> {
-        let project = project.filter(|project| self.owns(project) && !self.is_disabled())?;
-        let text = format!("owns the project {}, and can give anyone access to it", project.folder);
+    pub(super) fn ownership(&self, projects: &[Project]) -> Option<Reason> {
+        let (position, project) =
+            projects.iter().enumerate().find(|(_, it)| self.owns(it) && !self.is_disabled())?;
+        let shared = if position == 0 { "" } else { ", with which this is shared" };
+        let text = format!("owns the project {}{shared}, and can give anyone access to it", project.folder);
         Some(Reason { verdict: Verdict::Note, grant: None, text })
     }
 
     /// The roles in the subject's own records.
     pub(crate) fn direct_roles(&self) -> BTreeSet<&RoleName> {
-        let has_own_row = !matches!(self.kind, SubjectKind::Person | SubjectKind::Machine)
-            || matches!(self.method, Some((_, AuthMethod::UserPass)));
-        let of_row = self.rights.first().filter(|_| has_own_row);
+        let of_row = self.rights.first().filter(|_| self.has_own_row());
         let records = self.identities().filter(|identity| Some(identity.id) == self.id);
         records.flat_map(Identity::roles).chain(of_row.into_iter().flat_map(|rights| &rights.roles)).collect()
+    }
+
+    /// Whether the rights of its next login are its own, and not those of a login role or mapping.
+    pub(super) fn has_own_row(&self) -> bool {
+        !matches!(self.kind, SubjectKind::Person | SubjectKind::Machine)
+            || matches!(self.method, Some((_, AuthMethod::UserPass)))
     }
 
     fn identities(&self) -> impl Iterator<Item = &Identity> {

@@ -47,7 +47,7 @@ pub struct Question {
 }
 
 impl Question {
-    fn of_secret(mount: &Mount, operation: Operation, name: &str) -> Result<Question, AppError> {
+    pub(super) fn of_secret(mount: &Mount, operation: Operation, name: &str) -> Result<Question, AppError> {
         let path = FullPath::of(mount.path(), name);
         let name = mount.name(name).map_err(|error| AppError::Invalid(format!("name {error}")))?;
         let attempts = vec![Attempt::Secret { mount: mount.clone(), operation, name }];
@@ -135,6 +135,7 @@ impl Questions {
                 if others.is_empty() { String::new() } else { format!(", not {}", others.join(" or ")) };
             question.warnings.push(format!("{text} is taken to mean {}{others}", question.path));
         }
+        question.warn_about_heirs(&self.replica.view())?;
         let is_open = |attempt: &Attempt| matches!(attempt, Attempt::Secret { mount, operation: Operation::Read, .. } if mount.is_built_in());
         if reads_without_token && question.attempts.iter().any(is_open) {
             question.tokenless = Some(TOKENLESS_READ);

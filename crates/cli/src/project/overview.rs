@@ -1,26 +1,34 @@
 //! `project list` and `project show`.
 
+use hyperion_vault_api::access::ProjectAccessListing;
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::owners::{ProjectAccess, ProjectCredential, ProjectMember};
+use hyperion_vault_api::layers::{EffectiveAccess, LayerInfo, ProjectDetails};
+use hyperion_vault_api::owners::{ProjectCredential, ProjectMember};
+use hyperion_vault_api::previews::PreviewInfo;
 use hyperion_vault_api::projects::{EnvironmentInfo, ProjectInfo};
 use hyperion_vault_api::temporary::TemporaryAccess;
 use hyperion_vault_core::full_path::FullPath;
 use serde::Serialize;
 
 use super::older_servers::explain;
-use super::temporary;
+use super::{previews, temporary};
 use crate::failure::with_hint;
 use crate::output::{self, Format, or_dash, printable, table, whole_secs};
+
+const TOKENLESS: &str =
+    "Every allowed address can also read every environment without a token (VAULT_READ_AUTH=none).";
 
 #[derive(Serialize)]
 struct Overview {
     #[serde(flatten)]
-    project: ProjectInfo,
+    details: ProjectDetails,
     /// Only for owners and admins.
     #[serde(flatten)]
-    access: Option<ProjectAccess>,
+    access: Option<ProjectAccessListing>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     temporary: Vec<TemporaryAccess>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    previews: Vec<PreviewInfo>,
 }
 
 pub(super) async fn list(client: &Client, format: &Format) -> anyhow::Result<()> {
@@ -35,27 +43,33 @@ pub(super) async fn list(client: &Client, format: &Format) -> anyhow::Result<()>
 }
 
 pub(super) async fn show(client: &Client, name: &str, format: &Format) -> anyhow::Result<()> {
-    let project = explain(client, client.read_project(name).await).await?;
+    let details = explain(client, client.read_project_details(name).await).await?;
+    let project = &details.project;
     let access = match project.can_manage {
         true => Some(members(client, name, format).await?),
         false => None,
     };
     let temporary = if project.can_manage { temporary::list(client, name).await? } else { Vec::new() };
-    output::print(format, &Overview { project, access, temporary }, describe)
+    let previews = previews::list(client, name, project).await?;
+    output::print(format, &Overview { details, access, temporary, previews }, describe)
 }
 
 /// Programs get the names that outlast a change of address, and people the ones that they know.
-async fn members(client: &Client, project: &str, format: &Format) -> anyhow::Result<ProjectAccess> {
+async fn members(client: &Client, project: &str, format: &Format) -> anyhow::Result<ProjectAccessListing> {
     let mut listed = client.project_members(project).await.map_err(with_hint)?;
-    for member in listed.access.members.iter_mut().filter(|_| !format.json) {
-        if let Some(known) = listed.known_as.get(&member.name) {
-            member.name.clone_from(known);
+    let known_as = std::mem::take(&mut listed.known_as);
+    let members = listed.access.members.iter_mut().map(|member| &mut member.name);
+    let names = members.chain(listed.effective.iter_mut().map(|found| &mut found.name));
+    for name in names.filter(|_| !format.json) {
+        if let Some(known) = known_as.get(name) {
+            name.clone_from(known);
         }
     }
-    Ok(listed.access)
+    Ok(listed)
 }
 
-fn describe(Overview { project, access, temporary }: &Overview) -> String {
+fn describe(Overview { details, access, temporary, previews }: &Overview) -> String {
+    let project = &details.project;
     let invitations = if project.owners_may_invite { "by owners and admins" } else { "by admins" };
     let heading = [
         format!("project      {}", path(project)),
@@ -69,17 +83,72 @@ fn describe(Overview { project, access, temporary }: &Overview) -> String {
             project.environments.iter().map(environment_row),
         ),
     ];
-    if let Some(access) = access.as_ref().filter(|access| !access.members.is_empty()) {
-        parts.push(table(["MEMBER", "KIND", "ENVIRONMENT", "ACCESS"], access.members.iter().map(member_row)));
-    }
-    if let Some(access) = access.as_ref().filter(|access| !access.credentials.is_empty()) {
-        let header = ["CREDENTIAL", "KIND", "ENVIRONMENT", "ACCESS", "CREATED BY", "EXPIRES", "FOR"];
-        parts.push(table(header, access.credentials.iter().map(credential_row)));
+    parts.extend(describe_layers(details));
+    parts.extend(access.iter().flat_map(describe_access));
+    if !previews.is_empty() {
+        parts.push(previews::describe(previews));
     }
     if !temporary.is_empty() {
         parts.push(temporary::describe(&path(project), temporary));
     }
     parts.join("\n\n")
+}
+
+fn describe_layers(details: &ProjectDetails) -> Vec<String> {
+    let name = |layer: &LayerInfo| {
+        format!("{}{}", layer.path, if layer.is_lost { " (no longer shared)" } else { "" })
+    };
+    let layers = details.layers.iter().map(|(of, layers)| [of.clone(), joined(layers.iter().map(name))]);
+    let shares = details.shares.iter().map(|(of, projects)| [of.clone(), projects.join(", ")]);
+    let is_unused = |path: &&String| details.layers.values().flatten().all(|layer| layer.path != **path);
+    let offered = details.offered.iter().filter(is_unused).map(|path| [path.clone()]);
+    let tables = [
+        unless_empty(["ENVIRONMENT", "INHERITS"], layers),
+        unless_empty(["ENVIRONMENT", "SHARED WITH"], shares),
+        unless_empty(["AVAILABLE AS A LAYER"], offered),
+    ];
+    tables.into_iter().flatten().collect()
+}
+
+fn describe_access(listed: &ProjectAccessListing) -> Vec<String> {
+    let members = listed.access.members.iter().map(|member| member_row(member, &listed.effective));
+    let credentials = listed.access.credentials.iter().map(credential_row);
+    let others = listed.effective.iter().filter_map(|found| other_row(found, listed));
+    let parts = [
+        unless_empty(["MEMBER", "KIND", "ENVIRONMENT", "ACCESS"], members),
+        unless_empty(
+            ["CREDENTIAL", "KIND", "ENVIRONMENT", "ACCESS", "CREATED BY", "EXPIRES", "FOR"],
+            credentials,
+        ),
+        unless_empty(["ALSO", "KIND", "ENVIRONMENT", "ACCESS", "THROUGH"], others),
+        listed.tokenless_reads.then(|| TOKENLESS.to_owned()),
+    ];
+    parts.into_iter().flatten().collect()
+}
+
+fn unless_empty<const N: usize>(
+    header: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> Option<String> {
+    let mut rows = rows.peekable();
+    rows.peek().is_some().then(|| table(header, rows))
+}
+
+/// Returns `None` if another table already shows this access.
+fn other_row(found: &EffectiveAccess, listed: &ProjectAccessListing) -> Option<[String; 5]> {
+    let credential = listed.access.credentials.iter().find(|own| own.full_name == found.name);
+    let is_shown = credential
+        .is_some_and(|own| own.environment == found.environment && own.level == found.level)
+        || listed.access.members.iter().any(|member| {
+            is_about(found, member) && (member.level == found.level || found.through.is_empty())
+        });
+    let (name, kind) = credential.map_or((&found.name, &found.kind), |own| (&own.name, &own.kind));
+    let through = joined(found.through.iter().cloned());
+    (!is_shown).then(|| [name.clone(), kind.clone(), found.environment.clone(), found.level.clone(), through])
+}
+
+fn is_about(found: &EffectiveAccess, member: &ProjectMember) -> bool {
+    (&found.kind, &found.name, &found.environment) == (&member.kind, &member.name, &member.environment)
 }
 
 fn environment_row(environment: &EnvironmentInfo) -> [String; 4] {
@@ -93,9 +162,16 @@ fn environment_row(environment: &EnvironmentInfo) -> [String; 4] {
     ]
 }
 
-fn member_row(member: &ProjectMember) -> [String; 4] {
+fn member_row(member: &ProjectMember, effective: &[EffectiveAccess]) -> [String; 4] {
+    let differing = effective.iter().find(|found| is_about(found, member) && found.level != member.level);
+    let actual = differing.map(|found| format!(" (in effect: {})", found.level)).unwrap_or_default();
     let note = if member.removable { "" } else { " (only an admin can remove it)" };
-    [member.name.clone(), member.kind.clone(), member.environment.clone(), format!("{}{note}", member.level)]
+    [
+        member.name.clone(),
+        member.kind.clone(),
+        member.environment.clone(),
+        format!("{}{actual}{note}", member.level),
+    ]
 }
 
 fn credential_row(credential: &ProjectCredential) -> [String; 7] {

@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use crate::emulator::Emulator;
+use crate::vault::{ADMIN, Vault};
 
 const README_TOUR: (&str, &str) = ("README.md", "## Quick start");
 
@@ -120,6 +121,15 @@ fn all_tours_work_on_one_server() {
 #[test]
 fn owners_run_a_project_as_the_guide_shows() {
     run_on_dev_server(&[("docs/guides/projects.md", ""), ("docs/guides/temporary-access.md", "")]);
+}
+
+/// The page has the whole output of each block, including standard error.
+#[test]
+fn an_owner_shares_values_between_six_services() {
+    let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    let address = format!("http://{}", vault.address());
+    let page = format!("```sh\nexec 2>&1\n```\n{}", document("docs/guides/six-services.md"));
+    run_in_demo_directory(&page, "", &[("VAULT_ADDR", &address), ("VAULT_TOKEN", ADMIN)]);
 }
 
 #[test]

@@ -56,6 +56,10 @@ pub enum Kind {
     Owner,
     /// The right of a project's owners to invite people.
     Invitations,
+    /// The right of CI jobs to their own previews in an environment, and to read what those inherit.
+    Previews,
+    /// The right of a project to use an environment of another one as a layer.
+    SharedLayer,
 }
 
 impl Kind {
@@ -87,6 +91,8 @@ impl Kind {
             Kind::Disabled => "disabled",
             Kind::Owner => "owner",
             Kind::Invitations => "invitations",
+            Kind::Previews => "previews",
+            Kind::SharedLayer => "shared_layer",
         }
     }
 }

@@ -1,8 +1,12 @@
 //! Copies the projects of another hyperion-vault. The destination adopts the secrets and roles that were copied before.
 
-use hyperion_vault_api::client::Client;
+mod layers;
+
+use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::layers::ProjectDetails;
 use hyperion_vault_api::projects::{EnvironmentInfo, EnvironmentRequest, ProjectInfo, PutProjectRequest};
 
+use self::layers::Part;
 use super::{list_both, report_removed, roles};
 use crate::destination::stop;
 use crate::error::Step;
@@ -13,15 +17,44 @@ use crate::run::{Run, mismatch};
 const FOLDER: &str = "admin/projects/";
 
 pub(crate) async fn copy(run: &Run<'_>) -> Step<()> {
-    let (mut originals, copies) = list_both(run, FOLDER, Client::list_projects).await?;
+    let (mut originals, copies) = list_both(run, FOLDER, list).await?;
     // One at a time, because the roles of different projects can compete for a name.
-    for project in &mut originals {
+    for ProjectDetails { project, .. } in &mut originals {
         if let Some(rename) = run.options.renames.iter().find(|rename| rename.from == project.mount) {
             project.mount.clone_from(&rename.to);
         }
-        run.recover(copy_project(run, project, find(&copies, &path(project))).await)?;
+        run.recover(copy_project(run, project, find(&copies, &path(project)).map(|it| &it.project)).await)?;
+    }
+    if !originals.is_empty() {
+        copy_layers(run, &originals).await?;
     }
     report_removed(run, FOLDER, |path| find(&originals, path).is_none() && find(&copies, path).is_some());
+    Ok(())
+}
+
+async fn list(client: &Client) -> Result<Vec<ProjectDetails>, ClientError> {
+    let mut listed = Vec::new();
+    for project in client.list_projects().await? {
+        listed.push(client.read_project_details(&format!("/{}", path(&project))).await?);
+    }
+    Ok(listed)
+}
+
+/// An environment gets the copies of its roles only once its layers account for their rules.
+async fn copy_layers(run: &Run<'_>, originals: &[ProjectDetails]) -> Step<()> {
+    let copies = list(&run.destination.client).await.map_err(|error| stop(error, FOLDER))?;
+    for part in [Part::Shares, Part::Layers] {
+        for original in originals {
+            if let Some(copy) = find(&copies, &path(&original.project)) {
+                layers::copy(run, part, original, copy).await?;
+            }
+        }
+    }
+    for copy in run.destination.client.list_projects().await.map_err(|error| stop(error, FOLDER))? {
+        if let Some(original) = find(originals, &path(&copy)) {
+            compare_roles(run, &original.project, &copy);
+        }
+    }
     Ok(())
 }
 
@@ -29,8 +62,8 @@ fn path(project: &ProjectInfo) -> String {
     format!("{}/{}", project.mount, project.name)
 }
 
-fn find<'a>(projects: &'a [ProjectInfo], wanted: &str) -> Option<&'a ProjectInfo> {
-    projects.iter().find(|project| path(project) == wanted)
+fn find<'a>(projects: &'a [ProjectDetails], wanted: &str) -> Option<&'a ProjectDetails> {
+    projects.iter().find(|details| path(&details.project) == wanted)
 }
 
 /// A project also lists the maps and folders that it could adopt.
@@ -54,7 +87,7 @@ async fn copy_project(run: &Run<'_>, project: &ProjectInfo, found: Option<&Proje
     }
     let request = missing_environments(run, &item, project, found)?;
     if let Some(found) = found.filter(|_| request.environments.is_empty()) {
-        return finish(run, &item, (project, found), Change::Unchanged);
+        return finish(run, &item, found, Change::Unchanged);
     }
     run.check_unchanged(&item, found.map(fingerprint).as_ref())?;
     let change = Change::of_write(found.is_some());
@@ -67,7 +100,7 @@ async fn copy_project(run: &Run<'_>, project: &ProjectInfo, found: Option<&Proje
         |copy: &ProjectInfo| request.environments.iter().all(|new| environment(copy, &new.name).is_some());
     let copy = written.map_err(|error| stop(error, &item.path))?.project.filter(is_whole);
     let copy = copy.ok_or_else(|| mismatch(&item, "its environments"))?;
-    finish(run, &item, (project, &copy), change)
+    finish(run, &item, &copy, change)
 }
 
 /// The destination would replace a secret or role that has not arrived with a new one, which no later run could undo.
@@ -102,12 +135,7 @@ fn missing_environments(
     Ok(request)
 }
 
-fn finish(
-    run: &Run<'_>,
-    item: &Item,
-    (project, copy): (&ProjectInfo, &ProjectInfo),
-    change: Change,
-) -> Step<()> {
+fn compare_roles(run: &Run<'_>, project: &ProjectInfo, copy: &ProjectInfo) {
     let access = |it: &EnvironmentInfo| (it.is_folder, it.read_role.clone(), it.write_role.clone());
     for old in environments(project) {
         if environment(copy, &old.name).is_some_and(|new| access(new) != access(old)) {
@@ -117,6 +145,9 @@ fn finish(
             run.report(Category::Manual.at(&format!("{}/{}", project.mount, old.path), problem, next_step));
         }
     }
+}
+
+fn finish(run: &Run<'_>, item: &Item, copy: &ProjectInfo, change: Change) -> Step<()> {
     run.count(item, Kind::Projects, change);
     run.record(item, Some(fingerprint(copy)))
 }

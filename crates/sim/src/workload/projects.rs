@@ -1,4 +1,6 @@
-//! Creates, renames and deletes environments. No fault may separate an environment's record, map and role.
+//! Creates, renames, deletes, layers and shares environments. No fault may separate an environment's record, map and roles.
+
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -7,29 +9,82 @@ use super::POLL_INTERVAL;
 use super::client::{Client, Request};
 
 const PROJECT: &str = "/v1/admin/projects/shop";
+/// The project with which environments are shared.
+const OTHER: &str = "/v1/admin/projects/outlet";
 
 pub(super) async fn step(client: &Client) {
     let random = &client.cluster.world.random;
     let name = || format!("e{}", random.number(0..3));
-    let (line, body) = match random.number(0..4) {
-        0 => (format!("POST {PROJECT}/delete"), json!({"environment": name()})),
-        1 => (format!("POST {PROJECT}/rename"), json!({"environment": name(), "to": name()})),
-        _ => (format!("PUT {PROJECT}"), json!({"environments": [{"name": name()}, {"name": "dev"}]})),
+    let layers = |project: &str, environment: &str, field: &str, value: &str| {
+        (format!("POST {project}/layers"), json!({"environments": [environment], field: [value]}))
     };
-    client.send(&Request::new("project change", line, &[200, 404, 409]).json(body)).await;
+    let requests = match random.number(0..8) {
+        0 => vec![(format!("POST {PROJECT}/delete"), json!({"environment": name()}))],
+        1 => vec![(format!("POST {PROJECT}/rename"), json!({"environment": name(), "to": name()}))],
+        2 => vec![layers(PROJECT, "dev", "remove", &name())],
+        3 => vec![layers(PROJECT, &name(), "withdraw_from", "outlet")],
+        4 | 5 => {
+            let layer = name();
+            vec![
+                create(PROJECT, &layer),
+                layers(PROJECT, "dev", "add", &layer),
+                create(OTHER, "prod"),
+                layers(PROJECT, &layer, "share_with", "outlet"),
+                layers(OTHER, "prod", "add", &format!("shop/{layer}")),
+            ]
+        }
+        _ => vec![create(PROJECT, &name())],
+    };
+    for (line, body) in requests {
+        client.send(&Request::new("project change", line, &[200, 404, 409]).json(body)).await;
+    }
+}
+
+fn create(project: &str, environment: &str) -> (String, Value) {
+    (format!("PUT {project}"), json!({"environments": [{"name": environment}, {"name": "dev"}]}))
 }
 
 pub(super) async fn verify(client: &Client) -> Result<(), String> {
-    let environments = read(client, PROJECT, "/environments").await;
-    for environment in environments.as_array().into_iter().flatten() {
-        let text = |field: &str| environment.get(field).and_then(Value::as_str).unwrap_or("missing");
-        let map = read(client, &format!("/v1/secrets/{}", text("path")), "/name").await;
-        let rule = read(client, &format!("/v1/roles/{}", text("write_role")), "/permissions/0/path").await;
-        if map != text("path") || rule != map {
-            return Err(format!("the environment {environment} has the map {map}, and a role for {rule}"));
+    for project in [PROJECT, OTHER] {
+        let project = read(client, project, "").await;
+        for environment in items(project.get("environments")) {
+            let layers = project.pointer(&format!("/layers/{}", text(environment, "name")));
+            let in_force = items(layers).filter(|layer| layer.get("is_lost") == Some(&Value::Bool(false)));
+            let paths = in_force.chain([environment]).map(|place| text(place, "path")).collect();
+            verify_environment(client, environment, &paths).await?;
         }
     }
     Ok(())
+}
+
+/// Each of `paths` must exist, and both roles must have rules for exactly those.
+async fn verify_environment(
+    client: &Client,
+    environment: &Value,
+    paths: &BTreeSet<&str>,
+) -> Result<(), String> {
+    for path in paths {
+        if read(client, &format!("/v1/secrets/{path}"), "/name").await != *path {
+            return Err(format!("the environment {environment} lacks the map {path}"));
+        }
+    }
+    for role in ["read_role", "write_role"] {
+        let rules = read(client, &format!("/v1/roles/{}", text(environment, role)), "/permissions").await;
+        if BTreeSet::from_iter(items(Some(&rules)).map(|rule| text(rule, "path"))) != *paths {
+            return Err(format!(
+                "the environment {environment} reaches {paths:?}, but its {role} has {rules}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn items(list: Option<&Value>) -> impl Iterator<Item = &Value> {
+    list.and_then(Value::as_array).into_iter().flatten()
+}
+
+fn text<'a>(object: &'a Value, field: &str) -> &'a str {
+    object.get(field).and_then(Value::as_str).unwrap_or("missing")
 }
 
 async fn read(client: &Client, path: &str, pointer: &str) -> Value {

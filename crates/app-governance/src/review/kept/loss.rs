@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use hyperion_vault_app::access::layers::reach;
 use hyperion_vault_app::access::roles::mounts_of;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::served_version;
 use hyperion_vault_core::mount::{KvVersion, Mount};
-use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Acl, AclMounts, Action, Capability, Role, Rule};
-use hyperion_vault_core::project::{AccessLevel, Environment, Project};
+use hyperion_vault_core::policy::{Acl, AclMounts, Action, Capability, Role};
+use hyperion_vault_core::project::{AccessLevel, Environment, Place, Project};
 use hyperion_vault_core::state::table::kv_mounts;
 use hyperion_vault_core::time::Timestamp;
 
 use super::IssuedTokens;
-use crate::projects::roles::pattern;
+use crate::projects::roles::invalid_rule;
 use crate::review::reasons::alone;
 use crate::review::subject::Rights;
 use crate::review::{AccessReview, Grant, Subject};
@@ -91,8 +91,12 @@ impl AccessReview {
         let mut loss =
             Loss { projects: Vec::from_iter(is_shut_out.then(|| project.clone())), ..Loss::default() };
         for (environment, left) in left.iter().filter(|(_, left)| *left != Some(AccessLevel::Write)) {
-            let path = project.path_of(&environment.name).map_err(AppError::internal)?;
-            let acl = |action| self.environment_acl(mount, &path, environment.is_folder, action);
+            let reach = reach(&self.replica.view(), &self.grants, project, environment)?;
+            let path = &reach.own.path;
+            let acl = |action| self.environment_acl(mount, &reach.own, action);
+            for layer in &reach.layers {
+                loss.scopes.push(self.environment_acl(mount, layer, Action::Read)?);
+            }
             loss.scopes.push(acl(Action::Any)?);
             let read = left.is_none().then_some(("read", Action::Read));
             for (level, action) in read.into_iter().chain([("write", Action::Update)]) {
@@ -132,17 +136,8 @@ impl AccessReview {
         self.acl(&Rights { roles: project.roles().cloned().collect(), ..Rights::default() })
     }
 
-    fn environment_acl(
-        &self,
-        mount: &Mount,
-        path: &SecretName,
-        is_folder: bool,
-        action: Action,
-    ) -> Result<Arc<Acl>, AppError> {
-        let mut rules = vec![Rule { action, path: pattern(mount, path.as_str())? }];
-        if is_folder {
-            rules.push(Rule { action, path: pattern(mount, &format!("{}/*", path.as_str()))? });
-        }
+    fn environment_acl(&self, mount: &Mount, place: &Place, action: Action) -> Result<Arc<Acl>, AppError> {
+        let rules = place.rules(mount, &[action]).map_err(|error| invalid_rule(&error))?;
         let additional = mounts_of(&rules, &self.replica.view(), &self.grants)?;
         let mounts = AclMounts { built_in: self.built_in_version()?, additional: &additional };
         let any = Role::built_in(Timestamp::EPOCH).ok_or_else(|| AppError::internal("no built-in role"))?;

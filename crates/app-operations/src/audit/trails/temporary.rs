@@ -1,4 +1,4 @@
-//! What was read from an environment during a temporary grant.
+//! What was read from an environment and its layers during a temporary grant.
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app_governance::owners::ListedGrant;
@@ -32,26 +32,34 @@ impl AuditTrails {
             to: Some(grant.ends_at.plus_ms(MARGIN_MS)),
             person: entities.first().cloned(),
             aliases: entities,
-            about: if let [(_, only)] = grant.paths.as_slice() { only.clone() } else { String::new() },
+            about: match grant.paths.as_slice() {
+                [(_, only)] if listed.layers.is_empty() => only.clone(),
+                [(_, only)] => folder_of(only).to_owned(),
+                _ => String::new(),
+            },
             actions: READS.to_vec(),
             outcomes: vec![Outcome::Ok],
             limit,
             ..Query::default()
         };
         let mut found = self.search_all_nodes(&query, cursor, Depth::Far).await?;
-        found.records.retain_mut(|record| confine(record, grant));
+        found.records.retain_mut(|record| confine(record, listed));
         Ok(found)
     }
 }
 
-/// Removes the names outside the grant's environment. Returns whether any name is inside.
-fn confine(record: &mut Record, grant: &TemporaryGrant) -> bool {
+/// Removes the names outside the grant's environment and layers. Returns whether any name is inside.
+fn confine(record: &mut Record, listed: &ListedGrant) -> bool {
     let mount = record.mount.as_deref().unwrap_or(BUILT_IN_MOUNT);
-    let time = record.time;
+    let mut granted = Vec::new();
+    for path in paths_at(&listed.grant, record.time) {
+        granted.push(path.to_owned());
+        granted.extend(listed.layers.iter().map(|layer| format!("{}/{layer}", folder_of(path))));
+    }
     let is_inside = |name: &str| {
         let path =
             if FullPath::is_full(name) { name.to_owned() } else { FullPath::of(mount, name).to_string() };
-        let mut rests = paths_at(grant, time).filter_map(|environment| path.strip_prefix(environment));
+        let mut rests = granted.iter().filter_map(|environment| path.strip_prefix(environment));
         rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     record.secrets.retain(|secret| is_inside(&secret.name));
@@ -59,6 +67,10 @@ fn confine(record: &mut Record, grant: &TemporaryGrant) -> bool {
         record.version = None;
     }
     !record.secrets.is_empty() || record.name.is_some()
+}
+
+fn folder_of(environment: &str) -> &str {
+    environment.rsplit_once('/').map_or(environment, |(folder, _)| folder)
 }
 
 /// Before and after its period, a path may belong to another project.

@@ -91,5 +91,14 @@ fn of_project(project: &Project) -> Holdings {
     if project.owners_may_invite {
         all.push((Item::with_id(Kind::Project, project.id), vec![Item::bare(Kind::Invitations)]));
     }
+    for (login, environment) in project.preview_logins() {
+        let previews = Item::named(Kind::Previews, format_args!("{}/{}", project.folder, environment.name));
+        all.push((Item::named(Kind::LoginRole, login.row.full_name()), vec![previews]));
+    }
+    for environment in &project.environments {
+        let layer = Item::named(Kind::SharedLayer, format_args!("{}/{}", project.folder, environment.name));
+        let receivers = environment.shared_with.iter().flatten();
+        all.extend(receivers.map(|id| (Item::with_id(Kind::Project, *id), vec![layer.clone()])));
+    }
     all
 }

@@ -151,3 +151,27 @@ async fn reports_neither_an_unconnected_aws_mount_nor_a_method_that_a_template_n
     assert!(!manual.contains(&"aws/config/root") && !manual.contains(&"identity/oidc/role/app"), "{report}");
     assert_eq!(get(&new, "aws/config/root").await["data"]["region"], "eu-west-1");
 }
+
+#[tokio::test]
+async fn layers_and_shares_arrive_with_their_roles() {
+    let old = start(&[
+        "project create shop -e base,prod",
+        "project create tools -e common",
+        "project share tools -e common --with shop --yes",
+        "project layer shop -e prod --add tools/common,base --yes",
+    ]);
+    let new = start(&[]);
+    let copy_and_compare = async || {
+        migrate((&old, ADMIN), &new, &[WITHOUT_LOGINS], 0);
+        for path in ["admin/projects/shop", "admin/projects/tools", "roles/shop-prod", "roles/shop-prod-read"]
+        {
+            assert_eq!(get(&new, path).await, get(&old, path).await, "{path}");
+        }
+    };
+    copy_and_compare().await;
+    expect(new.admin(Method::GET, "/v1/roles/shop-prod-2"), 404).await;
+    cli(&old, "project share tools -e common --withdraw shop --yes");
+    copy_and_compare().await;
+    cli(&old, "project layer shop -e prod --remove tools/common --yes");
+    copy_and_compare().await;
+}

@@ -132,10 +132,10 @@ impl Level for ClusterSetting {
             ClusterSetting::Crl(setting) => setting.level(),
             ClusterSetting::MethodRole(setting) => setting.level(),
             ClusterSetting::UserMapping(setting) => setting.level(),
+            ClusterSetting::Project(setting) => setting.level(),
             ClusterSetting::Quotas(_)
             | ClusterSetting::PasswordPolicy(_)
             | ClusterSetting::Destination(_)
-            | ClusterSetting::Project(_)
             | ClusterSetting::AuditDevice(_)
             | ClusterSetting::MethodData(_)
             | ClusterSetting::Sealed(_) => self.kind().level(),

@@ -1,0 +1,201 @@
+//! Adds and removes the layers of environments, and shares environments with other projects.
+//!
+//! This file changes only the record. `layers/follow.rs` then brings the roles and the other projects in line with it.
+
+mod follow;
+mod reads;
+mod roles;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::name::SecretName;
+use hyperion_vault_core::project::{
+    ENVIRONMENT_LAYERS_MAX, ENVIRONMENT_SHARES_MAX, Environment, Layer, PROJECT_ENVIRONMENTS_MAX, Project,
+};
+
+use super::plan::{Planner, parse_environment};
+use super::{LayersChange, NO_SUCH_ENVIRONMENT, folder};
+
+impl Planner<'_, '_> {
+    pub(super) fn change_layers(
+        &mut self,
+        mut project: Project,
+        change: &LayersChange,
+    ) -> Result<Project, AppError> {
+        check_counts(change)?;
+        let all = self.projects.all(self.view)?;
+        for name in &change.environments {
+            let (_, path) = parse_environment(&project, name)?;
+            let mut environment = project.environment(name).cloned().ok_or(NO_SUCH_ENVIRONMENT)?;
+            self.remove_layers(&project, &mut environment, &path, &change.remove)?;
+            for text in &change.add {
+                let layer = self.find_layer(&project, &all, text)?;
+                self.add_layer(&mut environment, &path, layer)?;
+            }
+            if !change.add.is_empty() {
+                self.reclaim_roles(&project, &mut environment, &all)?;
+                self.warn_about_nesting(&project, &environment, &path);
+            }
+            self.share(&mut environment, &path, &all, change)?;
+            if let Some(slot) = project.environments.iter_mut().find(|it| it.name == environment.name) {
+                *slot = environment;
+            }
+        }
+        Ok(project)
+    }
+
+    /// A name without a slash is an environment of the project itself.
+    fn layer_path(&self, project: &Project, text: &str) -> Result<SecretName, AppError> {
+        if text.contains('/') { self.sibling(text) } else { Ok(parse_environment(project, text)?.1) }
+    }
+
+    fn find_layer(&self, project: &Project, all: &[Project], text: &str) -> Result<Layer, AppError> {
+        let path = self.layer_path(project, text)?;
+        let found = all.iter().find_map(|source| {
+            let environment = source.environment_at(&path)?;
+            let is_whole = source.path_of(&environment.name).is_ok_and(|whole| whole == path);
+            let is_allowed = source.id == project.id || environment.is_shared_with(&project.id);
+            (is_whole && is_allowed).then_some((source, environment))
+        });
+        match found {
+            Some((source, environment)) if folder::exists(self.view, source, environment)? => {
+                check_not_previews(environment, &path)?;
+                Ok(Layer { project: source.id, path })
+            }
+            _ if project.contains(&path) => Err(NO_SUCH_ENVIRONMENT),
+            // The same answer whether or not it exists.
+            _ => Err(AppError::Conflict(format!(
+                "no environment {path} is shared with {}; ask the owners of its project to share it",
+                project.folder
+            ))),
+        }
+    }
+
+    fn remove_layers(
+        &mut self,
+        project: &Project,
+        environment: &mut Environment,
+        path: &SecretName,
+        names: &[String],
+    ) -> Result<(), AppError> {
+        let mut layers = environment.layers().to_vec();
+        for text in names {
+            let removed = self.layer_path(project, text)?;
+            match layers.extract_if(.., |layer| layer.path == removed).count() {
+                0 => self.warn(format!("{removed} is not a layer of {path}")),
+                _ => self.note("remove", format_args!("layer {removed} from {path}")),
+            }
+        }
+        environment.set_layers(layers);
+        Ok(())
+    }
+
+    fn add_layer(
+        &mut self,
+        environment: &mut Environment,
+        path: &SecretName,
+        layer: Layer,
+    ) -> Result<(), AppError> {
+        if layer.path == *path {
+            return Err(AppError::Invalid(format!("{path} cannot be a layer of itself")));
+        }
+        let mut layers = environment.layers().to_vec();
+        if layers.contains(&layer) {
+            return Ok(());
+        }
+        self.note("add", format_args!("layer {} to {path}", layer.path));
+        match layers.iter_mut().find(|lost| lost.path == layer.path) {
+            Some(lost) => *lost = layer,
+            None => layers.push(layer),
+        }
+        if layers.len() > ENVIRONMENT_LAYERS_MAX {
+            return Err(too_many_layers());
+        }
+        environment.set_layers(layers);
+        Ok(())
+    }
+
+    /// The layers of another project's environment are not this project's to know.
+    fn warn_about_nesting(&mut self, project: &Project, environment: &Environment, path: &SecretName) {
+        for layer in environment.layers() {
+            let nested = project.environment_at(&layer.path).map(Environment::layers).unwrap_or_default();
+            for missing in nested.iter().filter(|it| it.path != *path && !environment.layers().contains(it)) {
+                self.warn(format!(
+                    "{path} does not inherit {} through {}; add it as a layer too if it is needed",
+                    missing.path, layer.path
+                ));
+            }
+        }
+    }
+
+    fn share(
+        &mut self,
+        environment: &mut Environment,
+        path: &SecretName,
+        all: &[Project],
+        change: &LayersChange,
+    ) -> Result<(), AppError> {
+        let mut receivers = environment.shared_with.take().unwrap_or_default();
+        for name in &change.withdraw_from {
+            let other = self.other_project(all, name)?;
+            if receivers.remove(&other.id) {
+                self.note("end", format_args!("the sharing of {path} with {}", other.folder));
+            }
+        }
+        for name in &change.share_with {
+            check_not_previews(environment, path)?;
+            let other = self.other_project(all, name)?;
+            if receivers.insert(other.id) {
+                self.note("share", format_args!("{path} with {}", other.folder));
+                self.warn(format!(
+                    "the owners of a project with which {path} is shared can let anyone read it"
+                ));
+            }
+        }
+        if receivers.len() > ENVIRONMENT_SHARES_MAX {
+            return Err(too_many_shares());
+        }
+        environment.shared_with = (!receivers.is_empty()).then_some(receivers);
+        Ok(())
+    }
+
+    fn other_project<'p>(&self, all: &'p [Project], name: &str) -> Result<&'p Project, AppError> {
+        let folder = self.sibling(name)?;
+        if folder == *self.permit.folder() {
+            return Err(AppError::Invalid(format!(
+                "{folder} can use its own environments without sharing them"
+            )));
+        }
+        let found = all.iter().find(|other| other.folder == folder);
+        found.ok_or_else(|| AppError::missing(format!("there is no project {folder}")))
+    }
+}
+
+fn check_not_previews(environment: &Environment, path: &SecretName) -> Result<(), AppError> {
+    match environment.previews {
+        Some(_) => {
+            Err(AppError::Conflict(format!("{path} cannot be a layer, because CI jobs write its previews")))
+        }
+        None => Ok(()),
+    }
+}
+
+fn check_counts(change: &LayersChange) -> Result<(), AppError> {
+    if !(1..=PROJECT_ENVIRONMENTS_MAX).contains(&change.environments.len()) {
+        return Err(AppError::Invalid(format!("name from 1 to {PROJECT_ENVIRONMENTS_MAX} environments")));
+    }
+    if change.add.len().max(change.remove.len()) > ENVIRONMENT_LAYERS_MAX {
+        return Err(too_many_layers());
+    }
+    if change.share_with.len().max(change.withdraw_from.len()) > ENVIRONMENT_SHARES_MAX {
+        return Err(too_many_shares());
+    }
+    Ok(())
+}
+
+fn too_many_layers() -> AppError {
+    AppError::Invalid(format!("an environment can have at most {ENVIRONMENT_LAYERS_MAX} layers"))
+}
+
+fn too_many_shares() -> AppError {
+    AppError::Invalid(format!("an environment can be shared with at most {ENVIRONMENT_SHARES_MAX} projects"))
+}

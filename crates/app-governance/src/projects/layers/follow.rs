@@ -1,0 +1,237 @@
+//! Keeps layers right after any change to a project: in its own record, in the records of the projects that it shares
+//! with, and in the roles of all of them.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::project::{AccessLevel, Environment, Layer, Place, Project, Reach};
+
+use crate::projects::plan::{Planner, parse_environment};
+use crate::projects::{Change, PutProject};
+
+/// A project's record around a change, with all projects at those two times.
+struct Transition<'p> {
+    before: Option<&'p Project>,
+    after: Option<&'p Project>,
+    all_before: &'p [Project],
+    all_after: &'p [Project],
+    /// The environments whose roles also get back the rules that an admin has taken from them.
+    repaired: &'p [String],
+}
+
+impl Planner<'_, '_> {
+    /// Completes a plan that turns `before` into `after`, and returns the record to store.
+    pub(in crate::projects) fn follow_layers(
+        &mut self,
+        before: Option<&Project>,
+        mut after: Option<Project>,
+        change: &Change,
+    ) -> Result<Option<Project>, AppError> {
+        if let (Some(after), Change::Put(put)) = (&mut after, change) {
+            self.copy_layers(before, after, put)?;
+        }
+        if after.as_ref().is_some_and(|after| !after.has_layers() && !before.is_some_and(Project::has_layers))
+        {
+            return Ok(after);
+        }
+        if let Some((before, after)) = before.zip(after.as_mut()) {
+            *after = self.relocate_layers(after, before, Some(after))?;
+        }
+        let all_before = &self.projects.all(self.view)?;
+        let others = || all_before.iter().filter(|other| before.is_none_or(|before| before.id != other.id));
+        let all_after = &Vec::from_iter(others().chain(&after).cloned());
+        let repaired = match change {
+            Change::Layers(change) if !change.add.is_empty() => change.environments.as_slice(),
+            Change::Layers(_)
+            | Change::Put(_)
+            | Change::Rename { .. }
+            | Change::Delete { .. }
+            | Change::Owners(_) => &[],
+        };
+        let own = Transition { before, after: after.as_ref(), all_before, all_after, repaired };
+        self.follow_in_roles(&own)?;
+        let Some(source) = before else { return Ok(after) };
+        for old in others().filter(|other| refers_to(other, source)) {
+            let new = self.relocate_layers(old, source, after.as_ref())?;
+            self.follow_in_roles(&Transition { before: Some(old), after: Some(&new), repaired: &[], ..own })?;
+            if new != *old {
+                self.plan.commands.push(self.projects.put_command(self.view, &new)?);
+            }
+        }
+        Ok(after)
+    }
+
+    /// Gives each new copy of an environment the layers of its original.
+    fn copy_layers(
+        &mut self,
+        before: Option<&Project>,
+        after: &mut Project,
+        put: &PutProject,
+    ) -> Result<(), AppError> {
+        let other = put.from.as_ref().map(|from| self.projects.find(self.view, &self.sibling(from)?));
+        let other = other.transpose()?.flatten();
+        let project = after.clone();
+        for copy in &mut after.environments {
+            let name = copy.name.as_str();
+            let from = put.environments.iter().find(|new| new.name == name).map(|new| new.from.as_deref());
+            let original = from.map_or(other.as_ref().zip(Some(name)), |from| before.zip(from));
+            let is_new = before.is_none_or(|before| before.environment(name).is_none());
+            let Some((source, from)) = original.filter(|_| is_new) else { continue };
+            let (_, path) = parse_environment(&project, name)?;
+            let mut layers = Vec::new();
+            for layer in source.environment(from).map(Environment::layers).unwrap_or_default() {
+                match copied_layer(layer, source, &project, put.names_only) {
+                    Some(layer) => {
+                        self.note("add", format_args!("layer {} to {path}", layer.path));
+                        layers.push(layer);
+                    }
+                    None => {
+                        self.warn(format!("{path} does not get the layer {} of its original", layer.path))
+                    }
+                }
+            }
+            copy.set_layers(layers);
+        }
+        Ok(())
+    }
+
+    /// Returns `project` with its references to the changed project brought up to date. A deleted layer of another
+    /// project stays, so that programs fail with an explanation instead of starting without its variables.
+    fn relocate_layers(
+        &mut self,
+        project: &Project,
+        before: &Project,
+        after: Option<&Project>,
+    ) -> Result<Project, AppError> {
+        let is_own = project.id == before.id;
+        let mut updated = project.clone();
+        for environment in &mut updated.environments {
+            let mut layers = Vec::new();
+            for layer in environment.layers() {
+                let old = before.environment_at(&layer.path).filter(|_| layer.project == before.id);
+                let old = old.filter(|old| is_own || old.is_shared_with(&project.id));
+                let new = old
+                    .zip(after)
+                    .and_then(|(old, after)| after.path_of(&successor(old, before, after)?.name).ok());
+                match new {
+                    Some(path) => layers.push(Layer { path, ..*layer }),
+                    None if is_own && old.is_some() => {
+                        let (_, path) = parse_environment(project, environment.name.as_str())?;
+                        self.note("remove", format_args!("layer {} from {path}", layer.path));
+                        self.warn(format!("{path} loses the variables of {}", layer.path));
+                    }
+                    None => layers.push(layer.clone()),
+                }
+            }
+            // A layer may have been renamed to the name of a lost one.
+            let mut seen = BTreeSet::new();
+            layers.retain(|layer| seen.insert((layer.project, layer.path.clone())));
+            environment.set_layers(layers);
+            if after.is_none() {
+                environment
+                    .shared_with
+                    .take_if(|receivers| receivers.remove(&before.id) && receivers.is_empty());
+            }
+        }
+        Ok(updated)
+    }
+
+    fn follow_in_roles(&mut self, change: &Transition<'_>) -> Result<(), AppError> {
+        if let Some(before) = change.before {
+            before.environments.iter().try_for_each(|old| self.end_layers(change, before, old))?;
+        }
+        if let Some(after) = change.after {
+            after.environments.iter().try_for_each(|new| self.begin_layers(change, after, new))?;
+        }
+        Ok(())
+    }
+
+    /// Takes the layers that are no longer in force from the roles that `old` had.
+    fn end_layers(
+        &mut self,
+        change: &Transition<'_>,
+        before: &Project,
+        old: &Environment,
+    ) -> Result<(), AppError> {
+        let had = reach(before, old, change.all_before)?;
+        let new = change.after.and_then(|after| Some((after, successor(old, before, after)?)));
+        let has = new.map(|(after, new)| reach(after, new, change.all_after)).transpose()?;
+        for layer in &had.layers {
+            let is_ended = has.as_ref().is_some_and(|has| !has.layers.contains(layer));
+            for level in [AccessLevel::Write, AccessLevel::Read] {
+                // A withdrawal could no longer find a role that has left the record.
+                let has_left = new.is_none_or(|(_, new)| new.role(level) != old.role(level));
+                if is_ended || (has_left && !before.contains(&layer.path)) {
+                    self.take_layer(old.role(level), &had.own, layer)?;
+                }
+            }
+            if is_ended && new.is_some_and(|(_, new)| new.layers().iter().any(|it| it.path == layer.path)) {
+                self.warn(format!(
+                    "programs cannot start in {} until its owners remove the layer {}",
+                    had.own.path, layer.path
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the roles of `new` the layers that have come into force for them.
+    fn begin_layers(
+        &mut self,
+        change: &Transition<'_>,
+        after: &Project,
+        new: &Environment,
+    ) -> Result<(), AppError> {
+        let has = reach(after, new, change.all_after)?;
+        let old = change.before.and_then(|before| Some((before, successor(new, after, before)?)));
+        let had = old.map(|(before, old)| reach(before, old, change.all_before)).transpose()?;
+        let had: Vec<Place> = had.map(|had| had.layers).unwrap_or_default();
+        let is_repaired = change.repaired.iter().any(|name| name == new.name.as_str());
+        for layer in &has.layers {
+            let is_added = !had.contains(layer);
+            let mut is_given = false;
+            for level in [AccessLevel::Write, AccessLevel::Read] {
+                if is_added || is_repaired || old.is_none_or(|(_, old)| old.role(level) != new.role(level)) {
+                    is_given |= self.give_layer(after, new.role(level), &has.own, layer)?;
+                }
+            }
+            match (is_repaired, is_added) {
+                (true, true) => self.warn_about_layer(after, change.all_after, &has.own, layer)?,
+                (true, false) if is_given => {
+                    self.note("restore", format_args!("the access of {} to {}", has.own.path, layer.path));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn reach(project: &Project, environment: &Environment, all: &[Project]) -> Result<Reach, AppError> {
+    project.reach(environment, all).map_err(AppError::internal)
+}
+
+fn refers_to(project: &Project, other: &Project) -> bool {
+    project.environments.iter().any(|environment| {
+        environment.is_shared_with(&other.id)
+            || environment.layers().iter().any(|layer| layer.project == other.id)
+    })
+}
+
+/// Finds an environment of `from` in another version of the record. A rename keeps its roles, and new roles keep its name.
+fn successor<'p>(environment: &Environment, from: &Project, to: &'p Project) -> Option<&'p Environment> {
+    let by_role = to.environments.iter().find(|other| other.write_role == environment.write_role);
+    let is_another =
+        |other: &Environment| from.environments.iter().any(|it| it.write_role == other.write_role);
+    by_role.or_else(|| to.environment(environment.name.as_str()).filter(|other| !is_another(other)))
+}
+
+/// A copy of a project gets copies of its own layers, and nothing that was shared. A copy of only names gets no values.
+fn copied_layer(layer: &Layer, source: &Project, target: &Project, names_only: bool) -> Option<Layer> {
+    if source.id == target.id {
+        return (!names_only).then(|| layer.clone());
+    }
+    let original = source.environment_at(&layer.path).filter(|_| layer.project == source.id)?;
+    let copy = target.environment(original.name.as_str())?;
+    Some(Layer { project: target.id, path: target.path_of(&copy.name).ok()? })
+}

@@ -1,0 +1,184 @@
+//! Adds and removes the rules of a layer in a role, and says whom that affects. Other rules stay as they are.
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::scan::scan_table;
+use hyperion_vault_core::limits::ROLE_RULES_MAX;
+use hyperion_vault_core::mount::Mount;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Acl, Action, Operation, Policy, Rule};
+use hyperion_vault_core::project::{AccessLevel, Environment, Place, Project};
+use hyperion_vault_core::state::Command;
+use hyperion_vault_core::state::command::DeleteRole;
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+use hyperion_vault_core::state::table::{role_tokens, roles};
+
+use crate::projects::plan::Planner;
+use crate::projects::roles::invalid_rule;
+
+impl Planner<'_, '_> {
+    /// Returns whether the role lacked the layer. One that no longer reads the environment `own` gets nothing.
+    pub(super) fn give_layer(
+        &mut self,
+        project: &Project,
+        role: &RoleName,
+        own: &Place,
+        layer: &Place,
+    ) -> Result<bool, AppError> {
+        let mount = self.mount();
+        let mut rules = self.planned_rules(role)?;
+        if !own.is_covered(mount, &rules, Action::Read) || layer.is_covered(mount, &rules, Action::Read) {
+            return Ok(false);
+        }
+        rules.extend(layer.rules(mount, &[Action::Read]).map_err(|error| invalid_rule(&error))?);
+        if rules.len() > ROLE_RULES_MAX {
+            return Err(AppError::Conflict(format!(
+                "the role {role} would have more than {ROLE_RULES_MAX} rules; ask an admin to remove some"
+            )));
+        }
+        self.replan_rules(role, rules)?;
+        // The jobs of previews get their rights from the record, and hold no role.
+        let previews =
+            project.credentials.iter().filter(|it| it.preview_lifetime.is_some() && it.role == *role);
+        let holders = self.holders.of(role).map(|_| self.holders.describe(role));
+        let gainers =
+            Vec::from_iter(holders.into_iter().chain(previews.map(|it| format!("CI login {}", it.name))));
+        if !gainers.is_empty() {
+            self.warn(format!(
+                "the holders of {role} gain read access to {}: {}",
+                layer.path,
+                gainers.join(", ")
+            ));
+        }
+        Ok(true)
+    }
+
+    pub(super) fn take_layer(&mut self, role: &RoleName, own: &Place, layer: &Place) -> Result<(), AppError> {
+        let mount = self.mount();
+        let before = self.planned_rules(role)?;
+        // After the mount has moved, the rules have its earlier path, to which it may return.
+        let own_end = format!("/{}", own.path);
+        let earlier =
+            before.iter().filter_map(|rule| rule.path.as_str().strip_prefix('/')?.strip_suffix(&own_end));
+        let mut mounts = vec![mount.path()];
+        mounts.extend(earlier.filter(|_| !own.is_covered(mount, &before, Action::Read)));
+        let is_of_layer = |rule: &Rule| {
+            let mut paths = mounts.iter().filter_map(|mount| rule.path.within(mount));
+            rule.action == Action::Read && paths.any(|path| layer.patterns().any(|pattern| pattern == path))
+        };
+        let rules = Vec::from_iter(before.iter().filter(|rule| !is_of_layer(rule)).cloned());
+        let holders = self.holders.of(role).map(|_| self.holders.describe(role));
+        if layer.is_covered(mount, &rules, Action::Read) {
+            self.warn(format!(
+                "the role {role} can still read {}, by a rule that an admin added",
+                layer.path
+            ));
+        } else if let Some(holders) = holders.filter(|_| rules != before) {
+            self.warn(format!("the holders of {role} no longer inherit {}: {holders}", layer.path));
+        }
+        if rules == before { Ok(()) } else { self.replan_rules(role, rules) }
+    }
+
+    /// Says who can now change the environment `own`, and who reads it without being able to read its new layer.
+    pub(super) fn warn_about_layer(
+        &mut self,
+        project: &Project,
+        all: &[Project],
+        own: &Place,
+        layer: &Place,
+    ) -> Result<(), AppError> {
+        let mount = self.mount();
+        let writers = project.environment_at(&layer.path).map(|source| &source.write_role);
+        let writers = writers.filter(|role| self.holders.of(role).is_some());
+        let named = writers.map(|role| format!(": {}", self.holders.describe(role))).unwrap_or_default();
+        self.warn(format!("whoever can change {} also changes what inherits it{named}", layer.path));
+        let mut left_out = Vec::new();
+        for role in roles::all(&**self.view)? {
+            let reads = |place: &Place| place.is_covered(mount, &role.rules, Action::Read);
+            let is_other = || all.iter().flat_map(Project::roles).all(|recorded| *recorded != role.name);
+            if reads(own) && !reads(layer) && is_other() && self.holders.of(&role.name).is_some() {
+                left_out.push(format!("role {}", role.name));
+            }
+        }
+        let built_in = self.projects.mounts.as_served(Mount::default())?.version();
+        for stored in scan_table::<StoredPolicy>(&**self.view).small_pages() {
+            let stored = stored?;
+            let Ok(policy) = Policy::parse(&stored.text) else { continue };
+            let acl = Acl::of_policy_alone(&policy, built_in);
+            let reads = |place: &Place| acl.allows_in(mount, Operation::Read, &place.path);
+            left_out.extend((reads(own) && !reads(layer)).then(|| format!("policy {}", stored.name)));
+        }
+        for grant in left_out {
+            self.warn(format!(
+                "the {grant} reads {} but not {}, so it is no longer enough to start a program",
+                own.path, layer.path
+            ));
+        }
+        Ok(())
+    }
+
+    /// An adoption passes over a role that reads more than its environment. Once the layers account for that, the role
+    /// takes the place of its unused substitute.
+    pub(super) fn reclaim_roles(
+        &mut self,
+        project: &Project,
+        environment: &mut Environment,
+        all: &[Project],
+    ) -> Result<(), AppError> {
+        let reach = project.reach(environment, all).map_err(AppError::internal)?;
+        for level in [AccessLevel::Write, AccessLevel::Read] {
+            let Some(former) = self.projects.former_role(self.view, self.mount(), &reach, level)? else {
+                continue;
+            };
+            let substitute = environment.role(level).clone();
+            let is_used = self.holders.of(&substitute).is_some()
+                || role_tokens::any(&**self.view, &substitute)?
+                || project.credentials.iter().any(|credential| credential.role == substitute);
+            let stored = self.projects.role(self.view, &substitute)?;
+            if substitute == former
+                || is_used
+                || !stored.is_some_and(|role| reach.confines(self.mount(), &role))
+            {
+                continue;
+            }
+            self.note("adopt", format_args!("role {former} in place of the unused role {substitute}"));
+            self.plan.commands.push(Command::DeleteRole(DeleteRole { name: substitute }));
+            match level {
+                AccessLevel::Read => environment.read_role = former,
+                AccessLevel::Write => environment.write_role = former,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the rules that a role will have after the commands planned so far.
+    fn planned_rules(&self, name: &RoleName) -> Result<Vec<Rule>, AppError> {
+        let stored = || Ok(self.projects.role(self.view, name)?.map(|role| role.rules).unwrap_or_default());
+        let planned = self.plan.commands.iter().rev().find_map(|command| rules_set_by(command, name));
+        planned.map_or_else(stored, |rules| Ok(rules.to_vec()))
+    }
+
+    fn replan_rules(&mut self, name: &RoleName, rules: Vec<Rule>) -> Result<(), AppError> {
+        self.plan.commands.retain(|command| !matches!(command, Command::SetRules(set) if set.name == *name));
+        for command in &mut self.plan.commands {
+            if let Command::CreateRole(create) = command
+                && create.name == *name
+            {
+                create.rules = rules;
+                create.mac = Some(self.projects.grants.mac(&create.mac_input())?);
+                return Ok(());
+            }
+        }
+        let role = self.projects.role(self.view, name)?;
+        self.set_rules(&role.ok_or_else(|| AppError::internal("a planned role does not exist"))?, rules)
+    }
+}
+
+fn rules_set_by<'c>(command: &'c Command, name: &RoleName) -> Option<&'c [Rule]> {
+    if let Command::CreateRole(create) = command {
+        return (create.name == *name).then_some(&create.rules);
+    }
+    if let Command::SetRules(set) = command {
+        return (set.name == *name).then_some(&set.rules);
+    }
+    matches!(command, Command::DeleteRole(delete) if delete.name == *name).then_some(&[])
+}

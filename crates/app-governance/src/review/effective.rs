@@ -1,0 +1,257 @@
+//! Finds everyone who has access to a project's environments, by the ACL that authorizes their requests.
+//!
+//! Each subject is listed for what it holds itself. Owners may not list the members of a group, so it stands for them.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
+use hyperion_vault_core::project::{Environment, Project};
+use hyperion_vault_core::state::table::secrets;
+
+use super::reasons::alone;
+use super::subject::Rights;
+use super::{AccessReview, Grant, Question, Scope, Subject, SubjectKind};
+
+/// The most secrets of a folder environment for which access is examined.
+const SECRETS_MAX: usize = 128;
+
+/// What a subject can do in one environment.
+pub struct Effective {
+    pub kind: &'static str,
+    pub name: String,
+    /// See [`Subject::known_as`].
+    pub known_as: Option<String>,
+    pub environment: String,
+    /// `read`, `write`, `write-only`, or `none` for a member who is disabled or denied by a policy.
+    pub level: &'static str,
+    /// The reasons other than a lasting grant of the environment.
+    pub through: Vec<String>,
+}
+
+/// The requests that count as reading and changing an environment.
+struct Probe<'a> {
+    environment: &'a Environment,
+    read: Question,
+    write: Question,
+}
+
+struct Survey<'a> {
+    review: &'a AccessReview,
+    is_admin: bool,
+    probes: Vec<Probe<'a>>,
+    /// For each role of any project, its environment and the environments of this project that are layers of it.
+    layered: BTreeMap<&'a RoleName, (String, Vec<&'a Environment>)>,
+    /// For each role and policy, whether it alone gives any access, by probe.
+    gives: BTreeMap<Grant, Vec<bool>>,
+}
+
+impl AccessReview {
+    /// Admins are listed only for the other roles and policies that they hold.
+    pub(crate) async fn effective_access(
+        &self,
+        permit: &ProjectPermit,
+        project: Project,
+    ) -> Result<Vec<Effective>, AppError> {
+        let permit = permit.clone();
+        self.blocking(move |review| {
+            let all = review.projects()?;
+            let mut survey = Survey::new(review, &permit, &project, &all)?;
+            let mut found = Vec::new();
+            for subject in review.load(Scope::Everything)?.subjects {
+                if !matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy) {
+                    found.extend(survey.examine(&subject)?);
+                }
+            }
+            found.extend(preview_logins(&project, &all));
+            Ok(found)
+        })
+        .await
+    }
+
+    fn probe<'a>(
+        &self,
+        permit: &ProjectPermit,
+        project: &Project,
+        environment: &'a Environment,
+    ) -> Result<Probe<'a>, AppError> {
+        let mount = self.questions.secret_mounts.as_served(permit.caller().mount.clone())?;
+        let path = project.path_of(&environment.name).map_err(AppError::internal)?;
+        let mut names = vec![path.clone()];
+        if environment.is_folder {
+            let scope = secrets::Scope { mount: path.mount(), prefix: &format!("{path}/") };
+            names.extend(
+                secrets::page(&*self.replica.view(), scope, None, SECRETS_MAX)?.into_iter().map(|it| it.name),
+            );
+        }
+        let ask = |operations: &[Operation]| {
+            let pairs =
+                operations.iter().flat_map(|operation| names.iter().map(|name| (*operation, name.clone())));
+            let attempts =
+                pairs.map(|(operation, name)| Attempt::Secret { mount: mount.clone(), operation, name });
+            let question = Question::of_secret(&mount, Operation::Read, path.as_str())?;
+            Ok::<_, AppError>(Question { attempts: attempts.collect(), ..question })
+        };
+        Ok(Probe {
+            environment,
+            read: ask(&[Operation::Read])?,
+            write: ask(&[Operation::Update, Operation::Patch])?,
+        })
+    }
+
+    fn level(&self, subject: &Subject, probe: &Probe<'_>) -> Result<Option<&'static str>, AppError> {
+        Ok(
+            match (
+                self.allowing(subject, &probe.read)?.is_some(),
+                self.allowing(subject, &probe.write)?.is_some(),
+            ) {
+                (true, true) => Some("write"),
+                (true, false) => Some("read"),
+                (false, true) => Some("write-only"),
+                (false, false) => None,
+            },
+        )
+    }
+}
+
+impl<'a> Survey<'a> {
+    fn new(
+        review: &'a AccessReview,
+        permit: &ProjectPermit,
+        project: &'a Project,
+        all: &'a [Project],
+    ) -> Result<Survey<'a>, AppError> {
+        let probes =
+            project.environments.iter().map(|environment| review.probe(permit, project, environment));
+        let mut layered = BTreeMap::new();
+        for other in all {
+            for heir in other.environments.iter().filter(|heir| heir.layers.is_some()) {
+                let entry = (format!("{}/{}", other.folder, heir.name), inherited_from(project, other, heir));
+                layered.extend([(&heir.read_role, entry.clone()), (&heir.write_role, entry)]);
+            }
+        }
+        let probes = probes.collect::<Result<_, _>>()?;
+        Ok(Survey { review, is_admin: permit.is_admin(), probes, layered, gives: BTreeMap::new() })
+    }
+
+    fn examine(&mut self, subject: &Subject) -> Result<Vec<Effective>, AppError> {
+        let held = holdings(subject);
+        held.iter().try_for_each(|(grant, _)| self.learn(grant))?;
+        let mut found = Vec::new();
+        for (index, probe) in self.probes.iter().enumerate() {
+            let environment = probe.environment;
+            let gives = |grant: &Grant| self.gives.get(grant).and_then(|all| all.get(index)) == Some(&true);
+            let mut reasons = BTreeSet::new();
+            for (grant, how) in &held {
+                if is_role_of(environment, grant) || (gives(grant) && self.applies(subject, grant, probe)?) {
+                    reasons.insert(self.reason(environment, grant, *how));
+                }
+            }
+            if reasons.is_empty() {
+                continue;
+            }
+            let level = self.review.level(subject, probe)?;
+            found.extend(level.or(reasons.contains(&None).then_some("none")).map(|level| Effective {
+                kind: subject.kind.as_str(),
+                name: subject.name.clone(),
+                known_as: subject.known_as.clone(),
+                environment: environment.name.to_string(),
+                level,
+                through: reasons.into_iter().flatten().collect(),
+            }));
+        }
+        Ok(found)
+    }
+
+    /// A templated policy gives access to only some of its holders.
+    fn applies(&self, subject: &Subject, grant: &Grant, probe: &Probe<'_>) -> Result<bool, AppError> {
+        let Some(rights) = subject.rights.first().filter(|_| matches!(grant, Grant::Policy(_))) else {
+            return Ok(true);
+        };
+        Ok(self
+            .review
+            .level(&Subject::new(subject.kind, &subject.name, alone(grant, rights)), probe)?
+            .is_some())
+    }
+
+    fn learn(&mut self, grant: &Grant) -> Result<(), AppError> {
+        let Entry::Vacant(entry) = self.gives.entry(grant.clone()) else { return Ok(()) };
+        let rights = Rights::of_grant(grant);
+        let is_ordinary = self.review.acl(&rights)?.is_some_and(|acl| !acl.is_admin());
+        let holder = Subject::new(grant.kind(), &grant.name(), rights);
+        let gives =
+            self.probes.iter().map(|probe| Ok(is_ordinary && self.review.level(&holder, probe)?.is_some()));
+        entry.insert(gives.collect::<Result<_, AppError>>()?);
+        Ok(())
+    }
+
+    /// Returns `None` for a lasting grant of the environment. Only admins see the names of other roles and policies.
+    fn reason(&self, environment: &Environment, grant: &Grant, how: Option<&str>) -> Option<String> {
+        if is_role_of(environment, grant) {
+            return how.map(str::to_owned);
+        }
+        let layered = if let Grant::Role(role) = grant { self.layered.get(role) } else { None };
+        Some(match layered.filter(|(_, layers)| layers.contains(&environment)) {
+            Some((heir, _)) => format!("layer of {heir}"),
+            None if self.is_admin => format!("{} {}", grant.kind().as_str(), grant.name()),
+            None => format!("an admin's {}", grant.kind().as_str()),
+        })
+    }
+}
+
+/// Returns the environments of `source` that are layers of `heir`, which belongs to `project`.
+fn inherited_from<'a>(source: &'a Project, project: &Project, heir: &Environment) -> Vec<&'a Environment> {
+    let layers = project.reach(heir, std::slice::from_ref(source)).into_iter().flat_map(|reach| reach.layers);
+    layers.filter_map(|layer| source.environment_at(&layer.path)).collect()
+}
+
+/// The jobs of previews get their rights from the record instead of a role.
+fn preview_logins(project: &Project, all: &[Project]) -> Vec<Effective> {
+    let mut found = Vec::new();
+    for other in all {
+        for login in other.credentials.iter().filter(|credential| credential.preview_lifetime.is_some()) {
+            let Some(heir) = other.environments.iter().find(|it| it.read_role == login.role) else {
+                continue;
+            };
+            found.extend(inherited_from(project, other, heir).into_iter().map(|layer| Effective {
+                kind: SubjectKind::LoginRole.as_str(),
+                name: login.row.full_name(),
+                known_as: None,
+                environment: layer.name.to_string(),
+                level: "read",
+                through: vec![format!("layer of {}/{}", other.folder, heir.name)],
+            }));
+        }
+    }
+    found
+}
+
+fn is_role_of(environment: &Environment, grant: &Grant) -> bool {
+    matches!(grant, Grant::Role(role) if [&environment.read_role, &environment.write_role].contains(&role))
+}
+
+/// Returns what the subject holds itself, with how it holds it unless that is a lasting grant. A login role or group
+/// mapping stands for those who log in through it.
+fn holdings(subject: &Subject) -> BTreeSet<(Grant, Option<&'static str>)> {
+    let of_token = |rights: &Rights| {
+        Rights { roles: rights.roles.clone(), policies: rights.policies.clone(), ..Rights::default() }
+            .grants()
+    };
+    let next = subject.rights.first().map(of_token).unwrap_or_default();
+    let mut held =
+        BTreeSet::from_iter(next.iter().filter(|_| subject.has_own_row()).map(|it| (it.clone(), None)));
+    // A machine has no next login to compare with.
+    let sessions = subject.rights.iter().skip(1).filter(|_| subject.kind != SubjectKind::Machine);
+    let earlier = sessions.flat_map(of_token).filter(|grant| !next.contains(grant));
+    held.extend(earlier.map(|grant| (grant, Some("an earlier login"))));
+    if let Some(record) = subject.record() {
+        held.extend(record.roles().iter().map(|role| (Grant::Role(role.clone()), None)));
+        held.extend(record.policies.iter().map(|policy| (Grant::Policy(policy.clone()), None)));
+        let in_force = subject.rights.iter().flat_map(|rights| &rights.temporary);
+        let own = in_force.filter(|grant| record.temporary_grants().contains(grant));
+        held.extend(own.map(|grant| (Grant::Role(grant.role.clone()), Some("temporary access"))));
+    }
+    held
+}
