@@ -76,6 +76,12 @@ fn only_a_first_installation_requires_tokens_for_reads() {
     dpkg(upgraded.path(), &["--install"], &earlier_package(upgraded.path(), "#VAULT_READ_AUTH=token\n"));
     assert_eq!(install(&upgraded), [""; 0]);
 
+    let put_back = empty_root();
+    fs::create_dir_all(put_back.path().join("etc/hyperion-vault")).unwrap();
+    fs::write(put_back.path().join(SETTINGS), "# Added by `hyperion-vault server init`.\nNODE_ID=1\n")
+        .unwrap();
+    assert_eq!(install(&put_back), ["VAULT_READ_AUTH=token", "NODE_ID=1"]);
+
     let from_tarball = empty_root();
     fs::create_dir_all(from_tarball.path().join("etc/hyperion-vault")).unwrap();
     fs::write(from_tarball.path().join(SETTINGS), "NODE_ID=2\n#VAULT_READ_AUTH=token\n").unwrap();
