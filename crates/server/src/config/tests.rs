@@ -205,8 +205,8 @@ fn parses_listen_address() {
         ["VAULT_API_LISTEN: specifies a different port from VAULT_API_PORT; set only one"]
     );
     assert_eq!(
-        error_messages(&[("VAULT_API_LISTEN", "8200")]),
-        ["VAULT_API_LISTEN: \"8200\" has no port; expected host:port"]
+        error_messages(&[("VAULT_API_LISTEN", "localhost")]),
+        ["VAULT_API_LISTEN: \"localhost\" has no port; expected host:port"]
     );
 }
 
