@@ -19,7 +19,9 @@ use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoClientAuth, ResolvesServerCertUsingSni, VerifierBuilderError, WebPkiClientVerifier};
+use rustls::server::{
+    NoClientAuth, ResolvesServerCert, ResolvesServerCertUsingSni, VerifierBuilderError, WebPkiClientVerifier,
+};
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 use sha2::{Digest, Sha256};
@@ -93,8 +95,19 @@ pub struct ReloadableTls {
     is_managed: bool,
     /// Fingerprint of the files at the last load attempt, whether or not it succeeded.
     last_fingerprint: Mutex<Fingerprint>,
+    second: Option<SecondCertificate>,
 }
 
+type Resolver = Arc<dyn ResolvesServerCert>;
+
+/// A certificate that some clients get instead of the one in the files.
+pub struct SecondCertificate {
+    pub names: Vec<String>,
+    /// Takes the resolver of the files, and returns one that chooses between both certificates.
+    pub wrap: Box<dyn Fn(Resolver) -> Resolver + Send + Sync>,
+}
+
+#[derive(Clone)]
 struct LoadedTls {
     config: Arc<ServerConfig>,
     not_after: Option<Timestamp>,
@@ -127,6 +140,7 @@ impl ReloadableTls {
             current,
             is_managed: false,
             last_fingerprint: Mutex::new(content.fingerprint()),
+            second: None,
         })
     }
 
@@ -149,7 +163,29 @@ impl ReloadableTls {
             .with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));
         let empty = LoadedTls { config: Arc::new(config), not_after: None, dns_names: Vec::new() };
         let current = ArcSwap::from_pointee(empty);
-        Ok(ReloadableTls { files, current, is_managed: true, last_fingerprint: Mutex::default() })
+        Ok(ReloadableTls {
+            files,
+            current,
+            is_managed: true,
+            last_fingerprint: Mutex::default(),
+            second: None,
+        })
+    }
+
+    #[must_use]
+    pub fn with_second(self, second: Option<SecondCertificate>) -> ReloadableTls {
+        let tls = ReloadableTls { second, ..self };
+        tls.store(Arc::unwrap_or_clone(tls.current.load_full()));
+        tls
+    }
+
+    fn store(&self, mut loaded: LoadedTls) {
+        if let Some(SecondCertificate { names, wrap }) = &self.second {
+            let config = Arc::make_mut(&mut loaded.config);
+            config.cert_resolver = wrap(Arc::clone(&config.cert_resolver));
+            loaded.dns_names.extend_from_slice(names);
+        }
+        self.current.store(Arc::new(loaded));
     }
 
     /// Returns the configuration for new handshakes.
@@ -205,7 +241,7 @@ impl ReloadableTls {
     }
 
     fn install(&self, content: &PemFiles) -> Result<Reload, TlsError> {
-        self.current.store(Arc::new(content.current(&self.files)?));
+        self.store(content.current(&self.files)?);
         Ok(Reload::Reloaded)
     }
 

@@ -3,6 +3,7 @@
 //! Each node keeps its own key and certificate on its disk, so HTTPS needs neither a quorum nor the KMS.
 
 pub mod acme;
+mod kept_ca;
 mod renewal;
 #[cfg(test)]
 mod renewal_tests;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_http::listen::Listen;
+pub use kept_ca::KeptCa;
 use rcgen::KeyPair;
 pub(crate) use renewal::Renewal;
 use rustls::pki_types::CertificateDer;
@@ -28,6 +30,13 @@ pub struct Managed {
     pub names: Vec<String>,
     pub issuer: Arc<dyn Issuer>,
     pub challenges: Option<Challenges>,
+}
+
+impl Managed {
+    /// Identifies the issuer and the names.
+    fn order(&self) -> String {
+        format!("{} {}", self.issuer.id(), self.names.join(","))
+    }
 }
 
 /// What a node needs to answer the HTTP-01 challenges of every node with the same account key.

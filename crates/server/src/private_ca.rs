@@ -12,7 +12,7 @@ use std::{fs, io};
 use hyperion_vault_core::server_ca::{CaFingerprint, ServerCa};
 use hyperion_vault_core::text_file;
 use hyperion_vault_core::time::Timestamp;
-use hyperion_vault_trust::{TrustError, parse_certificates};
+use hyperion_vault_trust::{PRIVATE_CA_NAME, TrustError, parse_certificates};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CidrSubnet, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
@@ -55,7 +55,7 @@ pub enum CaError {
     InvalidScope(String),
     #[error(
         "the private CA cannot certify {0}; use a subdomain of the vault's name, a private IP address, or a name \
-         within the --ca-scope of the first `server init`"
+         within the --ca-scope of the first `server init`, or replace the CA with `server init --change --new-ca`"
     )]
     OutOfScope(String),
     #[error("the private CA expires too soon to issue a certificate; check the clock, or replace the CA")]
@@ -145,6 +145,17 @@ impl PrivateCa {
         verified.map(drop).map_err(|_| CaError::OutOfScope(name.to_owned()))
     }
 
+    /// Whether the scope includes this domain, address or network.
+    #[must_use]
+    pub fn covers(&self, entry: &str) -> bool {
+        match entry.parse::<ipnet::IpNet>() {
+            Ok(range) => [range.network(), range.broadcast()]
+                .iter()
+                .all(|end| self.check_name(&end.to_string()).is_ok()),
+            Err(_) => self.check_name(entry).is_ok(),
+        }
+    }
+
     /// Returns a PEM chain. It ends with the CA, which is where a client that knows only the fingerprint finds it.
     pub fn issue_for(&self, key: &KeyPair, names: &[String], now: Timestamp) -> Result<String, CaError> {
         names.iter().try_for_each(|name| self.check_name(name))?;
@@ -177,7 +188,7 @@ impl PrivateCa {
 fn ca_params(key: &KeyPair) -> CertificateParams {
     let id = CaFingerprint::of(key.public_key_raw()).to_string();
     let mut params = CertificateParams::default();
-    params.distinguished_name = common_name(&format!("hyperion-vault CA {id:.8}"));
+    params.distinguished_name = common_name(&format!("{PRIVATE_CA_NAME} {id:.8}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     // Name constraints would not limit the signing of code or mail.

@@ -211,7 +211,9 @@ impl Server {
         let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
         let open_tls =
             if settings.certificate.is_some() { ReloadableTls::open_managed } else { ReloadableTls::open };
-        let tls = settings.tls.clone().map(open_tls).transpose()?.map(Arc::new);
+        let second = settings.kept_ca.clone().map(|kept| kept.into_certificate(Arc::clone(&clock)));
+        let tls =
+            settings.tls.clone().map(open_tls).transpose()?.map(|tls| Arc::new(tls.with_second(second)));
         let ephemeral_master_key = !settings.keys.is_persistent();
         let node_config = node::node_config(&settings, Arc::clone(&clock), &*entropy)?;
         let listeners = Listeners {
@@ -466,6 +468,7 @@ impl Components {
         let audit_anchor = self.audit_anchor(settings.node.id, &settings.workers);
         let mut workers = self.workers(&settings, &audit_anchor, &stop);
         self.run_outside_workers(&mut workers, &logins);
+        workers.run(self.preview_expiry(&self.access_review(&settings, &logins)));
         self.run_access_record(&mut workers, &settings, &stop);
         self.run_audit_archivers(&mut workers, &settings, &stop);
         if let Some(inventory) = inventory {

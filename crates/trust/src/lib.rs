@@ -1,5 +1,6 @@
 //! The TLS configuration of outbound clients.
 
+mod hint;
 mod pinned;
 mod verifier;
 
@@ -12,6 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
 
+pub use self::hint::{PRIVATE_CA_NAME, ca_hint};
 pub use self::pinned::PinnedCa;
 use self::verifier::Trust;
 

@@ -6,23 +6,26 @@ use hyperion_vault_core::server_ca::{CaFingerprint, ServerCa};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
+};
 
 use crate::verifier::Trust;
-use crate::{Identity, TrustError, config_with};
+use crate::{Identity, TrustError, ca_hint, config_with};
 
 /// Takes the CA from the server's chain. Anyone can send that certificate, so the chain, name and dates are then
 /// verified as with a CA file. Clones share the CA.
 #[derive(Debug, Clone)]
 pub struct PinnedCa {
     fingerprint: CaFingerprint,
+    hint: DistinguishedName,
     found: Arc<OnceLock<ServerCa>>,
 }
 
 impl PinnedCa {
     #[must_use]
     pub fn new(fingerprint: CaFingerprint) -> PinnedCa {
-        PinnedCa { fingerprint, found: Arc::default() }
+        PinnedCa { fingerprint, hint: ca_hint(fingerprint), found: Arc::default() }
     }
 
     /// Returns the CA once a server has presented it.
@@ -69,6 +72,10 @@ impl ServerCertVerifier for PinnedCa {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         verify_tls13_signature(message, certificate, signed, &algorithms())
+    }
+
+    fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
+        Some(std::slice::from_ref(&self.hint))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

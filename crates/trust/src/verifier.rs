@@ -7,14 +7,19 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+};
 use x509_parser::parse_x509_certificate;
+
+use crate::hint::hints_for;
 
 /// Accepts a certificate that is configured, or issued by one that is. `webpki` alone refuses a server certificate that
 /// is also a CA, which is what `openssl req -x509` creates.
 #[derive(Debug)]
 pub(crate) struct Trust {
     configured: Vec<CertificateDer<'static>>,
+    hints: Vec<DistinguishedName>,
     chains: Arc<WebPkiServerVerifier>,
 }
 
@@ -25,7 +30,7 @@ impl Trust {
         roots.add_parsable_certificates(configured.iter().cloned());
         let provider = Arc::new(aws_lc_rs::default_provider());
         let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
-        Some(Trust { configured, chains })
+        Some(Trust { hints: hints_for(&configured), configured, chains })
     }
 }
 
@@ -74,6 +79,10 @@ impl ServerCertVerifier for Trust {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         self.chains.verify_tls13_signature(message, certificate, signed)
+    }
+
+    fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
+        (!self.hints.is_empty()).then_some(self.hints.as_slice())
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

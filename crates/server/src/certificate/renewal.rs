@@ -101,7 +101,7 @@ impl Renewal {
             None
         });
         let mut progress = Progress::default();
-        let failure = stored.filter(|failure| failure.order == self.order());
+        let failure = stored.filter(|failure| failure.order == self.managed.order());
         if let Some(failure) = failure.as_ref().filter(|failure| failure.is_binding) {
             progress.retry_at = Timestamp::from_unix_ms(failure.retry_at_ms);
         }
@@ -138,8 +138,8 @@ impl Renewal {
     async fn renew_if_due(&self, progress: &mut Progress, now: Timestamp) -> Result<Timestamp, IssueError> {
         let stored = self.on_disk(Store::certificate).await?;
         // One from the future was obtained with a wrong clock, and may not be valid yet.
-        let current =
-            stored.filter(|stored| stored.order == self.order() && stored.obtained_at <= now.plus(HOUR));
+        let current = stored
+            .filter(|stored| stored.order == self.managed.order() && stored.obtained_at <= now.plus(HOUR));
         let unsaved = progress.unsaved.take().filter(|unsaved| now < unsaved.not_after);
         if let (Some(current), None) = (&current, &unsaved) {
             self.update_window(current, progress, now).await;
@@ -181,7 +181,7 @@ impl Renewal {
         let replaces = current.map(|current| &current.leaf);
         let request = Request { names: &self.managed.names, key: &key, now, replaces };
         let chain = self.managed.issuer.issue(&request).await?;
-        let fault = match Certificate::new(&self.order(), self.clock.now(), &key, &chain) {
+        let fault = match Certificate::new(&self.managed.order(), self.clock.now(), &key, &chain) {
             None => "the CA's answer is not a certificate for this node's key",
             Some(new) if new.not_after <= new.obtained_at => {
                 "the new certificate has already expired; check the clocks of this node and the CA"
@@ -206,7 +206,7 @@ impl Renewal {
         Failure {
             is_binding: error.is_counted || error.retry_after.is_some(),
             cause: error.cause,
-            order: self.order(),
+            order: self.managed.order(),
             since_ms: previous.since_ms,
             retry_at_ms: now.plus(pause).as_unix_ms(),
             attempts,
@@ -227,10 +227,6 @@ impl Renewal {
         if let Err(error) = saved.await {
             tracing::warn!("failed to record the outcome of the certificate order: {error}");
         }
-    }
-
-    fn order(&self) -> String {
-        format!("{} {}", self.managed.issuer.id(), self.managed.names.join(","))
     }
 
     async fn on_disk<T: Send + 'static>(

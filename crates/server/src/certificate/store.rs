@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use x509_parser::parse_x509_certificate;
 use zeroize::Zeroizing;
 
+use super::Managed;
 use crate::config::read_secret_file;
 
 /// Starts the first line, which PEM parsers ignore. The time of issue and the order follow.
@@ -58,6 +59,11 @@ impl Store {
     #[must_use]
     pub fn certificate_path(&self) -> PathBuf {
         self.directory.join("certificate.pem")
+    }
+
+    /// Whether the stored certificate is from this issuer and for these names.
+    pub fn has(&self, managed: &Managed) -> io::Result<bool> {
+        Ok(self.certificate()?.is_some_and(|stored| stored.order == managed.order()))
     }
 
     /// Returns `None` before the first attempt has ended, and after one that succeeded.

@@ -18,10 +18,10 @@ use super::error::quote;
 use super::listen::read_plain_listen;
 use super::settings_table::{
     ACME_ACCEPT_TERMS, ACME_ACCOUNT_KEY, ACME_CA_FILE, ACME_CONTACT, ACME_DIRECTORY, ACME_EAB_KEY,
-    ACME_EAB_KEY_ID, ACME_LISTEN, Setting, TLS_CA_CERT, TLS_CA_KEY, TLS_CERT, TLS_NAMES,
+    ACME_EAB_KEY_ID, ACME_LISTEN, Setting, TLS_CA_CERT, TLS_CA_KEY, TLS_CA_NAMES, TLS_CERT, TLS_NAMES,
 };
 use crate::certificate::acme::{AccountKey, AccountSettings, Acme, ExternalAccount, Service, parse_url};
-use crate::certificate::{Challenges, Managed};
+use crate::certificate::{Challenges, KeptCa, Managed};
 use crate::private_ca::PrivateCa;
 
 /// As at Let's Encrypt.
@@ -29,8 +29,8 @@ const NAMES_MAX: usize = 100;
 
 /// Each setting, and those that require it.
 const REQUIRED: [(&Setting, &[&Setting]); 7] = [
-    (&TLS_NAMES, &[&ACME_DIRECTORY, &TLS_CA_CERT]),
-    (&TLS_CA_CERT, &[&TLS_CA_KEY]),
+    (&TLS_NAMES, &[&ACME_DIRECTORY]),
+    (&TLS_CA_CERT, &[&TLS_CA_KEY, &TLS_CA_NAMES]),
     (&TLS_CA_KEY, &[&TLS_CA_CERT]),
     (&ACME_DIRECTORY, &[&ACME_ACCOUNT_KEY, &ACME_CONTACT, &ACME_CA_FILE, &ACME_EAB_KEY_ID, &ACME_LISTEN]),
     (&ACME_ACCOUNT_KEY, &[&ACME_DIRECTORY]),
@@ -41,7 +41,13 @@ const REQUIRED: [(&Setting, &[&Setting]); 7] = [
 type ReadFile<'a> = &'a mut dyn FnMut(&Path) -> io::Result<Zeroizing<Vec<u8>>>;
 
 pub(super) fn is_managed(env: &Environment) -> bool {
-    env.is_set(&ACME_DIRECTORY) || env.is_set(&TLS_CA_CERT)
+    env.is_set(&ACME_DIRECTORY) || is_ca_the_source(env)
+}
+
+/// Beside another source, the private CA issues only a second certificate.
+fn is_ca_the_source(env: &Environment) -> bool {
+    let has_other = env.is_set(&ACME_DIRECTORY) || env.is_set(&TLS_CERT);
+    env.is_set(&TLS_CA_CERT) && !(has_other && env.is_set(&TLS_CA_NAMES))
 }
 
 /// Also returns the public part of a private CA. Incomplete settings are an error and never fall back to plain HTTP.
@@ -49,25 +55,43 @@ pub(super) fn read_certificate(
     env: &mut Environment,
     api: &Listen,
     read_file: ReadFile<'_>,
-) -> (Option<Managed>, Option<ServerCa>) {
+) -> (Option<Managed>, Option<ServerCa>, Option<KeptCa>) {
     check_combination(env);
     let names = env.parse(&TLS_NAMES, parse_names).unwrap_or_default();
+    let ca = read_private_ca(env, read_file).map(Arc::new);
+    let kept = ca.clone().and_then(|ca| read_kept_ca(env, ca, &names));
     if env.is_set(&ACME_DIRECTORY) {
-        return (read_acme(env, names, api, read_file), None);
+        return (read_acme(env, names, api, read_file), None, kept);
     }
-    let ca = read_private_ca(env, &names, read_file);
-    let public = ca.as_ref().map(|ca| ca.public().clone());
-    (ca.map(|ca| Managed { names, issuer: Arc::new(ca), challenges: None }), public)
+    let Some(ca) = ca.filter(|_| is_ca_the_source(env)) else { return (None, None, kept) };
+    check_scope(env, &TLS_NAMES, &ca, &names);
+    let public = ca.public().clone();
+    (Some(Managed { names, issuer: ca, challenges: None }), Some(public), kept)
+}
+
+/// The CA's clients can also use the present names, as far as its scope allows.
+fn read_kept_ca(env: &mut Environment, ca: Arc<PrivateCa>, present: &[String]) -> Option<KeptCa> {
+    let mut names = env.parse(&TLS_CA_NAMES, parse_names)?;
+    check_scope(env, &TLS_CA_NAMES, &ca, &names);
+    names.extend(present.iter().filter(|name| ca.check_name(name).is_ok()).cloned());
+    names.sort();
+    names.dedup();
+    Some(KeptCa { ca, names })
 }
 
 fn check_combination(env: &mut Environment) {
+    if is_ca_the_source(env) && !env.is_set(&TLS_NAMES) {
+        env.reject(&TLS_NAMES, format!("required when {} is set", TLS_CA_CERT.name));
+    }
     for (required, users) in REQUIRED {
         if let Some(user) = users.iter().find(|user| env.is_set(user) && !env.is_set(required)) {
             env.reject(required, format!("required when {} is set", user.name));
         }
     }
     let sources = [&TLS_CERT, &TLS_CA_CERT, &ACME_DIRECTORY];
-    let sources: Vec<_> = sources.into_iter().filter(|source| env.is_set(source)).collect();
+    let is_source =
+        |source: &&Setting| if **source == TLS_CA_CERT { is_ca_the_source(env) } else { env.is_set(source) };
+    let sources: Vec<_> = sources.into_iter().filter(is_source).collect();
     if let [first, second, ..] = sources.as_slice() {
         env.reject(second, format!("set together with {}; set only one", first.name));
     }
@@ -79,16 +103,16 @@ fn check_combination(env: &mut Environment) {
     }
 }
 
-fn read_private_ca(env: &mut Environment, names: &[String], read_file: ReadFile<'_>) -> Option<PrivateCa> {
+fn read_private_ca(env: &mut Environment, read_file: ReadFile<'_>) -> Option<PrivateCa> {
     let certificate = file(env, &TLS_CA_CERT, read_file);
     let key = file(env, &TLS_CA_KEY, read_file);
-    let ca = PrivateCa::parse(&certificate?, &key?)
-        .map_err(|error| env.reject(&TLS_CA_CERT, error.to_string()))
-        .ok()?;
+    PrivateCa::parse(&certificate?, &key?).map_err(|error| env.reject(&TLS_CA_CERT, error.to_string())).ok()
+}
+
+fn check_scope(env: &mut Environment, setting: &Setting, ca: &PrivateCa, names: &[String]) {
     for error in names.iter().filter_map(|name| ca.check_name(name).err()) {
-        env.reject(&TLS_NAMES, error.to_string());
+        env.reject(setting, error.to_string());
     }
-    Some(ca)
 }
 
 fn read_acme(

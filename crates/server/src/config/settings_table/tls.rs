@@ -20,6 +20,12 @@ pub const TLS_CA_KEY: Setting = Setting {
     default: Default::Unset("no private CA"),
     doc: "PEM file with the private key for `VAULT_TLS_CA_CERT`.",
 };
+pub const TLS_CA_NAMES: Setting = Setting {
+    name: "VAULT_TLS_CA_NAMES",
+    values: Values::Text("DNS names and IP addresses, comma-separated"),
+    default: Default::Unset("no second certificate"),
+    doc: "Names at which the private CA [still serves its clients](../operations/private-ca.md#move-to-another-issuer) after a change of name or issuer.",
+};
 pub const ACME_DIRECTORY: Setting = Setting {
     name: "VAULT_ACME_DIRECTORY",
     values: Values::Text("URL"),
