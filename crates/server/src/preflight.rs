@@ -13,7 +13,7 @@ use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_http::listen::{Listen, bind};
 use hyperion_vault_http::tls::ClientAuth;
 use hyperion_vault_outbound::{self as outbound, Route, Trusted};
-use hyperion_vault_raft::DataDir;
+use hyperion_vault_raft::{DataDir, DataDirError};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -49,6 +49,12 @@ pub fn has_vault(state_file: &Path) -> Result<bool, CheckFailed> {
     DataDir::exists_for_state_file(state_file).map_err(failed("cannot read the data directory"))
 }
 
+/// Whether a server has this vault open.
+pub fn is_running(state_file: &Path) -> Result<bool, CheckFailed> {
+    Ok(has_vault(state_file)?
+        && matches!(DataDir::for_state_file(state_file), Err(DataDirError::InUse { .. })))
+}
+
 fn listeners(settings: &Settings, acme_port: Option<u16>) -> Vec<(&'static str, Listen)> {
     let peers =
         settings.node.own_address().cloned().map(|HostPort { host, port }| match host.parse::<IpAddr>() {
@@ -70,19 +76,25 @@ fn port_of(listen: &Listen) -> u16 {
 }
 
 #[must_use]
-pub fn lowest_port(settings: &Settings, acme_port: Option<u16>) -> u16 {
-    listeners(settings, acme_port).iter().map(|(_, listen)| port_of(listen)).fold(u16::MAX, u16::min)
+pub fn ports(settings: &Settings, acme_port: Option<u16>) -> Vec<u16> {
+    listeners(settings, acme_port).iter().map(|(_, listen)| port_of(listen)).collect()
 }
 
-/// Binds each port for a moment.
-pub async fn check_ports(settings: &Settings, acme_port: Option<u16>) -> Result<(), CheckFailed> {
+/// Binds each port for a moment, except those that the running server holds.
+pub async fn check_ports(
+    settings: &Settings,
+    acme_port: Option<u16>,
+    held: &[u16],
+) -> Result<(), CheckFailed> {
     let mut taken = vec![0];
     for (purpose, listen) in listeners(settings, acme_port) {
         if taken.contains(&port_of(&listen)) {
             return Err(failed(purpose)("needs a fixed port of its own"));
         }
         taken.push(port_of(&listen));
-        bind(&listen).await.map_err(failed(purpose))?;
+        if !held.contains(&port_of(&listen)) {
+            bind(&listen).await.map_err(failed(purpose))?;
+        }
     }
     Ok(())
 }

@@ -4,7 +4,10 @@ pub(crate) mod acme;
 mod answers;
 pub(crate) mod args;
 pub(crate) mod bundle;
+mod change;
 mod checks;
+mod correction;
+mod directories;
 pub(crate) mod draft;
 mod files;
 mod first_admin;
@@ -16,15 +19,18 @@ mod master_key;
 mod plan;
 pub(crate) mod private_ca;
 mod questions;
+mod readiness;
 pub(crate) mod rebuild;
 mod record;
+mod revision;
+mod rewrite;
 mod settings_file;
 mod setup_server;
 mod systemd;
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use hyperion_vault_api::invitations::IssuedInvitation;
 use hyperion_vault_platform::private;
 use hyperion_vault_server::preflight;
@@ -39,13 +45,17 @@ use crate::output::{line, secret_line};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const UNCHANGED: &str = "nothing was changed";
-const UNFINISHED: &str = "the setup is unfinished; correct this, and run the command again to continue";
+const UNFINISHED: &str =
+    "the setup is unfinished; run the command again to continue, with a corrected option if one was wrong";
 
 pub(super) async fn run(args: &InitArgs) -> anyhow::Result<()> {
     let layout = Layout::find(args.dir.as_deref())?;
     let lock = record::lock(&layout).await?;
     if args.kit.is_none() && kit::is_update(args)? {
         return kit::update(args, &layout);
+    }
+    if args.change && Record::read(&layout)?.is_none_or(|record| record.stage == Stage::Finished) {
+        return Box::pin(change::run(args, &layout)).await;
     }
     let mut record = decide(args, &layout).await.map_err(unchanged)?;
     let was_finished = record.stage == Stage::Finished;
@@ -66,7 +76,10 @@ pub(super) async fn run(args: &InitArgs) -> anyhow::Result<()> {
     let invitation = if was_finished {
         plan.carry_out(&mut record).await?
     } else {
-        record.save(&layout, Stage::Planned)?;
+        // Corrected options are recorded once their settings are written.
+        if !record.is_corrected {
+            record.save(&layout, Stage::Planned)?;
+        }
         plan.carry_out(&mut record).await.context(UNFINISHED)?
     };
     finish(&layout, record, invitation.as_ref())
@@ -80,13 +93,18 @@ fn unchanged(error: anyhow::Error) -> anyhow::Error {
 /// Reads the decisions of an earlier run, or makes them.
 async fn decide(args: &InitArgs, layout: &Layout) -> anyhow::Result<Record> {
     if let Some(mut record) = Record::read(layout)? {
-        record.check_options(args, layout)?;
+        if record.stage == Stage::Finished {
+            check_options(args, layout, &record)?;
+        } else {
+            correction::apply(args, layout, &mut record)?;
+        }
         if args.new_link {
             ensure!(
                 record.stage == Stage::Finished,
                 "the setup is unfinished; omit --new-link to continue it"
             );
             record.draft.name = args.name.clone().unwrap_or(record.draft.name);
+            record.options.reset_login = args.reset_login;
             let admin = args.admin.clone().or(record.options.admin);
             record.options.admin =
                 Some(admin.context("this node invited nobody; name the user with --admin")?);
@@ -106,6 +124,20 @@ async fn decide(args: &InitArgs, layout: &Layout) -> anyhow::Result<Record> {
         draft.notes.push("No service is installed, because that takes root and systemd.".to_owned());
     }
     Ok(Record::new(options, draft))
+}
+
+/// Refuses options that differ from those of earlier runs, since they would have no effect.
+fn check_options(args: &InitArgs, layout: &Layout, record: &Record) -> anyhow::Result<()> {
+    let mut options = record.differing(args)?;
+    options.retain(|option| !(args.new_link && matches!(option.as_str(), "admin" | "name")));
+    let differs = |option: &str| format!("--{option} differs from the earlier runs of `server init` here");
+    options.sort_by_key(|option| !matches!(option.as_str(), "join" | "kit"));
+    for option in &options {
+        change::refuse_fixed(&format!("--{option}"), layout).with_context(|| differs(option))?;
+    }
+    options
+        .first()
+        .map_or(Ok(()), |option| Err(anyhow!("{}; to change this node, add --change", differs(option))))
 }
 
 /// Creates and locks the directory of the settings.
@@ -148,7 +180,11 @@ fn report_finished(layout: &Layout, record: &Record) -> anyhow::Result<()> {
     if record.options.is_new_vault() {
         line("If the first admin's link was lost or has expired, run this command with --new-link.")?;
     }
-    if !layout.is_systemd || systemd::property("ActiveState")? != "active" {
+    line(
+        "If the only admin has lost their password or second factor, run it with --new-link --reset-login.",
+    )?;
+    line(&change::reminder(layout)?)?;
+    if !layout.is_systemd || !systemd::is_active()? {
         line(&start_command(layout)?)?;
     }
     line(&first_admin::instructions(layout, &record.draft, None)?)

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use clap::Args;
+use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_core::state::command::RECOVERED_TOKEN_NAME;
 use hyperion_vault_platform::hardening::harden_process;
 use hyperion_vault_server::config::{Settings, read_secret_file, settings_table};
 use hyperion_vault_server::server::recover_admin;
@@ -51,6 +53,11 @@ pub(crate) fn run(args: &RecoverAdminArgs) -> anyhow::Result<()> {
     writeln!(
         stderr,
         "restart this node to activate the token, then revoke the lost one: hyperion-vault token revoke NAME"
+    )?;
+    writeln!(
+        stderr,
+        "for a forgotten password, use it for `user reset-password` and `mfa reset`, and then revoke it: {}",
+        ShellCommand::new("token revoke").arg(RECOVERED_TOKEN_NAME)
     )?;
     Ok(())
 }

@@ -1,6 +1,9 @@
 //! `server init` without systemd. `soak systemd` covers the service.
 
+mod change;
 mod growth;
+mod issuers;
+mod kit;
 mod machine;
 mod refusals;
 

@@ -1,5 +1,7 @@
 //! The questions and checks for a certificate through ACME.
 
+pub(super) mod addresses;
+
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -131,7 +133,7 @@ fn names(draft: &Draft, directory: &str) -> anyhow::Result<String> {
     for name in &names {
         let is_public = name.rsplit_once('.').is_some_and(|(_, top)| !PRIVATE_DOMAINS.contains(&top));
         ensure!(
-            directory != LETS_ENCRYPT || (is_public && name.parse::<IpAddr>().is_err()),
+            !addresses::is_lets_encrypt(directory) || (is_public && name.parse::<IpAddr>().is_err()),
             "{name} is not a public DNS name, which Let's Encrypt needs; choose another --name, or --tls private-ca"
         );
     }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use hyperion_vault_server::config::ANY_NETWORK;
 use hyperion_vault_server::config::settings_table::{
     ALLOWED_IPS, API_LISTEN, API_PORT, BACKUP_DIR, BACKUP_S3_URL, CLUSTER_SECRET, DATA_DIR, FORM_CLUSTER,
     NODE_ID, PEERS, RAFT_TLS_CERT, READ_AUTH, SERVE_CLIENT, TABLE,
@@ -67,13 +68,21 @@ pub(super) async fn collect(args: &mut InitArgs, layout: &Layout) -> anyhow::Res
     } else if args.kit.is_some() {
         rebuild::check(args, layout, &mut draft)?;
     }
-    for (name, value) in args.set.iter().filter_map(|assignment| assignment.split_once('=')) {
-        ensure!(draft.get(name) == Some(value), "--set {name} conflicts with what this setup needs; omit it");
-    }
+    conclude(args, layout, &mut draft)?;
     Ok(draft)
 }
 
-fn assign(assignment: &str, draft: &mut Draft) -> anyhow::Result<()> {
+/// Checks that no other answer has overridden a --set, and gives the settings the form in which they are written.
+pub(super) fn conclude(args: &InitArgs, layout: &Layout, draft: &mut Draft) -> anyhow::Result<()> {
+    for (name, value) in args.set.iter().filter_map(|assignment| assignment.split_once('=')) {
+        ensure!(draft.get(name) == Some(value), "--set {name} conflicts with what this setup needs; omit it");
+    }
+    draft.settings = layout.expand(std::mem::take(&mut draft.settings));
+    draft.set_default(READ_AUTH.name, "none");
+    Ok(())
+}
+
+pub(super) fn assign(assignment: &str, draft: &mut Draft) -> anyhow::Result<()> {
     let parts = assignment.split_once('=').filter(|(name, _)| settings_file::is_name(name));
     let (name, value) = parts.context("--set takes NAME=VALUE")?;
     let is_secret =
@@ -93,10 +102,7 @@ fn addresses(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
         draft.name = repeat("--name", NAME, parse_host)?;
     }
     args.name = Some(draft.name.clone());
-    if let Some(listen) = &args.listen {
-        draft.remove(&[API_LISTEN.name, API_PORT.name]);
-        draft.set(if listen.contains(':') { API_LISTEN.name } else { API_PORT.name }, listen);
-    }
+    listen(args, draft);
     let id = draft.get(NODE_ID.name).unwrap_or("1").to_owned();
     if args.node_address.is_none() && draft.get(PEERS.name).is_none() {
         args.node_address =
@@ -109,7 +115,14 @@ fn addresses(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn allowlist(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
+pub(super) fn listen(args: &InitArgs, draft: &mut Draft) {
+    if let Some(listen) = &args.listen {
+        draft.remove(&[API_LISTEN.name, API_PORT.name]);
+        draft.set(if listen.contains(':') { API_LISTEN.name } else { API_PORT.name }, listen);
+    }
+}
+
+pub(super) fn allowlist(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
     if args.is_new_vault() && args.allow.is_none() && draft.get(ALLOWED_IPS.name).is_none() {
         args.allow = Some(repeat("--allow", ALLOW, parse_networks)?);
     }
@@ -120,7 +133,7 @@ fn allowlist(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
 }
 
 pub(super) fn parse_networks(text: &str) -> Result<String, String> {
-    let networks = if text == "any" { "0.0.0.0/0,::/0" } else { text };
+    let networks = if text == "any" { ANY_NETWORK } else { text };
     let reason = "must be `any`, or addresses and networks separated by commas";
     match preflight::reason_against(&ALLOWED_IPS, networks) {
         Some(cause) => Err(format!("{reason}: {cause}")),
@@ -136,7 +149,7 @@ pub(super) fn parse_place(text: &str) -> Result<String, String> {
     if is_valid { Ok(text.to_owned()) } else { Err(reason.to_owned()) }
 }
 
-fn backups(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
+pub(super) fn backups(args: &mut InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
     let is_set = draft.get(BACKUP_DIR.name).or(draft.get(BACKUP_S3_URL.name)).is_some();
     if args.join.is_none() && args.backup_to.is_none() && !is_set {
         args.backup_to = Some(repeat("--backup-to", BACKUPS, parse_place)?);

@@ -11,13 +11,15 @@ use serde_json::{Map, Value};
 ///
 /// Asks for what the options leave open, checks the machine, shows its plan, and writes the ordinary settings file. As
 /// root under systemd, it leaves a running service. Otherwise it prepares a directory and prints the command that starts
-/// the server. Running it again continues an interrupted setup, and never replaces a key or data.
+/// the server. Running it again continues an interrupted setup, and never replaces data. With --change, it
+/// gives a node that is set up other names, networks, certificates or another place for its backups.
 #[derive(Args, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 #[command(after_help = "Examples:
   hyperion-vault server init
   hyperion-vault server init --name vault.example.com --master-key aws --kms-key alias/hyperion-vault --tls acme
   hyperion-vault server init --name vault-2.example.com --join node-2.join
+  hyperion-vault server init --change --allow 10.0.0.0/8,192.168.7.0/24
   hyperion-vault server init --kit hyperion-vault-kit.txt --backup latest")]
 pub(crate) struct InitArgs {
     /// DNS name or IP address at which clients reach this machine
@@ -87,7 +89,7 @@ pub(crate) struct InitArgs {
     /// Another line for the settings file, such as AWS_REGION=eu-west-1; not for secrets (repeatable)
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
-    /// Leave out a setting of the join file or kit (repeatable)
+    /// Leave out a setting of the join file or kit, or remove one with --change (repeatable)
     #[arg(long, value_name = "NAME", conflicts_with = "admin")]
     pub(crate) unset: Vec<String>,
 
@@ -107,6 +109,18 @@ pub(crate) struct InitArgs {
     #[arg(long, conflicts_with_all = ["join", "kit"])]
     #[serde(skip)]
     pub(crate) new_link: bool,
+    /// With --new-link, also remove the admin's password and second factor, so that they can choose new ones
+    #[arg(long, requires = "new_link")]
+    #[serde(skip)]
+    pub(crate) reset_login: bool,
+    /// Apply the other options, or your edits of vault.env, to a node that is set up; goes back if it does not start
+    #[arg(long, conflicts_with_all = ["new_link", "identity"])]
+    #[serde(skip)]
+    pub(crate) change: bool,
+    /// With --change, replace the private CA; every client then needs the new fingerprint
+    #[arg(long, requires = "change")]
+    #[serde(skip)]
+    pub(crate) new_ca: bool,
 
     /// Run the checks and show the plan, but change nothing
     #[arg(long)]
@@ -129,6 +143,18 @@ impl InitArgs {
         let mut options: Map<String, Value> = serde_json::from_value(serde_json::to_value(self)?)?;
         options.retain(|option, value| absent.get(option) != Some(&*value));
         Ok(options)
+    }
+
+    /// The given options that `is_wanted` selects by name.
+    pub(super) fn only(&self, is_wanted: impl Fn(&str) -> bool) -> anyhow::Result<InitArgs> {
+        let mut options = self.given()?;
+        options.retain(|option, _| is_wanted(option));
+        Ok(serde_json::from_value(options.into())?)
+    }
+
+    /// The settings in --set and --unset.
+    pub(super) fn named_settings(&self) -> impl Iterator<Item = &str> {
+        self.set.iter().chain(&self.unset).filter_map(|text| text.split('=').next())
     }
 }
 

@@ -1,30 +1,28 @@
 //! What `server init` verifies before it changes anything.
 
-use std::fs;
 use std::io;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use hyperion_vault_core::ports::Clock;
 use hyperion_vault_platform::SystemClock;
 use hyperion_vault_server::config::settings_table::{BACKUP_DIR, DB_PATH, TABLE, TLS_CERT, TLS_KEY, Values};
 use hyperion_vault_server::config::{Settings, Warning};
 use hyperion_vault_server::preflight;
-use rustix::fs::{Access, access};
 use zeroize::Zeroizing;
 
 use super::draft::Draft;
 use super::layout::Layout;
 use super::record::{Record, Stage};
-use super::systemd::{self, Account};
-use super::{acme, files, kit, settings_file, setup_server};
+use super::{acme, directories, files, kit, settings_file, setup_server, systemd};
 use crate::node::invalid_settings;
 
 /// The unit's sandbox hides these directories.
 const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
-const LEFT_ALONE: &str = "`server init` only sets up new nodes; to change this one, edit its settings";
+const FREE_THE_PORT: &str = "free the port, or choose another address";
+const LEFT_ALONE: &str = "`server init` only sets up new nodes; to change this one, add --change. To regain access to it, see docs/operations/recovery.md";
 
 /// Refuses to touch a vault that this command did not create.
 pub(super) fn no_other_vault(layout: &Layout, state_file: &Path) -> anyhow::Result<()> {
@@ -49,7 +47,7 @@ pub(super) fn no_other_vault(layout: &Layout, state_file: &Path) -> anyhow::Resu
 pub(super) async fn run(layout: &Layout, record: &Record) -> anyhow::Result<(Settings, Vec<String>)> {
     let draft = &record.draft;
     values(layout, draft)?;
-    let (settings, mut warnings) = parse(layout, draft)?;
+    let (settings, warnings) = parse(layout, draft)?;
     if record.stage < Stage::Filled {
         ensure!(
             settings.access.bootstrap_token.is_none(),
@@ -63,28 +61,58 @@ pub(super) async fn run(layout: &Layout, record: &Record) -> anyhow::Result<(Set
             "the first admin needs VAULT_API_COMPAT to log in"
         );
     }
-    writable(&layout.config)?;
-    let user = systemd::required_user(layout, record)?;
-    let account =
-        Account::of_service(layout)?.map(|found| Account { user: user.unwrap_or(found.user), ..found });
-    for directory in files::directories(layout, draft) {
-        match account {
-            Some(account) if !directory.starts_with(&layout.data) => assignable(&directory, account)?,
-            _ => writable(&directory)?,
-        }
+    directories::writable(&layout.config)?;
+    if record.stage < Stage::Finished {
+        directories::check(layout, record, &files::directories(layout, draft))?;
     }
+    if !layout.is_systemd || record.stage == Stage::Planned || !systemd::is_active()? {
+        let advice = match record.stage {
+            Stage::Planned => FREE_THE_PORT,
+            _ => "if this vault's server is running, stop it first",
+        };
+        let checked = preflight::check_ports(&settings, acme::port(draft), &[]).await;
+        checked.map_err(|error| anyhow!("{error}; {advice}"))?;
+    }
+    let warnings = surroundings(layout, record, &settings, warnings).await?;
+    Ok((settings, warnings))
+}
+
+/// The same checks for a node that is set up. Its server may hold the ports in `held`.
+pub(super) async fn for_change(
+    layout: &Layout,
+    record: &Record,
+    paths: &[PathBuf],
+    held: &[u16],
+) -> anyhow::Result<Vec<String>> {
+    values(layout, &record.draft)?;
+    let (settings, warnings) = parse(layout, &record.draft)?;
+    directories::writable(&layout.config)?;
+    if let Some(data) = settings.storage.state_file.metadata().ok().filter(|_| !layout.is_systemd) {
+        let owner = data.uid();
+        ensure!(
+            owner == rustix::process::geteuid().as_raw(),
+            "run this command as the server's user, whose ID is {owner}"
+        );
+    }
+    directories::check(layout, record, paths)?;
+    let checked = preflight::check_ports(&settings, acme::port(&record.draft), held).await;
+    checked.map_err(|error| anyhow!("{error}; {FREE_THE_PORT}"))?;
+    surroundings(layout, record, &settings, warnings).await
+}
+
+/// Checks the program, names, certificate and outside services, and adds to `warnings`.
+async fn surroundings(
+    layout: &Layout,
+    record: &Record,
+    settings: &Settings,
+    mut warnings: Vec<String>,
+) -> anyhow::Result<Vec<String>> {
+    let draft = &record.draft;
     if layout.is_systemd {
         systemd::check_program()?;
     }
-    if !layout.is_systemd || record.stage == Stage::Planned || systemd::property("ActiveState")? != "active" {
-        let advice = match record.stage {
-            Stage::Planned => "free the port, or choose another address",
-            _ => "if this vault's server is running, stop it first",
-        };
-        let checked = preflight::check_ports(&settings, acme::port(draft)).await;
-        checked.map_err(|error| anyhow!("{error}; {advice}"))?;
-    }
-    if let Err(error) = hyperion_vault_dns::resolve_current(&draft.name, 0).await {
+    let has_name = !draft.name.is_empty();
+    if has_name && let Err(error) = hyperion_vault_dns::resolve_current(&draft.name, 0).await {
         let message = format!("{} needs a DNS record that points to this machine ({error})", draft.name);
         ensure!(acme::port(draft).is_none(), "{message}");
         warnings.push(message);
@@ -99,7 +127,7 @@ pub(super) async fn run(layout: &Layout, record: &Record) -> anyhow::Result<(Set
             ));
         }
     }
-    if let (Some(chain), Some(key)) = (draft.get(TLS_CERT.name), draft.get(TLS_KEY.name)) {
+    if has_name && let (Some(chain), Some(key)) = (draft.get(TLS_CERT.name), draft.get(TLS_KEY.name)) {
         let chain = draft.read(layout, Path::new(chain))?;
         let key = draft.read(layout, Path::new(key))?;
         let is_inherited = !record.options.is_new_vault() && record.options.tls_cert.is_none();
@@ -110,8 +138,9 @@ pub(super) async fn run(layout: &Layout, record: &Record) -> anyhow::Result<(Set
         preflight::check_certificate(&chain, &key, &draft.name, SystemClock.now())
             .map_err(|error| anyhow!("{error}{advice}"))?;
     }
+    warnings.extend(acme::addresses::warnings(draft).await);
     setup_server::check(layout, record).await?;
-    Ok((settings, warnings))
+    Ok(warnings)
 }
 
 fn values(layout: &Layout, draft: &Draft) -> anyhow::Result<()> {
@@ -135,7 +164,7 @@ fn values(layout: &Layout, draft: &Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn parse(layout: &Layout, draft: &Draft) -> anyhow::Result<(Settings, Vec<String>)> {
+pub(super) fn parse(layout: &Layout, draft: &Draft) -> anyhow::Result<(Settings, Vec<String>)> {
     let variables = draft.settings.iter().map(|(name, value)| (name.into(), value.into()));
     let read = |path: &Path| match draft.read(layout, path) {
         Ok(text) => Ok(Zeroizing::new(text.as_bytes().to_vec())),
@@ -153,37 +182,4 @@ fn parse(layout: &Layout, draft: &Draft) -> anyhow::Result<(Settings, Vec<String
         }
     }
     Ok((settings, warnings.iter().map(ToString::to_string).collect()))
-}
-
-/// Whether this process can create the directory, or files in it.
-fn writable(directory: &Path) -> anyhow::Result<()> {
-    let existing = directory.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(directory);
-    ensure!(existing.is_dir(), "{} is not a directory", existing.display());
-    access(existing, Access::WRITE_OK | Access::EXEC_OK)
-        .with_context(|| format!("cannot write to {}", existing.display()))
-}
-
-/// Whether the service can reach the directory, and own it without taking it from someone else.
-fn assignable(directory: &Path, account: Account) -> anyhow::Result<()> {
-    for parent in directory.ancestors().skip(1) {
-        let is_closed = parent.metadata().is_ok_and(|found| {
-            found.mode() & 0o001 == 0 && found.uid() != account.user && found.gid() != account.group
-        });
-        ensure!(
-            !is_closed,
-            "the service cannot enter {}; change its mode, or choose another place",
-            parent.display()
-        );
-    }
-    if directory.metadata().is_ok_and(|found| found.uid() == account.user) {
-        return Ok(());
-    }
-    writable(directory)?;
-    let mut entries = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-    ensure!(
-        entries.all(|path| files::is_backup(&path) || path.ends_with("lost+found")),
-        "{} holds other files; choose a new directory inside it, or give it to the user hyperion-vault",
-        directory.display()
-    );
-    Ok(())
 }

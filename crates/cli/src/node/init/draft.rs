@@ -1,6 +1,6 @@
 //! Everything that `server init` will write, decided before the first change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use hyperion_vault_api::text::SecretText;
@@ -31,7 +31,10 @@ pub(crate) struct Draft {
     pub(crate) notes: Vec<String>,
 }
 
-fn expose<S: Serializer>(secrets: &BTreeMap<String, SecretText>, serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn expose<S: Serializer>(
+    secrets: &BTreeMap<String, SecretText>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.collect_map(secrets.iter().map(|(name, secret)| (name, secret.expose())))
 }
 
@@ -46,6 +49,28 @@ impl Draft {
 
     pub(crate) fn set_default(&mut self, setting: &str, value: impl Into<String>) {
         self.settings.entry(setting.to_owned()).or_insert_with(|| value.into());
+    }
+
+    /// The host names in a setting.
+    pub(super) fn list(&self, setting: &str) -> Vec<String> {
+        let names = self.get(setting).unwrap_or_default().split(',').map(str::trim);
+        names.filter(|name| !name.is_empty()).map(str::to_ascii_lowercase).collect()
+    }
+
+    /// Drops repeated names, and removes the setting if there are none.
+    pub(super) fn set_list(&mut self, setting: &str, mut names: Vec<String>) {
+        let mut seen = BTreeSet::new();
+        names.retain(|name| seen.insert(name.clone()));
+        if names.is_empty() {
+            self.settings.remove(setting);
+        } else {
+            self.set(setting, names.join(","));
+        }
+    }
+
+    /// A copy of the name and the settings.
+    pub(super) fn outline(&self) -> Draft {
+        Draft { name: self.name.clone(), settings: self.settings.clone(), ..Draft::default() }
     }
 
     /// Removes the settings whose names start with one of `prefixes`, and their files.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::ensure;
-use hyperion_vault_server::config::settings_table::{TLS_CERT, TLS_KEY};
+use hyperion_vault_server::config::settings_table::{TLS_CA_NAMES, TLS_CERT, TLS_KEY};
 
 use super::args::{InitArgs, Tls};
 use super::draft::Draft;
@@ -13,30 +13,41 @@ use super::{acme, private_ca};
 use crate::input::read_text;
 use crate::remote::PEM_BYTES_MAX;
 
-/// The prefixes of each kind's settings and options.
+/// The prefixes of each kind's settings and options. The private CA is last, because it can stay beside another kind.
 const KINDS: [(Tls, &[&str], &str); 3] = [
     (Tls::Acme, &["VAULT_ACME_"], "acme-"),
-    (Tls::PrivateCa, &["VAULT_TLS_CA_"], "ca-"),
     (Tls::Own, &[TLS_CERT.name, TLS_KEY.name], "tls-"),
+    (Tls::PrivateCa, &[private_ca::SETTINGS], "ca-"),
 ];
+
+/// Where the settings take the certificate from, unless they serve plain HTTP.
+pub(super) fn source(draft: &Draft) -> Option<Tls> {
+    let is_set = |prefix: &&str| draft.settings.keys().any(|name| name.starts_with(prefix));
+    KINDS.iter().find(|(_, settings, _)| settings.iter().any(is_set)).map(|(kind, ..)| *kind)
+}
+
+pub(super) fn choose_kind(args: &InitArgs, draft: &Draft) -> anyhow::Result<Tls> {
+    let options = args.given()?;
+    let implied = KINDS.iter().find(|(.., prefix)| options.keys().any(|option| option.starts_with(prefix)));
+    match args.tls.or(implied.map(|(kind, ..)| *kind)).or(source(draft)) {
+        Some(kind) => Ok(kind),
+        None => choose("--tls", "Where should the HTTPS certificate come from?"),
+    }
+}
 
 pub(super) fn draft(args: &mut InitArgs, layout: &Layout, draft: &mut Draft) -> anyhow::Result<()> {
     let options = args.given()?;
     let option_with = |prefix: &str| options.keys().find(|option| option.starts_with(prefix));
-    let is_set = |prefix: &&str| draft.settings.keys().any(|name| name.starts_with(prefix));
-    let implied = KINDS.iter().find(|(.., prefix)| option_with(prefix).is_some());
-    let implied = implied.or(KINDS.iter().find(|(_, settings, _)| settings.iter().any(is_set)));
-    let kind = match args.tls.or(implied.map(|(kind, ..)| *kind)) {
-        Some(kind) => kind,
-        None => choose("--tls", "Where should the HTTPS certificate come from?")?,
-    };
+    let kind = choose_kind(args, draft)?;
     args.tls = Some(kind);
-    for (_, settings, prefix) in KINDS.iter().filter(|(other, ..)| *other != kind) {
+    for (other, settings, prefix) in KINDS.iter().filter(|(other, ..)| *other != kind) {
         ensure!(
             option_with(prefix).is_none(),
             "the --{prefix}* options do not apply to this choice of --tls"
         );
-        draft.remove(settings);
+        if *other != Tls::PrivateCa || draft.get(TLS_CA_NAMES.name).is_none() {
+            draft.remove(settings);
+        }
     }
     match kind {
         Tls::Acme => acme::draft(&args.acme, layout, draft),

@@ -5,17 +5,14 @@ use std::path::PathBuf;
 use anyhow::Context;
 use hyperion_vault_api::invitations::IssuedInvitation;
 use hyperion_vault_server::config::Settings;
-use hyperion_vault_server::preflight;
 
 use super::layout::Layout;
 use super::record::{Record, Stage};
+use super::rewrite::{Rewrite, keep_previous, marked};
 use super::setup_server::SetupServer;
 use super::systemd::{self, Account};
-use super::{acme, files, first_admin, kit, rebuild};
+use super::{directories, files, first_admin, kit, rebuild};
 use crate::output::line;
-
-/// Lower ports need a capability.
-const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
 
 enum Step {
     SaveKit,
@@ -24,12 +21,15 @@ enum Step {
     CreateDirectories(Vec<PathBuf>),
     InstallUnit,
     WriteDropIn(Vec<String>),
-    WriteSettings(Vec<String>),
+    WriteSettings(Rewrite),
     StartSetupServer,
+    Withdraw(String),
+    ResetLogin(String),
     Invite(String),
     ProveKit,
     Restore,
     StopSetupServer,
+    SettleKit,
     StartService,
 }
 
@@ -49,7 +49,7 @@ struct Progress {
 impl<'a> Plan<'a> {
     /// For a finished setup, these are the steps of `--new-link`.
     pub(super) fn new(layout: &'a Layout, record: &Record, settings: Settings) -> anyhow::Result<Plan<'a>> {
-        let Record { stage, options, draft, .. } = record;
+        let Record { stage, options, .. } = record;
         let is_empty = *stage < Stage::Filled;
         let has_kit = options.is_new_vault() || options.save_kit.is_some();
         let mut steps = Vec::from_iter((is_empty && has_kit).then_some(Step::SaveKit));
@@ -57,39 +57,34 @@ impl<'a> Plan<'a> {
             steps.push(if *stage == Stage::Planned { Step::CreateAccount } else { Step::StopService });
         }
         if *stage < Stage::Finished {
-            steps.push(Step::CreateDirectories(files::directories(layout, draft)));
-            if layout.is_systemd {
-                let has_low_port =
-                    preflight::lowest_port(&settings, acme::port(draft)) < UNPRIVILEGED_PORT_MIN;
-                steps.extend((!systemd::has_unit()?).then_some(Step::InstallUnit));
-                steps.push(Step::WriteDropIn(systemd::drop_in(layout, record, has_low_port)?));
-            }
+            steps.extend(installation(layout, record, &settings)?);
         }
-        if *stage == Stage::Planned {
-            steps.push(Step::WriteSettings(files::additions(layout, draft)?));
-        }
-        let mut as_admin = Vec::from_iter(options.admin.clone().map(Step::Invite));
+        let mut as_admin = Vec::from_iter(record.former_admins.iter().cloned().map(Step::Withdraw));
+        as_admin.extend(options.admin.clone().filter(|_| options.reset_login).map(Step::ResetLogin));
+        as_admin.extend(options.admin.clone().map(Step::Invite));
         as_admin.extend((is_empty && options.is_new_vault()).then_some(Step::ProveKit));
         as_admin.extend((is_empty && options.kit.is_some()).then_some(Step::Restore));
         // A run that was killed after the restore still has a token to revoke.
         if !as_admin.is_empty() || options.kit.is_some() {
             steps.extend([Step::StartSetupServer].into_iter().chain(as_admin).chain([Step::StopSetupServer]));
         }
+        steps.extend((*stage < Stage::Finished && options.join.is_none()).then_some(Step::SettleKit));
         steps.extend(layout.is_systemd.then_some(Step::StartService));
         Ok(Plan { layout, settings, steps })
     }
 
     pub(super) fn show(&self) -> anyhow::Result<()> {
         for (step, number) in self.steps.iter().zip(1..) {
-            line(&format!("{number:>3}. {}", self.title(step)))?;
             let details = match step {
-                Step::WriteDropIn(lines) | Step::WriteSettings(lines) => lines.clone(),
+                Step::WriteDropIn(lines) => lines.clone(),
+                Step::WriteSettings(Rewrite { removed, added, .. }) if removed.is_empty() => added.clone(),
+                Step::WriteSettings(Rewrite { removed, added, .. }) => marked(removed, added),
                 Step::CreateDirectories(paths) => {
                     paths.iter().map(|path| path.display().to_string()).collect()
                 }
                 _ => Vec::new(),
             };
-            details.iter().try_for_each(|detail| line(&format!("       {}", hide_credentials(detail))))?;
+            show_step(number, &self.title(step), &details)?;
         }
         Ok(())
     }
@@ -106,6 +101,9 @@ impl<'a> Plan<'a> {
                 format!("Write the keys, and add to {}", self.layout.settings_file().display())
             }
             Step::StartSetupServer => "Start a temporary server on loopback".to_owned(),
+            Step::Withdraw(name) => format!("Withdraw any invitation of {name}"),
+            Step::ResetLogin(name) => format!("Remove the password and second factor of {name}"),
+            Step::SettleKit => "Record which settings the recovery kit has".to_owned(),
             Step::Invite(name) => format!("Invite {name} as an admin"),
             Step::ProveKit => "Take a backup, and open it with the recovery kit".to_owned(),
             Step::Restore => "Restore the backup".to_owned(),
@@ -136,23 +134,30 @@ impl<'a> Plan<'a> {
         let client =
             progress.server.as_ref().map(|server| server.client.clone()).context("no server is running");
         match step {
-            Step::SaveKit => kit::save(&record.draft)?,
+            Step::SaveKit => kit::save(layout, &record.draft)?,
+            Step::SettleKit => kit::settle(layout, &record.draft)?,
             Step::CreateAccount => systemd::create_account(layout, record)?,
             Step::StopService => systemd::stop()?,
-            Step::CreateDirectories(paths) => {
-                for path in paths {
-                    files::create_directory(path, Account::of_service(layout)?)
-                        .with_context(|| path.display().to_string())?;
-                }
-            }
+            Step::CreateDirectories(paths) => directories::create(layout, paths)?,
             Step::InstallUnit => systemd::install_unit()?,
             Step::WriteDropIn(lines) => systemd::install_drop_in(lines)?,
             Step::WriteSettings(_) => {
-                files::write(layout, &record.draft)?;
+                // The files may have been edited while the plan was shown.
+                if !record.is_corrected {
+                    files::check_untouched(layout, &record.draft)?;
+                }
+                let rewrite = Rewrite::new(layout, &record.draft)?;
+                rewrite.replaced().try_for_each(|(name, content)| keep_previous(layout, name, content))?;
+                files::share(&layout.config, Account::of_service(layout)?)?;
+                rewrite.write(layout, &record.draft)?;
                 record.save(layout, Stage::Written)?;
             }
             Step::StartSetupServer => progress.server = Some(SetupServer::start(layout, record).await?),
-            Step::Invite(name) => progress.invitation = Some(first_admin::invite(&client?, name).await?),
+            Step::Withdraw(name) => first_admin::withdraw(&client?, name).await?,
+            Step::ResetLogin(name) => first_admin::reset_login(&client?, name).await?,
+            Step::Invite(name) => {
+                progress.invitation = Some(first_admin::invite(&client?, layout, name).await?)
+            }
             Step::ProveKit => {
                 kit::prove(&client?, layout, &record.draft).await?;
                 record.save(layout, Stage::Filled)?;
@@ -172,16 +177,26 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// The vault's own secrets are in files, but a join file or kit can carry those of a library or a proxy.
-fn hide_credentials(line: &str) -> String {
-    let is_secret = |name: &str| {
-        !name.starts_with("VAULT_")
-            && ["SECRET", "TOKEN", "PASSWORD", "HEADERS"].iter().any(|word| name.contains(word))
-    };
-    match line.split_once('=') {
-        Some((name, value)) if is_secret(name) || (value.contains("://") && value.contains('@')) => {
-            format!("{name}=(hidden)")
-        }
-        _ => line.to_owned(),
+fn installation(layout: &Layout, record: &Record, settings: &Settings) -> anyhow::Result<Vec<Step>> {
+    let mut steps = vec![Step::CreateDirectories(files::directories(layout, &record.draft))];
+    if layout.is_systemd {
+        steps.extend((!systemd::has_unit()?).then_some(Step::InstallUnit));
+        steps.push(Step::WriteDropIn(systemd::drop_in_for(layout, record, settings)?));
     }
+    if record.is_corrected {
+        // The corrections then outlast the failure of another step.
+        steps.insert(0, Step::WriteSettings(Rewrite::new(layout, &record.draft)?));
+        return Ok(steps);
+    }
+    files::check_untouched(layout, &record.draft)?;
+    let rewrite = Rewrite::new(layout, &record.draft)?;
+    steps.extend(
+        (record.stage == Stage::Planned || !rewrite.is_empty()).then_some(Step::WriteSettings(rewrite)),
+    );
+    Ok(steps)
+}
+
+pub(super) fn show_step(number: u32, title: &str, details: &[String]) -> anyhow::Result<()> {
+    line(&format!("{number:>3}. {title}"))?;
+    details.iter().try_for_each(|detail| line(&format!("       {detail}")))
 }

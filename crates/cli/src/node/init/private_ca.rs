@@ -13,6 +13,9 @@ use zeroize::Zeroizing;
 use super::draft::Draft;
 use super::layout::Layout;
 
+/// The prefix of the CA's settings.
+pub(super) const SETTINGS: &str = "VAULT_TLS_CA_";
+
 /// `scope` is what a new CA may certify besides this node's names.
 pub(crate) fn draft(scope: &[String], layout: &Layout, draft: &mut Draft) -> anyhow::Result<()> {
     let shared = draft.get(TLS_NAMES.name).unwrap_or_default().split(',').map(str::trim);
@@ -23,8 +26,9 @@ pub(crate) fn draft(scope: &[String], layout: &Layout, draft: &mut Draft) -> any
     let ca = match existing(layout, draft)? {
         Some(ca) => {
             ensure!(
-                scope.is_empty(),
-                "the vault already has a private CA, whose scope cannot change; omit --ca-scope"
+                covers(&ca, scope),
+                "the vault already has a private CA, whose scope cannot change; omit --ca-scope, or replace the CA with \
+                 `server init --change --new-ca`"
             );
             ca
         }
@@ -39,7 +43,16 @@ pub(crate) fn fingerprint(layout: &Layout, draft: &Draft) -> anyhow::Result<Opti
     Ok(existing(layout, draft)?.map(|ca| ca.fingerprint()))
 }
 
-fn create(scope: &[String], layout: &Layout, draft: &mut Draft) -> anyhow::Result<PrivateCa> {
+/// Whether the draft has a CA for its name and this scope.
+pub(super) fn fits(scope: &[String], layout: &Layout, draft: &Draft) -> bool {
+    matches!(existing(layout, draft), Ok(Some(ca)) if covers(&ca, scope) && ca.check_name(&draft.name).is_ok())
+}
+
+fn covers(ca: &PrivateCa, scope: &[String]) -> bool {
+    scope.iter().all(|entry| ca.covers(entry))
+}
+
+pub(super) fn create(scope: &[String], layout: &Layout, draft: &mut Draft) -> anyhow::Result<PrivateCa> {
     let ca = PrivateCa::generate(scope, SystemClock.now()).context("cannot create the private CA")?;
     draft.set_file(layout, TLS_CA_CERT.name, "ca.crt", Zeroizing::new(ca.certificate_pem().to_owned()));
     draft.set_file(layout, TLS_CA_KEY.name, "ca.key", ca.key_pem());
@@ -51,7 +64,7 @@ fn create(scope: &[String], layout: &Layout, draft: &mut Draft) -> anyhow::Resul
     Ok(ca)
 }
 
-fn existing(layout: &Layout, draft: &Draft) -> anyhow::Result<Option<PrivateCa>> {
+pub(super) fn existing(layout: &Layout, draft: &Draft) -> anyhow::Result<Option<PrivateCa>> {
     let read = |setting| draft.get(setting).map(|path| draft.read(layout, Path::new(path))).transpose();
     match (read(TLS_CA_CERT.name)?, read(TLS_CA_KEY.name)?) {
         (None, None) => Ok(None),

@@ -7,6 +7,7 @@ use anyhow::{Context, bail, ensure};
 use hyperion_vault_engine::secret_json;
 use hyperion_vault_platform::private;
 use hyperion_vault_server::config::settings_table::{READ_AUTH, TLS_NAMES};
+use hyperion_vault_server::preflight;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use serde::{Deserialize, Serialize};
@@ -15,9 +16,11 @@ use tokio::time::{Instant, sleep};
 use super::args::InitArgs;
 use super::draft::Draft;
 use super::files::read_if_present;
+use super::https;
 use super::layout::Layout;
+use super::rewrite::PAIRS;
 
-const FILE: &str = "init.json";
+pub(super) const FILE: &str = "init.json";
 const FORMAT: u32 = 1;
 /// Longer than the temporary server of a killed run takes to stop.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,6 +31,15 @@ pub(super) struct Record {
     pub(super) stage: Stage,
     pub(super) options: InitArgs,
     pub(super) draft: Draft,
+    /// Earlier answers to --admin, whose invitations must not remain.
+    #[serde(default)]
+    pub(super) former_admins: Vec<String>,
+    /// Whether this run has other answers than the file.
+    #[serde(skip)]
+    pub(super) is_corrected: bool,
+    /// Whether the node was set up without this command, and so has no such file.
+    #[serde(skip)]
+    pub(super) is_by_hand: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -44,7 +56,39 @@ pub(super) enum Stage {
 
 impl Record {
     pub(super) fn new(options: InitArgs, draft: Draft) -> Record {
-        Record { format: FORMAT, stage: Stage::Planned, options, draft }
+        Record {
+            format: FORMAT,
+            stage: Stage::Planned,
+            options,
+            draft,
+            former_admins: Vec::new(),
+            is_corrected: false,
+            is_by_hand: false,
+        }
+    }
+
+    /// The record of a node that is set up. If that was done by hand, the name may be empty.
+    pub(super) fn of_node(layout: &Layout) -> anyhow::Result<Record> {
+        if let Some(record) = Record::read(layout)? {
+            ensure!(
+                record.stage == Stage::Finished,
+                "the setup is unfinished; continue it with `{}`",
+                layout.command()
+            );
+            return Ok(record);
+        }
+        let draft = Draft { settings: layout.read_settings()?, ..Draft::default() };
+        let state_file = layout.state_file(&draft.settings);
+        ensure!(
+            preflight::has_vault(&state_file)?,
+            "there is no vault at {}; use sudo or --dir, or set VAULT_DATA_DIR in {}",
+            state_file.display(),
+            layout.settings_file().display()
+        );
+        let mut record =
+            Record { stage: Stage::Finished, is_by_hand: true, ..Record::new(InitArgs::default(), draft) };
+        record.follow_rename();
+        Ok(record)
     }
 
     pub(super) fn read(layout: &Layout) -> anyhow::Result<Option<Record>> {
@@ -56,28 +100,35 @@ impl Record {
         if record.stage >= Stage::Written {
             record.draft.settings = layout.read_settings()?;
             ensure!(
-                !record.draft.settings.keys().all(|name| name == READ_AUTH.name),
+                !layout.own_settings()?.keys().all(|name| name == READ_AUTH.name),
                 "this node was set up, but {} has lost its settings, as after a purge of the package. Put your copy \
                  back, or see docs/operations/manual-setup.md to write them for the keys beside it",
                 layout.settings_file().display()
             );
             record.draft.files.clear();
-            record.follow_rename();
+        } else {
+            // The operator may have added lines since the first run.
+            let lines = layout.expand(layout.own_settings()?);
+            for pair in PAIRS.iter().filter(|pair| pair.iter().any(|name| lines.contains_key(*name))) {
+                record.draft.remove(pair);
+            }
+            record.draft.settings.extend(lines);
         }
+        record.follow_rename();
         Ok(Some(record))
     }
 
-    fn follow_rename(&mut self) {
-        let names = self.draft.get(TLS_NAMES.name).unwrap_or_default().to_ascii_lowercase();
-        let names = Vec::from_iter(names.split(',').map(str::trim).filter(|name| !name.is_empty()));
-        if let Some(first) = names.first().filter(|_| !names.contains(&self.draft.name.as_str())) {
-            (*first).clone_into(&mut self.draft.name);
+    pub(super) fn follow_rename(&mut self) {
+        let names = self.draft.list(TLS_NAMES.name);
+        if let Some(first) = names.first().filter(|_| !names.contains(&self.draft.name)) {
+            self.draft.name.clone_from(first);
         }
     }
 
     pub(super) fn save(&mut self, layout: &Layout, stage: Stage) -> anyhow::Result<()> {
         self.stage = self.stage.max(stage);
         if stage == Stage::Finished {
+            self.former_admins.clear();
             self.draft = Draft { name: self.draft.name.clone(), ..Draft::default() };
         }
         // A killed run may have left a partial copy of a key.
@@ -91,23 +142,21 @@ impl Record {
         Ok(File::open(&layout.config)?.sync_all()?)
     }
 
-    /// Refuses options that differ from those of the first run, since they would have no effect.
-    pub(super) fn check_options(&self, args: &InitArgs, layout: &Layout) -> anyhow::Result<()> {
+    /// The names of the options that differ from those of earlier runs.
+    pub(super) fn differing(&self, args: &InitArgs) -> anyhow::Result<Vec<String>> {
         let recorded = self.options.given()?;
-        for (option, value) in args.given()? {
-            if recorded.get(&option) != Some(&value)
-                && !(args.new_link && matches!(option.as_str(), "admin" | "name"))
-            {
-                bail!(
-                    "--{option} differs from the first run of `server init` here. Omit it, and change settings in {}. \
-                     To set this machine up anew, stop the server and move {} and {} aside; keep them, because they hold \
-                     the keys and any local backups",
-                    layout.settings_file().display(),
-                    layout.config.display(),
-                    layout.data.display()
-                );
-            }
-        }
+        let given = args.given()?.into_iter();
+        Ok(given
+            .filter(|(option, value)| recorded.get(option) != Some(value))
+            .map(|(option, _)| option)
+            .collect())
+    }
+
+    pub(super) fn remember(&mut self, args: &InitArgs) -> anyhow::Result<()> {
+        let mut options = self.options.given()?;
+        options.extend(args.given()?);
+        self.options = serde_json::from_value(options.into())?;
+        self.options.tls = https::source(&self.draft);
         Ok(())
     }
 }

@@ -5,6 +5,7 @@ use std::io;
 
 /// What needs a backslash between double quotes, for both readers.
 const ESCAPED: &str = "\"\\$`";
+const HEADING: &str = "# Added by `hyperion-vault server init`. See docs/reference/settings.md.\n";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reader {
@@ -32,6 +33,46 @@ pub(crate) fn parse(text: &str, reader: Reader) -> io::Result<BTreeMap<String, S
         settings.extend([setting.ok_or_else(invalid)?]);
     }
     Ok(settings)
+}
+
+/// Gives each setting its value, or removes it. A new value takes the place of the setting's first line.
+pub(crate) fn edit(text: &str, mut values: BTreeMap<&str, Option<&str>>) -> String {
+    let line_of = |name: &str, value: &str| format!("{name}={}\n", quote(value));
+    let mut edited = String::with_capacity(2 * text.len());
+    for line in text.split_inclusive('\n') {
+        let name = line.split('=').next().unwrap_or_default().trim_ascii();
+        match values.get_mut(name) {
+            Some(value) => edited.extend(value.take().map(|value| line_of(name, value))),
+            None => edited.push_str(line),
+        }
+    }
+    for line in values.into_iter().filter_map(|(name, value)| Some(line_of(name, value?))) {
+        edited.extend((!edited.is_empty() && !edited.ends_with('\n')).then_some('\n'));
+        edited.extend((!edited.contains(HEADING)).then_some(HEADING));
+        edited.push_str(&line);
+    }
+    edited
+}
+
+/// Parses a unit's `Environment` as `systemctl show` prints it: assignments that are quoted where necessary.
+pub(crate) fn parse_property(text: &str) -> BTreeMap<String, String> {
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut is_quoted = false;
+    let mut characters = text.chars().chain([' ']);
+    while let Some(next) = characters.next() {
+        match next {
+            '"' => is_quoted = !is_quoted,
+            '\\' => word.extend(characters.next().map(|escaped| if escaped == 'n' { '\n' } else { escaped })),
+            ' ' if !is_quoted => words.push(std::mem::take(&mut word)),
+            _ => word.push(next),
+        }
+    }
+    words
+        .iter()
+        .filter_map(|word| word.split_once('='))
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
 }
 
 pub(crate) fn is_name(text: &str) -> bool {
@@ -78,6 +119,20 @@ fn unquote(text: &str, reader: Reader) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_edit_touches_only_its_settings() {
+        let values = [("A", Some("a b")), ("B", None), ("D", Some("4"))];
+        let edited = edit("#A=0\n A=1\nB=2\nA=3\nC='kept'", values.into());
+        assert_eq!(edited, format!("#A=0\nA=\"a b\"\nC='kept'\n{HEADING}D=4\n"));
+        assert_eq!(edit(&edited, values.into()), edited);
+    }
+
+    #[test]
+    fn reads_a_units_environment() {
+        let settings = parse_property(r#"A=1=2 "B=a \"b\" \$c" C="#);
+        assert_eq!(Vec::from_iter(settings.values()), ["1=2", "a \"b\" $c", ""]);
+    }
 
     #[test]
     fn shell_reads_what_was_written() {

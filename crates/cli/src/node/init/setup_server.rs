@@ -9,6 +9,7 @@ use hyperion_vault_api::client::{Client, ClientConfig};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::state::command::RECOVERED_TOKEN_NAME;
 use hyperion_vault_platform::{WipedFolder, dirs, private};
+use hyperion_vault_server::config::Settings;
 use hyperion_vault_server::config::settings_table::{API_LISTEN, DATA_DIR, FORM_CLUSTER, NODE_ID, PEERS};
 use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
@@ -16,6 +17,7 @@ use zeroize::Zeroizing;
 
 use super::files::share;
 use super::layout::{Layout, Variables, absolute};
+use super::readiness;
 use super::record::{Record, Stage};
 use super::systemd::{self, Account};
 use crate::input::environment;
@@ -25,6 +27,7 @@ const OMITTED: [&str; 5] =
     ["VAULT_TLS_", "VAULT_ACME_", "VAULT_API_PORT", "VAULT_CA_LISTEN", "VAULT_AUDIT_STDOUT"];
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const ANNOUNCEMENT_BYTES_MAX: usize = 256;
+const LOG: &str = "error,openraft=off";
 const FAILED: &str = "the temporary server failed";
 
 /// A server on a loopback port, with an admin token that exists only in memory.
@@ -86,7 +89,7 @@ pub(super) async fn check(layout: &Layout, record: &Record) -> anyhow::Result<()
         share(Path::new(value), account)?;
         folders.push(folder);
     }
-    let advice = if record.options.kit.is_some() {
+    let advice = if record.options.kit.is_some() && record.stage < Stage::Finished {
         ". To replace the kit's master key or credentials, see --master-key, --kms-secret-file, --hsm-device and --set"
     } else if layout.is_systemd {
         ". The service has its own account, and no variable of this shell; see --set and --hsm-device"
@@ -99,15 +102,24 @@ pub(super) async fn check(layout: &Layout, record: &Record) -> anyhow::Result<()
     Ok(())
 }
 
+/// Runs the server with its real settings until it is ready.
+pub(super) async fn try_out(layout: &Layout, record: &Record, settings: &Settings) -> anyhow::Result<()> {
+    let mut variables = record.draft.settings.clone();
+    variables.insert("VAULT_LOG".to_owned(), LOG.to_owned());
+    variables.insert("VAULT_SHUTDOWN_DELAY_SECS".to_owned(), "0".to_owned());
+    readiness::prepare(settings)?;
+    let mut child = spawn("try", layout, record, &variables)?;
+    let ready = readiness::wait(settings, || Ok(child.try_wait()?.is_some())).await;
+    // Waiting closes the child's standard input, which stops it.
+    child.wait().await?;
+    ready
+}
+
 fn variables(layout: &Layout, record: &Record) -> Variables {
     let mut variables = record.draft.settings.clone();
     variables.retain(|name, _| !OMITTED.iter().any(|prefix| name.starts_with(prefix)));
     variables.entry(DATA_DIR.name.to_owned()).or_insert_with(|| layout.data.display().to_string());
-    let own = [
-        (API_LISTEN.name, "127.0.0.1:0"),
-        ("VAULT_LOG", "error,openraft=off"),
-        ("VAULT_SHUTDOWN_DELAY_SECS", "0"),
-    ];
+    let own = [(API_LISTEN.name, "127.0.0.1:0"), ("VAULT_LOG", LOG), ("VAULT_SHUTDOWN_DELAY_SECS", "0")];
     variables.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
     variables
 }
@@ -116,11 +128,9 @@ fn spawn(task: &str, layout: &Layout, record: &Record, variables: &Variables) ->
     let program = std::env::current_exe()?;
     let mut command = Command::new(if layout.is_systemd { Path::new("setpriv") } else { &program });
     command.env_clear();
-    if let Some(Account { user, group }) = Account::of_service(layout)? {
-        let groups = systemd::groups_of(&record.options.hsm_device)?.into_iter().chain([group]);
-        let groups = Vec::from_iter(groups.map(|group| group.to_string())).join(",");
-        command.args([format!("--reuid={user}"), format!("--regid={group}"), format!("--groups={groups}")]);
-        command.arg("--no-new-privs").arg(&program).env("PATH", systemd::PATH).current_dir("/");
+    if let Some(account) = Account::of_service(layout)? {
+        command.args(account.setpriv_arguments(&record.options.hsm_device)?);
+        command.arg(&program).env("PATH", systemd::PATH).current_dir("/");
     } else {
         // The start command also inherits credentials such as those of AWS.
         command.envs(
@@ -128,7 +138,8 @@ fn spawn(task: &str, layout: &Layout, record: &Record, variables: &Variables) ->
                 .filter(|(name, _)| name != NODE_ID.name && !name.to_string_lossy().starts_with("VAULT_")),
         );
     }
-    command.args(["server", "--setup", task]).envs(variables).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let output = if task == "try" { Stdio::inherit() } else { Stdio::piped() };
+    command.args(["server", "--setup", task]).envs(variables).stdin(Stdio::piped()).stdout(output);
     command
         .spawn()
         .with_context(|| format!("failed to run {}", command.as_std().get_program().to_string_lossy()))

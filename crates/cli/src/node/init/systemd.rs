@@ -1,23 +1,21 @@
 //! The service: its account, its unit, and the exceptions that the settings need from the unit's sandbox.
 
 use std::fs::{self, Permissions};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use hyperion_vault_platform::private;
-use hyperion_vault_server::certificate::Store;
 use hyperion_vault_server::config::Settings;
 use hyperion_vault_server::config::settings_table::BACKUP_DIR;
 use hyperion_vault_server::preflight;
-use tokio::time::{Instant, sleep};
 
 use super::files::{self, create_public_directory};
-use super::layout::{Layout, absolute};
-use super::record::Record;
-use crate::output::{line, printable};
+use super::layout::{Layout, Variables, absolute};
+use super::record::{self, Record, Stage};
+use super::{acme, readiness, settings_file};
 
 /// The name of the unit and of the account.
 const NAME: &str = "hyperion-vault";
@@ -32,9 +30,11 @@ pub(super) const DYNAMIC_DATA: &str = "/var/lib/private/hyperion-vault";
 pub(super) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// Nodes that share a backup directory need one ID. Distributions assign system IDs from both ends of 100 to 999.
 const PREFERRED_USER: u32 = 482;
-const START_TIMEOUT: Duration = Duration::from_secs(300);
-const EXPLAIN_AFTER: Duration = Duration::from_secs(10);
-const READY_INTERVAL: Duration = Duration::from_millis(250);
+/// The IDs that systemd lends to units with `DynamicUser=yes`.
+const DYNAMIC_USERS: RangeInclusive<u32> = 61_184..=65_519;
+/// Lower ports need a capability.
+const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
+const DROP_IN_HEADING: &str = "# Written by `hyperion-vault server init`.";
 
 #[derive(Clone, Copy)]
 pub(super) struct Account {
@@ -51,17 +51,81 @@ impl Account {
         layout.is_systemd.then(|| Ok(Account::find()?.unwrap_or(Account::STAND_IN))).transpose()
     }
 
+    /// The account as it will be once it is created, because a file server goes by its ID.
+    pub(super) fn planned(layout: &Layout, record: &Record) -> anyhow::Result<Account> {
+        let user = new_user(layout, record)?.unwrap_or(Account::STAND_IN.user);
+        Ok(Account::find()?.filter(Account::is_fixed).unwrap_or(Account { user, ..Account::STAND_IN }))
+    }
+
     fn find() -> anyhow::Result<Option<Account>> {
+        let name = user_name()?;
         // `id` fails if there is no such user.
-        let Ok(user) = run("id", &["-u", NAME]) else { return Ok(None) };
-        Ok(Some(Account { user: user.parse()?, group: run("id", &["-g", NAME])?.parse()? }))
+        let Ok(user) = run("id", &["-u", &name]) else { return Ok(None) };
+        Ok(Some(Account { user: user.parse()?, group: run("id", &["-g", &name])?.parse()? }))
+    }
+
+    fn is_fixed(&self) -> bool {
+        !DYNAMIC_USERS.contains(&self.user)
+    }
+
+    /// The arguments with which `setpriv` runs a program as the service, with the groups of these devices too.
+    pub(super) fn setpriv_arguments(self, devices: &[PathBuf]) -> anyhow::Result<[String; 4]> {
+        let Account { user, group } = self;
+        let mut groups =
+            Vec::from_iter(groups_of(devices)?.into_iter().chain([group]).map(|id| id.to_string()));
+        // Both lookups fail for an ID that has no entry.
+        groups.extend(run("id", &["-G", &user.to_string()]).map(|ids| ids.replace(' ', ",")));
+        for name in property("SupplementaryGroups")?.split_whitespace() {
+            let entry = run("getent", &["group", name]).unwrap_or_default();
+            groups.push(entry.split(':').nth(2).unwrap_or(name).to_owned());
+        }
+        Ok([
+            format!("--reuid={user}"),
+            format!("--regid={group}"),
+            format!("--groups={}", groups.join(",")),
+            "--no-new-privs".to_owned(),
+        ])
+    }
+
+    /// Runs a shell script as the service, with `path` in `$1`.
+    pub(super) fn run_script(self, script: &str, path: &Path) -> anyhow::Result<()> {
+        let mut command = Command::new("setpriv");
+        command.args(self.setpriv_arguments(&[])?).args(["sh", "-c", script, "sh"]).arg(path);
+        let output = command
+            .env_clear()
+            .env("PATH", PATH)
+            .current_dir("/")
+            .output()
+            .context("failed to run setpriv")?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim());
+        Ok(())
     }
 }
 
+/// A unit that was set up by hand may run under another account.
+fn user_name() -> anyhow::Result<String> {
+    if Layout::system().config.join(record::FILE).exists() || !has_unit()? {
+        return Ok(NAME.to_owned());
+    }
+    let default = if property("DynamicUser")? == "yes" { NAME } else { "root" };
+    Ok(Some(property("User")?).filter(|name| !name.is_empty()).unwrap_or_else(|| default.to_owned()))
+}
+
+pub(super) fn has_fixed_account() -> anyhow::Result<bool> {
+    Ok(Account::find()?.is_some_and(|account| account.is_fixed()))
+}
+
+fn new_user(layout: &Layout, record: &Record) -> anyhow::Result<Option<u32>> {
+    Ok(required_user(layout, record)?.or(is_free(PREFERRED_USER).then_some(PREFERRED_USER)))
+}
+
 /// Returns the ID that the account needs because the cluster's nodes already own the backup directory.
-pub(super) fn required_user(layout: &Layout, record: &Record) -> anyhow::Result<Option<u32>> {
+fn required_user(layout: &Layout, record: &Record) -> anyhow::Result<Option<u32>> {
     let Some((directory, owner)) = shared_backups(layout, record) else { return Ok(None) };
-    let is_possible = Account::find()?.map_or_else(|| is_free(owner), |account| account.user == owner);
+    let is_possible = match Account::find()?.filter(Account::is_fixed) {
+        Some(account) => account.user == owner,
+        None => is_free(owner),
+    };
     ensure!(
         is_possible,
         "{directory} belongs to the user ID {owner}, which the user {NAME} cannot have on this machine; give that \
@@ -73,8 +137,13 @@ pub(super) fn required_user(layout: &Layout, record: &Record) -> anyhow::Result<
 fn shared_backups<'a>(layout: &Layout, record: &'a Record) -> Option<(&'a str, u32)> {
     let directory = record.draft.get(BACKUP_DIR.name)?;
     let owner = fs::metadata(directory).ok()?.uid();
-    let is_shared =
-        layout.is_systemd && record.options.join.is_some() && !Path::new(directory).starts_with(&layout.data);
+    let is_used = match record.stage {
+        Stage::Finished => {
+            fs::read_dir(directory).ok()?.flatten().any(|entry| files::is_backup(&entry.path()))
+        }
+        _ => record.options.join.is_some(),
+    };
+    let is_shared = layout.is_systemd && is_used && !Path::new(directory).starts_with(&layout.data);
     (is_shared && owner != 0).then_some((directory, owner))
 }
 
@@ -88,13 +157,14 @@ pub(super) fn create_account(layout: &Layout, record: &Record) -> anyhow::Result
     if Account::find()?.is_none() {
         let has_group = run("getent", &["group", NAME]).is_ok();
         let group = if has_group { "--gid=hyperion-vault" } else { "--user-group" };
-        let user = required_user(layout, record)?.or(is_free(PREFERRED_USER).then_some(PREFERRED_USER));
-        let user = user.map(|id| format!("--uid={id}"));
+        let user = new_user(layout, record)?.map(|id| format!("--uid={id}"));
         let mut arguments = vec!["--system", group, "--home-dir=/nonexistent", "--shell=/usr/sbin/nologin"];
         arguments.extend(user.as_deref().into_iter().chain([NAME]));
         run("useradd", &arguments)?;
     }
-    if fs::canonicalize(&layout.data).is_ok_and(|target| target == Path::new(DYNAMIC_DATA)) {
+    if !record.is_by_hand
+        && fs::canonicalize(&layout.data).is_ok_and(|target| target == Path::new(DYNAMIC_DATA))
+    {
         fs::remove_file(&layout.data)?;
         fs::rename(DYNAMIC_DATA, &layout.data)?;
     }
@@ -103,6 +173,17 @@ pub(super) fn create_account(layout: &Layout, record: &Record) -> anyhow::Result
 
 pub(super) fn property(name: &str) -> anyhow::Result<String> {
     run("systemctl", &["show", "--value", "--property", name, NAME])
+}
+
+pub(super) fn is_active() -> anyhow::Result<bool> {
+    Ok(property("ActiveState")? == "active")
+}
+
+/// Returns the variables of the unit and its drop-ins, and the files that override them in turn.
+pub(super) fn environment() -> anyhow::Result<(Variables, Vec<PathBuf>)> {
+    let files = property("EnvironmentFiles")?;
+    let files = files.lines().filter_map(|line| Some(PathBuf::from(line.rsplit_once(" (")?.0))).collect();
+    Ok((settings_file::parse_property(&property("Environment")?), files))
 }
 
 pub(super) fn has_unit() -> anyhow::Result<bool> {
@@ -132,9 +213,19 @@ pub(super) fn install_unit() -> anyhow::Result<()> {
     install(UNIT, UNIT_TEXT.as_bytes(), 0o644)
 }
 
+pub(super) fn read_drop_in(layout: &Layout) -> anyhow::Result<Vec<String>> {
+    let text = if layout.is_systemd { files::read_if_present(Path::new(DROP_IN))? } else { None };
+    Ok(text.unwrap_or_default().lines().filter(|line| *line != DROP_IN_HEADING).map(str::to_owned).collect())
+}
+
+/// Removes the file if there are no lines.
 pub(super) fn install_drop_in(lines: &[String]) -> anyhow::Result<()> {
-    let text = format!("# Written by `hyperion-vault server init`.\n{}\n", lines.join("\n"));
-    install(DROP_IN, text.as_bytes(), 0o644)?;
+    let text = format!("{DROP_IN_HEADING}\n{}\n", lines.join("\n"));
+    if lines.is_empty() {
+        fs::remove_file(DROP_IN)?;
+    } else {
+        install(DROP_IN, text.as_bytes(), 0o644)?;
+    }
     run("systemctl", &["daemon-reload"]).map(drop)
 }
 
@@ -148,10 +239,23 @@ fn install(path: &str, content: &[u8], mode: u32) -> anyhow::Result<()> {
     Ok(partial.into_temp_path().persist(path)?)
 }
 
+pub(super) fn drop_in_for(
+    layout: &Layout,
+    record: &Record,
+    settings: &Settings,
+) -> anyhow::Result<Vec<String>> {
+    let ports = preflight::ports(settings, acme::port(&record.draft));
+    let lines = drop_in(layout, record, ports.iter().any(|port| *port < UNPRIVILEGED_PORT_MIN))?;
+    Ok(if lines.iter().any(|line| line.contains('=')) { lines } else { Vec::new() })
+}
+
 /// The unit also lists each protection that `DynamicUser` implies, so a fixed account loses none.
-pub(super) fn drop_in(layout: &Layout, record: &Record, has_low_port: bool) -> anyhow::Result<Vec<String>> {
+fn drop_in(layout: &Layout, record: &Record, has_low_port: bool) -> anyhow::Result<Vec<String>> {
     let mut unit = vec!["[Unit]".to_owned()];
-    let mut service = vec!["[Service]".to_owned(), "DynamicUser=no".to_owned(), format!("User={NAME}")];
+    let mut service = vec!["[Service]".to_owned()];
+    if !record.is_by_hand {
+        service.extend(["DynamicUser=no".to_owned(), format!("User={NAME}")]);
+    }
     for directory in
         files::directories(layout, &record.draft).iter().filter(|path| !path.starts_with(&layout.data))
     {
@@ -184,7 +288,7 @@ pub(super) fn drop_in(layout: &Layout, record: &Record, has_low_port: bool) -> a
 }
 
 /// The service never joins root's group.
-pub(super) fn groups_of(devices: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
+fn groups_of(devices: &[PathBuf]) -> anyhow::Result<Vec<u32>> {
     let mut groups = Vec::new();
     for path in devices {
         let group = fs::metadata(path).with_context(|| format!("--hsm-device {}", path.display()))?.gid();
@@ -206,38 +310,29 @@ pub(super) fn stop() -> anyhow::Result<()> {
 
 /// Returns once the node is ready and has its certificate.
 pub(super) async fn start(settings: &Settings) -> anyhow::Result<()> {
-    let certificates = Store::beside(&settings.storage.state_file);
-    certificates.forget_failure()?;
-    run("systemctl", &["enable", "--now", NAME])?;
-    let mut explain_at = Instant::now() + EXPLAIN_AFTER;
-    let deadline = Instant::now() + START_TIMEOUT;
-    while let Err(reason) = preflight::check_ready(settings).await {
-        if let Some(failure) = certificates.failure()?.filter(|_| !certificates.certificate_path().exists()) {
-            bail!("the server got no certificate: {}", printable(&failure.cause));
-        }
-        let has_ended = property("ActiveState")? != "active";
-        if has_ended {
-            // A restart loop could lock an HSM's PIN.
-            stop()?;
-        }
-        if has_ended || Instant::now() > deadline {
-            let log = run("journalctl", &["--unit", NAME, "--lines=10", "--output=cat"]);
-            let log = log.unwrap_or_else(|error| error.to_string());
-            bail!("the service is not ready ({reason}). `journalctl -u {NAME}` ends with:\n{log}");
-        }
-        if Instant::now() > explain_at {
-            explain_at = deadline;
-            line(&match settings.node.own_address().filter(|_| settings.node.has_others()) {
-                _ if settings.certificate.is_some() && !certificates.certificate_path().exists() => {
-                    "Waiting for the certificate.".to_owned()
-                }
-                Some(own) => format!("Not ready yet ({reason}). The leader must be able to reach {own}."),
-                None => format!("Not ready yet ({reason})."),
-            })?;
-        }
-        sleep(READY_INTERVAL).await;
+    run("systemctl", &["enable", NAME])?;
+    restart(settings).await
+}
+
+/// Unlike a stop and a start, a restart is completed even if this process is killed.
+pub(super) async fn restart(settings: &Settings) -> anyhow::Result<()> {
+    readiness::prepare(settings)?;
+    // A killed run may have written the drop-in without loading it.
+    run("systemctl", &["daemon-reload"])?;
+    let started = async {
+        run("systemctl", &["restart", NAME])?;
+        readiness::wait(settings, || Ok(!is_active()?)).await
+    };
+    let Err(error) = started.await else { return Ok(()) };
+    if !is_active()? {
+        // A restart loop could lock an HSM's PIN.
+        stop()?;
     }
-    Ok(())
+    let log = run("journalctl", &["--unit", NAME, "--lines=10", "--output=cat"]);
+    Err(anyhow!(
+        "{error:#}. `journalctl -u {NAME}` ends with:\n{}",
+        log.unwrap_or_else(|error| error.to_string())
+    ))
 }
 
 fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {

@@ -68,6 +68,12 @@ impl Machine {
         command
     }
 
+    pub(super) fn change(&self, options: &str) -> Command {
+        let mut command = self.cli(&format!("server init --change --yes {options}"));
+        command.args(["--dir", DIRECTORY]);
+        command
+    }
+
     /// Every file and directory.
     pub(super) fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let mut found = BTreeMap::new();
@@ -171,6 +177,11 @@ impl Server {
         let method = challenge["mfa_constraints"]["invited-users"]["any"][0]["id"].as_str().unwrap();
         let payload = json!({method: [authenticator::code(factor, 1)]});
         self.validate(&json!({"mfa_request_id": challenge["mfa_request_id"], "mfa_payload": payload})).await
+    }
+
+    pub(super) async fn accepts_password(&self, name: &str) -> bool {
+        let login = self.http.post(format!("{}/v1/auth/userpass/login/{name}", self.url));
+        login.json(&json!({"password": PASSWORD})).send().await.unwrap().status().is_success()
     }
 
     async fn validate(&self, answer: &Value) -> String {
