@@ -16,7 +16,7 @@ use instant_acme::{
     Account, AuthorizationStatus, CertificateIdentifier, ChallengeType, Error, Identifier, NewOrder, Order,
     OrderStatus, RetryPolicy,
 };
-use rcgen::{CertificateParams, DistinguishedName};
+use rcgen::{CertificateParams, DistinguishedName, KeyPair};
 use rustls::pki_types::CertificateDer;
 use serde_json::Value;
 pub use transport::{Service, parse_url};
@@ -41,8 +41,9 @@ impl Issuer for Acme {
     }
 
     async fn issue(&self, request: &Request<'_>) -> Result<String, IssueError> {
-        let session = self.service.session(request.now);
-        let account = self.account.open(&session).await.map_err(|error| session.explain(error))?;
+        let mut session = self.service.session(request.now);
+        let account = tokio::time::timeout(ORDER_TIMEOUT, self.account.open(&mut session)).await;
+        let account = account.unwrap_or(Err(Error::Timeout(None))).map_err(|error| session.explain(error))?;
         let chain = tokio::time::timeout(ORDER_TIMEOUT, obtain(&session, &account, request)).await;
         chain.unwrap_or(Err(Error::Timeout(None))).map_err(|error| session.explain(error).counted())
     }
@@ -71,13 +72,22 @@ async fn obtain(session: &Session, account: &Account, request: &Request<'_>) -> 
         if validate(&mut order).await? != OrderStatus::Ready {
             continue;
         }
-        match order.finalize_csr(csr.der()).await {
-            Err(error) if is_problem(&error, "orderNotReady") => continue,
-            finalized => finalized?,
+        let is_accepted = match order.finalize_csr(csr.der()).await {
+            // Another node has finalized the order, or this one has and the answer was lost.
+            Err(error) if is_problem(&error, "orderNotReady") => false,
+            finalized => finalized.map(|()| true)?,
+        };
+        let chain = order.poll_certificate(&RetryPolicy::new().timeout(ORDER_TIMEOUT)).await?;
+        if is_accepted || certifies(&chain, request.key) {
+            return Ok(chain);
         }
-        return order.poll_certificate(&RetryPolicy::new().timeout(ORDER_TIMEOUT)).await;
     }
     Err(other("other nodes with the same names completed each order first"))
+}
+
+fn certifies(chain: &str, key: &KeyPair) -> bool {
+    let Ok((_, leaf)) = x509_parser::pem::parse_x509_pem(chain.as_bytes()) else { return false };
+    leaf.parse_x509().is_ok_and(|leaf| *leaf.public_key().subject_public_key.data == *key.public_key_raw())
 }
 
 /// Naming the replaced certificate exempts an order from rate limits. A CA refuses that if the account has changed.
@@ -105,7 +115,7 @@ async fn validate(order: &mut Order) -> Result<OrderStatus, Error> {
         let challenge = authorization.challenge(ChallengeType::Http01);
         let mut challenge = challenge.ok_or_else(|| other("the CA offers no HTTP-01 challenge"))?;
         match challenge.set_ready().await {
-            // Another node has started it.
+            // Another node has started it, or this one has and the answer was lost.
             Err(error) if is_problem(&error, "malformed") || is_problem(&error, "conflict") => {}
             started => started?,
         }

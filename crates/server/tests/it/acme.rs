@@ -1,5 +1,7 @@
 //! Servers that get their own certificates from Pebble, and the parts of ACME that Debian's Pebble lacks.
 
+mod unreliable;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;

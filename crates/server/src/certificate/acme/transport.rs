@@ -1,4 +1,4 @@
-//! Sends ACME requests through the outbound client, and explains their failures.
+//! Sends ACME requests through the outbound client, repeats those that may succeed soon, and explains failures.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use http::Method;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http_body_util::{BodyExt, Full};
+use hyperion_vault_backoff::Backoff;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use hyperion_vault_outbound::{Client, Reply, Settings, Trusted, is_loopback};
 use hyperion_vault_trust::{TrustError, parse_certificates};
@@ -16,12 +17,17 @@ use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{IssueError, other};
+use super::{AccountKey, IssueError, is_problem, other};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// A chain of this size still fits the limit for reading the certificate's file.
 const RESPONSE_BYTES_MAX: usize = 32 << 10;
-const POLL_PAUSE_MAX: Seconds = Seconds::new(60);
+/// The longest `Retry-After` that an attempt waits for.
+const PAUSE_MAX: Seconds = Seconds::new(60);
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(8));
+const RETRIES_MAX: u32 = 4;
+/// A CA may reject any nonce (RFC 8555, section 6.5).
+const NONCE_RETRIES_MAX: u32 = 20;
 
 /// An ACME service.
 #[derive(Clone)]
@@ -37,12 +43,20 @@ pub(super) struct Session {
     now: Timestamp,
     /// The library's errors lack the `Retry-After` header.
     wait: Arc<OnceLock<Seconds>>,
+    signer: Option<Signer>,
+}
+
+/// A CA accepts each nonce once, so a request must be signed again before it is repeated.
+#[derive(Clone)]
+struct Signer {
+    key: AccountKey,
+    nonce_url: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Directory {
-    pub(super) new_nonce: String,
+    new_nonce: String,
     pub(super) new_account: String,
     pub(super) renewal_info: Option<String>,
     #[serde(default)]
@@ -74,7 +88,7 @@ impl Service {
     }
 
     pub(super) fn session(&self, now: Timestamp) -> Session {
-        Session { service: self.clone(), now, wait: Arc::default() }
+        Session { service: self.clone(), now, wait: Arc::default(), signer: None }
     }
 }
 
@@ -91,17 +105,79 @@ impl Session {
         successful(self.send(Method::GET, url, Bytes::new()).await?)
     }
 
+    pub(super) fn sign_with(&mut self, key: &AccountKey, directory: &Directory) {
+        self.signer = Some(Signer { key: key.clone(), nonce_url: directory.new_nonce.clone() });
+    }
+
+    fn signer(&self) -> Result<&Signer, Error> {
+        self.signer.as_ref().ok_or_else(|| other("the ACME session has no account key"))
+    }
+
+    pub(super) async fn new_nonce(&self) -> Result<String, Error> {
+        let reply = self.send(Method::HEAD, &self.signer()?.nonce_url, Bytes::new()).await?;
+        nonce(&reply).ok_or_else(|| other("the CA sent no nonce"))
+    }
+
     /// Returns a success, or a failure with a problem document.
     pub(super) async fn send(&self, method: Method, url: &str, body: Bytes) -> Result<Reply, Error> {
         parse_url(url).map_err(|reason| other(format!("each address of the CA {reason}")))?;
+        let mut retries = 1..=RETRIES_MAX;
+        let mut nonce_retries = 1..=NONCE_RETRIES_MAX;
+        let mut result = self.send_once(method.clone(), url, body.clone()).await;
+        loop {
+            let mut next_nonce = None;
+            if result.as_ref().is_ok_and(|reply| has_problem(reply, "badNonce"))
+                && nonce_retries.next().is_some()
+            {
+                next_nonce = result.as_ref().ok().and_then(nonce);
+            } else if let Some(pause) = retries.next().and_then(|retry| self.pause(&result, retry)) {
+                tokio::time::sleep(pause).await;
+            } else {
+                return self.conclude(result?);
+            }
+            result = match method {
+                Method::POST => self.post_again(url, &body, next_nonce).await,
+                _ => self.send_once(method.clone(), url, Bytes::new()).await,
+            };
+        }
+    }
+
+    /// Returns how long to wait before a request is repeated, or `None` if its result is final.
+    fn pause(&self, result: &Result<Reply, Error>, retry: u32) -> Option<Duration> {
+        let backoff = RETRY_BACKOFF.pause(retry);
+        // A CA that has not even served its directory is reported at once.
+        let Ok(reply) = result else { return self.signer.is_some().then_some(backoff) };
+        match (reply.status, retry_after(reply, self.now)) {
+            (429 | 502..=504, Some(wait)) => (wait <= PAUSE_MAX).then(|| Duration::from_secs(wait.get())),
+            (502..=504, None) => Some(backoff),
+            _ => None,
+        }
+    }
+
+    async fn post_again(&self, url: &str, body: &[u8], mut fresh: Option<String>) -> Result<Reply, Error> {
+        let signer = self.signer()?;
+        if fresh.is_none() {
+            let reply = self.send_once(Method::HEAD, &signer.nonce_url, Bytes::new()).await?;
+            if reply.status >= 300 {
+                return Ok(reply);
+            }
+            fresh = nonce(&reply);
+        }
+        let fresh = fresh.ok_or_else(|| other("the CA sent no nonce"))?;
+        self.send_once(Method::POST, url, signer.key.sign_again(body, &fresh)?).await
+    }
+
+    async fn send_once(&self, method: Method, url: &str, body: Bytes) -> Result<Reply, Error> {
         let mut request = self.service.client.request(method, url).map_err(other)?;
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, "application/jose+json").body(body);
         }
         let reply = self.service.client.fetch(request, RESPONSE_BYTES_MAX).await;
         let reply = reply.and_then(Reply::unless_gateway_page);
-        let reply =
-            reply.map_err(|error| other(format!("can't reach the CA at {}: {error}", self.service.url)))?;
+        reply.map_err(|error| other(format!("can't reach the CA at {}: {error}", self.service.url)))
+    }
+
+    fn conclude(&self, reply: Reply) -> Result<Reply, Error> {
         if reply.status < 300 {
             return Ok(reply);
         }
@@ -137,7 +213,7 @@ impl Session {
         let body = body.collect().await.map_err(other)?.to_bytes();
         let mut reply = self.send(head.method, &head.uri.to_string(), body).await?;
         // The library would abandon the order, or overflow.
-        if retry_after(&reply, self.now).is_none_or(|pause| pause > POLL_PAUSE_MAX) {
+        if retry_after(&reply, self.now).is_none_or(|pause| pause > PAUSE_MAX) {
             reply.headers.remove(RETRY_AFTER);
         }
         let body = Full::new(Bytes::copy_from_slice(&reply.body));
@@ -154,6 +230,15 @@ impl HttpClient for Session {
     ) -> BoxFuture<'static, Result<BytesResponse, Error>> {
         Box::pin(self.clone().forward(request))
     }
+}
+
+fn nonce(reply: &Reply) -> Option<String> {
+    Some(reply.headers.get("replay-nonce")?.to_str().ok()?.to_owned())
+}
+
+pub(super) fn has_problem(reply: &Reply, kind: &str) -> bool {
+    reply.status >= 400
+        && serde_json::from_slice(&reply.body).is_ok_and(|problem| is_problem(&Error::Api(problem), kind))
 }
 
 pub(super) fn successful(reply: Reply) -> Result<Reply, Error> {
