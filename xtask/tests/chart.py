@@ -18,7 +18,10 @@ LABELS = {
     "app.kubernetes.io/version",
     "helm.sh/chart",
 }
+RECIPIENTS = ["age1" + letter * 58 for letter in "qp"]
 OTHER_VALUES = {
+    "backup": {"s3Url": "s3://bucket/vault", "claimName": "nas", "recoveryRecipients": RECIPIENTS},
+    "podLabels": {"cost-center": 10000000, "example.com/audited": True, "removed": None},
     "image": {"repository": "registry.example/vault", "tag": "1.2.3"},
     "imagePullSecrets": [{"name": "registry"}],
     "replicas": 5,
@@ -103,17 +106,52 @@ def check_subcharts(chart: str) -> list[str]:
     return wrong
 
 
+def check_backups_and_labels(rendered: str) -> list[str]:
+    wrong = []
+    nodes = objects([rendered])["StatefulSet", "team-hyperion-vault"]
+    pod = nodes["spec"]["template"]
+    expected = {
+        "VAULT_BACKUP_S3_URL": "s3://bucket/vault",
+        "VAULT_BACKUP_DIR": "/backups",
+        "VAULT_RECOVERY_RECIPIENTS": ",".join(RECIPIENTS),
+    }
+    if (
+        expected.items() - environment(nodes).items()
+        or {"name": "backups", "mountPath": "/backups"} not in pod["spec"]["containers"][0]["volumeMounts"]
+        or {"name": "backups", "persistentVolumeClaim": {"claimName": "nas"}} not in pod["spec"]["volumes"]
+    ):
+        wrong.append(f"backups are not set up: {pod}")
+    labels = nodes["spec"]["selector"]["matchLabels"] | {"cost-center": "10000000", "example.com/audited": "true"}
+    if pod["metadata"]["labels"] != labels or rendered.count("cost-center") != 1:
+        wrong.append(f"the labels must reach the pods, and no selector: {nodes}")
+    return wrong
+
+
+def check_refusals(chart: str) -> list[str]:
+    wrong = []
+    private_key = "AGE-SECRET-KEY-1" + "Q" * 58
+    refusals = {
+        "VAULT_TLS_CLIENT_AUTH": {"settings": {"VAULT_TLS_CLIENT_CA": "/secrets/ca.crt"}},
+        "only public keys": {"backup": {"recoveryRecipients": [private_key]}},
+        "would override": {"backup": {"claimName": "nas"}, "settings": {"VAULT_BACKUP_DIR": "/data/backups"}},
+        "selects its pods": {"podLabels": {"app.kubernetes.io/name": "other"}},
+    }
+    with helm.Chart.load(chart) as loaded:
+        for reason, values in refusals.items():
+            try:
+                loaded.render(values, name="a", namespace="a")
+                wrong.append(f"takes {values}")
+            except helm.HelmError as error:
+                if reason not in str(error) or private_key in str(error):
+                    raise
+    return wrong
+
+
 def main(chart, plain, others):
     wrong = [str(remark) for remark in helm.lint(chart, strict=True)["messages"] if remark["severity"] > 1]
     with helm.Chart.load(chart) as loaded:
         made = loaded.render(name="hyperion-vault", namespace="hyperion-vault")
         other = loaded.render(OTHER_VALUES, name="team", namespace="a")
-        try:
-            loaded.render({"settings": {"VAULT_TLS_CLIENT_CA": "/secrets/ca.crt"}}, name="a", namespace="a")
-            wrong.append("requires a client certificate of the probes")
-        except helm.HelmError as error:
-            if "VAULT_TLS_CLIENT_AUTH" not in str(error):
-                raise
         for misspelt in ({"replica": 3}, {"settings": {"VAULT-X": 1}}, {"settings": {"NODE_ID": 1}}, {"replicas": 0}):
             try:
                 loaded.validate_schema(misspelt)
@@ -149,7 +187,7 @@ def main(chart, plain, others):
     metadata = objects([other])["StatefulSet", "team-hyperion-vault"]["spec"]["template"]["metadata"]
     if metadata["annotations"] != {"prometheus.io/port": "8200", "note": "a: b"}:
         wrong.append(f"the pod annotations are wrong: {metadata}")
-    wrong += check_subcharts(chart)
+    wrong += check_subcharts(chart) + check_backups_and_labels(other) + check_refusals(chart)
     ingress = objects([other])["NetworkPolicy", "team-hyperion-vault"]["spec"]["ingress"]
     if (
         {"name": "ca", "containerPort": 8280} not in pod["containers"][0]["ports"]

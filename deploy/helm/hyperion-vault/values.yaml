@@ -10,6 +10,8 @@ imagePullSecrets: []
 # Replaces the chart's name in object names and labels. It cannot change after the installation.
 nameOverride: ""
 podAnnotations: {}
+# More labels for the pods. No selector uses them, so they can change.
+podLabels: {}
 # The user and group of the pods, or `auto` on a platform that assigns a user and an fsGroup, such as OpenShift.
 # The data files belong to this user, so choose it before the installation.
 userId: 65532
@@ -34,6 +36,15 @@ settings:
   VAULT_AUDIT_STDOUT: "true"
   # Serves certificates, CRLs and OCSP over plain HTTP. The chart adds the port to the Service and the NetworkPolicy.
   # VAULT_CA_LISTEN: "8280"
+
+# Daily backups, to a bucket, a volume or both.
+backup:
+  # s3://BUCKET/PREFIX
+  s3Url: ""
+  # A ReadWriteMany claim, which every pod mounts at /backups. Create it yourself, so that it outlives the release.
+  claimName: ""
+  # Public age keys (age1...). Each one's private key opens the backups without the master key, so keep that offline.
+  recoveryRecipients: []
 
 # A Kubernetes Secret that is mounted at /secrets. It must contain `cluster.secret` and `bootstrap.token`.
 secretName: hyperion-vault

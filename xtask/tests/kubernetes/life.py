@@ -3,6 +3,7 @@
 The API server, scheduler, controllers, kube-proxy, Helm and the vault are real. kubelet.py stands in for the rest.
 """
 
+import json
 import os
 import re
 import sys
@@ -16,6 +17,7 @@ from .release import HOST, KUBECTL, NAME, OBJECTS, Release
 
 ROOT = Path(__file__).resolve().parents[3]
 CHART = "deploy/helm/hyperion-vault"
+DATA_CLAIMS = f"app.kubernetes.io/instance={NAME}"
 BALANCER = "198.51.100.1"
 OUTSIDER = "203.0.113.2"
 # Sends a read as a load balancer would for a client. Debian 12's curl cannot name another client.
@@ -30,12 +32,16 @@ print(tls.recv(100).decode())
 """
 
 
+def from_manual(text: str) -> str:
+    """Returns the first block of commands that contains `text`."""
+    blocks = re.findall(r"```text\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.DOTALL)
+    return str(next(block for block in blocks if text in block)).strip()
+
+
 def create_secrets() -> None:
     """Runs the commands of the manual, in a namespace that enforces the strictest Pod Security Standard."""
     create_certificate(Path("tls"), f"DNS:{HOST}")
-    blocks = re.findall(r"```text\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.DOTALL)
-    commands = next(block for block in blocks if "create secret" in block)
-    commands = commands.replace("--from-file=", "--from-file=master.key --from-file=", 1)
+    commands = from_manual("create secret").replace("--from-file=", "--from-file=master.key --from-file=", 1)
     run("sh -ec", f"openssl rand -base64 32 > master.key\n{commands}")
     run(f"kubectl label namespace {NAME} pod-security.kubernetes.io/enforce=restricted")
     # Its service links collide with a setting.
@@ -87,12 +93,40 @@ def released_chart_is_upgraded_with_its_values(release: Release) -> None:
     with release.without_downtime():
         proxy = {"HTTPS_PROXY": "http://127.0.0.1:3128", "no_proxy": ".svc"}
         defaults = {"separateMachines": "auto", "service": {"externalTrafficPolicy": ""}}
-        notes = release.upgrade({"settings": proxy, **defaults})
+        notes = release.upgrade({"settings": proxy, "podLabels": {"team": "platform"}, **defaults})
         release.wait_for_rollout()
     assert "may share a machine" in notes
     assert "service.externalTrafficPolicy=Local" in notes
+    assert "no backups" in notes
+    assert "no recovery key" in notes
     for pod in release.pods():
+        assert pod["metadata"]["labels"]["team"] == "platform"
         assert {"name": "HTTPS_PROXY", "value": proxy["HTTPS_PROXY"]} in pod["spec"]["containers"][0]["env"]
+
+
+def create_claim(release: Release, name: str, mode: str) -> None:
+    spec = {"accessModes": [mode], "resources": {"requests": {"storage": "1Gi"}}}
+    release.api.call("POST", f"{OBJECTS}/persistentvolumeclaims", {"metadata": {"name": name}, "spec": spec})
+
+
+def backups() -> set[Path]:
+    return set(Path().glob(f"volume-*/{NAME}-*-scheduled-*.jsonl"))
+
+
+def backups_are_added(release: Release) -> None:
+    create_claim(release, "unshared", "ReadWriteOnce")
+    assert "must be ReadWriteMany" in refusal(lambda: release.upgrade({"backup": {"claimName": "unshared"}}))
+    create_claim(release, "vault-backups", "ReadWriteMany")
+    release.shell(from_manual("age-keygen -o"))
+    with release.without_downtime():
+        notes = release.shell(from_manual("--reuse-values"))
+        release.wait_for_rollout()
+    assert "no backups" not in notes
+    assert "no recovery key" not in notes
+    wait_until("a backup is taken", lambda: bool(backups()))
+    wait_until("the key covers all", lambda: bool(re.search("recovery +complete", release.cli("kms status"))))
+    assert "decrypted without the KMS" in release.shell(from_manual("backup verify"))
+    assert "AGE-SECRET-KEY" not in run(f"helm -n {NAME} get all {NAME}")
 
 
 def nodes_move_to_separate_machines(release: Release) -> None:
@@ -104,7 +138,7 @@ def nodes_move_to_separate_machines(release: Release) -> None:
 
 
 def claim_sizes(release: Release) -> list[str]:
-    claims = release.api.items(f"{OBJECTS}/persistentvolumeclaims")
+    claims = release.api.items(f"{OBJECTS}/persistentvolumeclaims?labelSelector={DATA_CLAIMS}")
     return [claim["spec"]["resources"]["requests"]["storage"] for claim in claims]
 
 
@@ -210,6 +244,36 @@ def claim_template_is_replaced_without_a_restart(release: Release) -> None:
     assert [pod["metadata"]["uid"] for pod in release.pods()] == pods
 
 
+def reinstall_without_data(release: Release) -> None:
+    values = json.loads(run(f"helm -n {NAME} get values {NAME} --output json"))
+    run(f"helm -n {NAME} uninstall {NAME}")
+    wait_until("the pods are gone", lambda: not release.pods())
+    run(f"{KUBECTL} delete pvc --selector {DATA_CLAIMS}")
+    release.install(values)
+    release.wait_for_rollout()
+    release.wait_for_service()
+
+
+def lost_claims_are_restored(release: Release) -> None:
+    earlier = backups()
+    release.upgrade({"settings": {"VAULT_BACKUP_INTERVAL_SECS": 60}})
+    release.wait_for_rollout()
+    wait_until("a backup has the last write", lambda: bool(backups() - earlier))
+    Path("vault.jsonl").write_bytes(max(backups()).read_bytes())
+    reinstall_without_data(release)
+    release.shell(from_manual("--scheduled latest") + " --yes")
+    release.expect_all_writes()
+
+
+def lost_master_key_is_replaced(release: Release) -> None:
+    run("sh -ec", "umask 077; openssl rand -base64 32 > new.key")
+    release.api.call("PATCH", f"{OBJECTS}/secrets/{NAME}", {"stringData": {"master.key": Path("new.key").read_text()}})
+    reinstall_without_data(release)
+    settings = "export VAULT_KMS_MODE=local VAULT_LOCAL_MASTER_KEY_FILE=new.key"
+    release.shell(f"{settings}\n{from_manual('backup recover')} --yes")
+    release.expect_all_writes()
+
+
 def data_survives_a_reinstallation(release: Release) -> None:
     run(f"helm -n {NAME} uninstall {NAME}")
     wait_until("the pods are gone", lambda: not release.pods())
@@ -225,6 +289,7 @@ STEPS = (
     chart_needs_three_machines,
     trial_shares_machines_and_probes_follow_the_settings,
     released_chart_is_upgraded_with_its_values,
+    backups_are_added,
     nodes_move_to_separate_machines,
     volumes_grow,
     drain_takes_one_node_at_a_time,
@@ -232,6 +297,8 @@ STEPS = (
     scales_to_five,
     scales_back_to_three,
     claim_template_is_replaced_without_a_restart,
+    lost_claims_are_restored,
+    lost_master_key_is_replaced,
     data_survives_a_reinstallation,
 )
 

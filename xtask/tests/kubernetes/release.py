@@ -3,7 +3,9 @@
 import contextlib
 import json
 import os
+import re
 import secrets
+import shlex
 import ssl
 import threading
 import urllib.request
@@ -80,9 +82,17 @@ class Release:
         wait_until("the scheduler refuses a pod", lambda: is_refused() and len(self.machines()) == 2)
         assert len(set(self.machines())) == 2
 
+    def _environment(self) -> dict[str, str]:
+        return os.environ | {"VAULT_ADDR": f"https://{HOST}:8200", "VAULT_CACERT": "tls.crt", "VAULT_TOKEN": self.token}
+
     def cli(self, arguments: str) -> str:
-        settings = {"VAULT_ADDR": f"https://{HOST}:8200", "VAULT_CACERT": "tls.crt", "VAULT_TOKEN": self.token}
-        return run(str(self._binary), *arguments.split(), env=os.environ | settings)
+        return run(str(self._binary), *arguments.split(), env=self._environment())
+
+    def shell(self, commands: str) -> str:
+        """Runs commands of the manual with this chart and binary."""
+        commands = re.sub(rf"{NAME}-[0-9.]+tgz", shlex.quote(str(self._chart)), commands)
+        commands = re.sub(rf"(?m)^{NAME}(?= )", shlex.quote(str(self._binary)), commands)
+        return run("sh -ec", commands, env=self._environment())
 
     def _request(self, path: str, body: Json | None = None) -> Json:
         """Goes through the Service. Unlike the CLI, it does not retry."""

@@ -35,3 +35,15 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
+
+{{- define "hyperion-vault.podLabels" -}}
+{{- $selector := include "hyperion-vault.selector" . -}}
+{{ $selector }}
+{{- range $key, $value := .Values.podLabels }}
+{{- if hasKey (fromYaml $selector) $key }}
+{{- fail (printf "podLabels cannot set %s, because the chart selects its pods by that label" $key) }}
+{{- else if not (kindIs "invalid" $value) }}
+{{ quote $key }}: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+{{- end }}
+{{- end }}
+{{- end -}}

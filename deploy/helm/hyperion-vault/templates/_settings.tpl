@@ -20,11 +20,32 @@ VAULT_SHUTDOWN_DELAY_SECS: "5"
 {{- with .Values.service.proxyProtocolFrom }}
 VAULT_PROXY_PROTOCOL_FROM: {{ join "," . | quote }}
 {{- end }}
+{{- with (.Values.backup).s3Url }}
+VAULT_BACKUP_S3_URL: {{ quote . }}
+{{- end }}
+{{- if (.Values.backup).claimName }}
+VAULT_BACKUP_DIR: /backups
+{{- end }}
+{{- with (.Values.backup).recoveryRecipients }}
+{{- range . }}
+{{- /* A pattern in the schema would print a private key that was pasted by mistake. */}}
+{{- if not (regexMatch "^age1[a-z0-9]{58,}$" .) }}
+{{- fail "backup.recoveryRecipients takes only public keys, which start with age1: print yours with `age-keygen -y`" }}
+{{- end }}
+{{- end }}
+VAULT_RECOVERY_RECIPIENTS: {{ join "," . | quote }}
+{{- end }}
 {{- end -}}
 
 {{/* The environment as a JSON object of strings. Entries in .Values.settings override or remove the derived ones. */}}
 {{- define "hyperion-vault.settings" -}}
 {{- $settings := include "hyperion-vault.derivedSettings" . | fromYaml -}}
+{{- range $setting := list "VAULT_BACKUP_S3_URL" "VAULT_BACKUP_DIR" "VAULT_RECOVERY_RECIPIENTS" -}}
+{{- $override := get ($.Values.settings | default dict) $setting -}}
+{{- if and (hasKey $settings $setting) (hasKey ($.Values.settings | default dict) $setting) (ne (toString $override) (get $settings $setting)) -}}
+{{- fail (printf "settings.%s would override its counterpart under backup: remove one of them" $setting) -}}
+{{- end -}}
+{{- end -}}
 {{- /* With the defaults of values.yaml that are not flags, because a parent chart's `null` may not remove those. */ -}}
 {{- $removable := concat (keys $settings) (list "VAULT_KMS_MODE" "VAULT_KMS_KEY_ID" "VAULT_ALLOWED_IPS" "VAULT_METRICS_ALLOWED_IPS" "VAULT_LOG_FORMAT") -}}
 {{- range $setting, $value := .Values.settings -}}

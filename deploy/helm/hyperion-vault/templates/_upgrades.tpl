@@ -55,3 +55,13 @@ Local
 {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/* The second pod could not attach a volume that only one machine may mount, and would stay down. */}}
+{{- define "hyperion-vault.checkBackupClaim" -}}
+{{- with (.Values.backup).claimName -}}
+{{- $modes := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace . | dig "spec" "accessModes" list -}}
+{{- if and $modes (gt (int $.Values.replicas) 1) (not (has "ReadWriteMany" $modes)) -}}
+{{- fail (printf "every node mounts the claim %s, so it must be ReadWriteMany: use another claim, or backup.s3Url" .) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

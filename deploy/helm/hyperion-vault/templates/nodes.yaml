@@ -1,5 +1,6 @@
 {{- include "hyperion-vault.checkDistinct" . -}}
 {{- include "hyperion-vault.checkScaleDown" . -}}
+{{- include "hyperion-vault.checkBackupClaim" . -}}
 {{- $name := include "hyperion-vault.name" . -}}
 {{- $settings := include "hyperion-vault.settings" . | fromJson -}}
 {{- $hasTls := hasKey $settings "VAULT_TLS_CERT" -}}
@@ -27,7 +28,7 @@ spec:
     matchLabels: {{- include "hyperion-vault.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "hyperion-vault.selector" . | nindent 8 }}
+      labels: {{- include "hyperion-vault.podLabels" . | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- range $key, $value := . }}
@@ -132,12 +133,19 @@ spec:
             {{- if $hasTls }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
+            {{- if (.Values.backup).claimName }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
       volumes:
         - name: secrets
           secret: {secretName: {{ quote .Values.secretName }}, defaultMode: 0440}
         {{- if $hasTls }}
         - name: tls
           secret: {secretName: {{ quote .Values.tlsSecretName }}, defaultMode: 0440}
+        {{- end }}
+        {{- with (.Values.backup).claimName }}
+        - name: backups
+          persistentVolumeClaim: {claimName: {{ quote . }}}
         {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
