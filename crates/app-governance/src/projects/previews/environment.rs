@@ -1,7 +1,6 @@
 //! Prepares an environment for previews, and keeps them and their logins attached to it when the project changes.
 
 use hyperion_vault_app::access::layers::reach;
-use hyperion_vault_app::access::previews::map_of;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_core::policy::ProjectPermit;
@@ -9,6 +8,7 @@ use hyperion_vault_core::project::{AccessLevel, Project};
 use hyperion_vault_core::project_preview::PreviewMap;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::SetRules;
+use hyperion_vault_core::state::table::secrets;
 
 use crate::projects::{NO_SUCH_ENVIRONMENT, Projects, folder};
 
@@ -83,7 +83,11 @@ pub(in crate::projects) fn follow_previews(
         }
         if project.folder != before.folder || new.name != old.name {
             for preview in new.previews.iter_mut().flatten() {
-                if let Some(map) = map_of(view, before, old, preview)? {
+                let PreviewMap::Id(id) = preview.map else { continue };
+                let Ok(path) = before.path_of_preview(&old.name, &preview.name) else { continue };
+                // A deleted map moves too, and may be undeleted.
+                let deleted = secrets::get(&**view, &path.hidden(id.as_bytes()))?;
+                if let Some(map) = deleted.or(secrets::get(&**view, &path)?).filter(|map| map.id == id) {
                     preview.map = PreviewMap::CreatedAt(map.created_at);
                 }
             }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::team::{SHOP, Team, at_github, at_gitlab, login_request};
 use crate::agreement::caller::Caller;
+use crate::terminal::{expect_code, run};
 use crate::vault::{ADMIN, expect};
 
 const GRANT: [&str; 3] = ["jobs", "preview", "previews"];
@@ -112,6 +113,8 @@ async fn rights_follow_the_project_and_show_in_reviews() {
         .await;
     team.admin.expect("GET /v1/secrets/shop/qa/pr-12", 404).await;
 
+    team.job(&login, pull_request(13)).await.json(&create("pr-13")).await;
+    team.admin.json("DELETE /v1/secrets/shop/preview/pr-13").await;
     let widened = json!({"permissions": [{"action": "read", "path": "*"}]});
     team.admin.json(&format!("PUT /v1/roles/shop-preview-read/permissions {widened}")).await;
     job.expect("GET /v1/secrets/shop/prod", 403).await;
@@ -122,7 +125,8 @@ async fn rights_follow_the_project_and_show_in_reviews() {
     team.admin.json(&format!("POST {SHOP}/rename {}", json!({"to": "store"}))).await;
     job.json(&write("store/review/pr-12")).await;
     job.json("GET /v1/secrets/store/base").await;
-    assert_eq!(listed(&team.owner, "/v1/admin/projects/store").await, ["pr-12"]);
+    expect_code(&run(&team.vault, &["secret", "undelete", "store/review/pr-13"]), 0, "");
+    assert_eq!(listed(&team.owner, "/v1/admin/projects/store").await, ["pr-12", "pr-13"]);
 
     let report = team.admin.expect(r#"POST /v1/admin/people/offboard {"name": "ada"}"#, 200).await;
     assert!(report.contains(&login.role), "{report}");
