@@ -211,18 +211,18 @@ fn inherited_from<'a>(source: &'a Project, project: &Project, heir: &Environment
 fn preview_logins(project: &Project, all: &[Project]) -> Vec<Effective> {
     let mut found = Vec::new();
     for other in all {
-        for login in other.credentials.iter().filter(|credential| credential.preview_lifetime.is_some()) {
-            let Some(heir) = other.environments.iter().find(|it| it.read_role == login.role) else {
-                continue;
-            };
-            found.extend(inherited_from(project, other, heir).into_iter().map(|layer| Effective {
+        for (login, heir) in other.preview_logins() {
+            let row = |environment: &Environment, through: String| Effective {
                 kind: SubjectKind::LoginRole.as_str(),
                 name: login.row.full_name(),
                 known_as: None,
-                environment: layer.name.to_string(),
+                environment: environment.name.to_string(),
                 level: "read",
-                through: vec![format!("layer of {}/{}", other.folder, heir.name)],
-            }));
+                through: vec![through],
+            };
+            let layers = inherited_from(project, other, heir).into_iter();
+            found.extend(layers.map(|layer| row(layer, format!("layer of {}/{}", other.folder, heir.name))));
+            found.extend((other.id == project.id).then(|| row(heir, "its own previews".to_owned())));
         }
     }
     found

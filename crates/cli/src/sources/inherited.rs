@@ -1,5 +1,6 @@
 //! Reads the layers of a command, together with those that a project records for its environment.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hyperion_vault_api::client::{Client, ClientError};
@@ -12,6 +13,9 @@ use super::secrets::Secrets;
 use super::{Layer, Selector};
 use crate::collection::{Collection, ReadError};
 use crate::http_status::NOT_FOUND;
+
+/// A folder or map, with what the server says that it inherits.
+type Answer = (Collection, Option<EnvironmentLayers>);
 
 /// The layers of one read.
 pub(super) struct ReadLayers {
@@ -29,8 +33,13 @@ pub(super) async fn read(
 ) -> Result<ReadLayers, ReadError> {
     let mut named = Vec::new();
     let mut stack = Vec::<(Layer, Vec<Collection>)>::new();
+    let mut all = Vec::new();
     for layer in layers {
-        let (collections, recorded) = read_layer(client, layer).await?;
+        all.push(read_layer(client, layer).await?);
+    }
+    let inherited = inherited_names(client, &all, secrets)?;
+    for ((layer, read), recorded) in layers.iter().zip(all).zip(inherited) {
+        let collections = Vec::from_iter(read.into_iter().map(|(collection, _)| collection));
         for name in recorded {
             let path = secrets.full_path(&name);
             let has_it = |read: &[Collection]| read.iter().any(|it| secrets.full_path(it.name()) == path);
@@ -55,10 +64,8 @@ pub(super) async fn read(
     Ok(ReadLayers { named, merged })
 }
 
-/// Also returns the names of what the layer inherits.
-async fn read_layer(client: &Client, layer: &Layer) -> Result<(Vec<Collection>, Vec<String>), ReadError> {
-    let mut collections = Vec::new();
-    let mut recorded = Vec::new();
+async fn read_layer(client: &Client, layer: &Layer) -> Result<Vec<Answer>, ReadError> {
+    let mut answers = Vec::new();
     for name in &layer.names {
         let reported = Arc::new(Mutex::new(None));
         let slot = Arc::clone(&reported);
@@ -66,13 +73,35 @@ async fn read_layer(client: &Client, layer: &Layer) -> Result<(Vec<Collection>, 
             layer.inherits.then(|| client.clone().on_layers(move |found| *slot.lock() = Some(found)));
         let collection = Collection::read(asking.as_ref().unwrap_or(client), name).await?;
         let found = reported.lock().take().transpose();
-        let names =
-            found.and_then(|found| found.map(|found| names_of(client, &collection, &found)).transpose());
-        recorded
-            .extend(names.map_err(|error| ReadError { secret: name.clone(), error })?.unwrap_or_default());
-        collections.push(collection);
+        answers.push((collection, found.map_err(|error| ReadError { secret: name.clone(), error })?));
     }
-    Ok((collections, recorded))
+    Ok(answers)
+}
+
+/// Returns what each layer inherits. One that a later one inherits brings no layers of its own.
+fn inherited_names(
+    client: &Client,
+    layers: &[Vec<Answer>],
+    secrets: &Secrets,
+) -> Result<Vec<Vec<String>>, ReadError> {
+    let mut seen = BTreeSet::new();
+    let mut all = Vec::new();
+    for answers in layers.iter().rev() {
+        let mut names = Vec::new();
+        for (read, found) in answers.iter().rev() {
+            let Some(found) = found.as_ref().filter(|_| !seen.contains(&secrets.full_path(read.name())))
+            else {
+                continue;
+            };
+            let own = names_of(client, read, found)
+                .map_err(|error| ReadError { secret: read.name().to_owned(), error })?;
+            seen.extend(own.iter().map(|name| secrets.full_path(name)));
+            names = [own, names].concat();
+        }
+        all.push(names);
+    }
+    all.reverse();
+    Ok(all)
 }
 
 fn names_of(

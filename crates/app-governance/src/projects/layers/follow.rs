@@ -17,6 +17,8 @@ struct Transition<'p> {
     all_after: &'p [Project],
     /// The environments whose roles also get back the rules that an admin has taken from them.
     repaired: &'p [String],
+    /// A rename changes the paths of layers, but nobody's access.
+    is_rename: bool,
 }
 
 impl Planner<'_, '_> {
@@ -48,7 +50,8 @@ impl Planner<'_, '_> {
             | Change::Delete { .. }
             | Change::Owners(_) => &[],
         };
-        let own = Transition { before, after: after.as_ref(), all_before, all_after, repaired };
+        let is_rename = matches!(change, Change::Rename { .. });
+        let own = Transition { before, after: after.as_ref(), all_before, all_after, repaired, is_rename };
         self.follow_in_roles(&own)?;
         let Some(source) = before else { return Ok(after) };
         for old in others().filter(|other| refers_to(other, source)) {
@@ -165,6 +168,9 @@ impl Planner<'_, '_> {
                     self.take_layer(old.role(level), &had.own, layer)?;
                 }
             }
+            if is_ended && !change.is_rename {
+                self.warn_about_previews(before, old, "no longer inherits", layer);
+            }
             if is_ended && new.is_some_and(|(_, new)| new.layers().iter().any(|it| it.path == layer.path)) {
                 self.warn(format!(
                     "programs cannot start in {} until its owners remove the layer {}",
@@ -192,8 +198,11 @@ impl Planner<'_, '_> {
             let mut is_given = false;
             for level in [AccessLevel::Write, AccessLevel::Read] {
                 if is_added || is_repaired || old.is_none_or(|(_, old)| old.role(level) != new.role(level)) {
-                    is_given |= self.give_layer(after, new.role(level), &has.own, layer)?;
+                    is_given |= self.give_layer(new.role(level), &has.own, layer)?;
                 }
+            }
+            if is_added && !change.is_rename {
+                self.warn_about_previews(after, new, "gains read access to", layer);
             }
             match (is_repaired, is_added) {
                 (true, true) => self.warn_about_layer(after, change.all_after, &has.own, layer)?,
@@ -232,6 +241,6 @@ fn copied_layer(layer: &Layer, source: &Project, target: &Project, names_only: b
         return (!names_only).then(|| layer.clone());
     }
     let original = source.environment_at(&layer.path).filter(|_| layer.project == source.id)?;
-    let copy = target.environment(original.name.as_str())?;
+    let copy = target.environment(original.name.as_str()).filter(|copy| copy.previews.is_none())?;
     Some(Layer { project: target.id, path: target.path_of(&copy.name).ok()? })
 }

@@ -19,7 +19,6 @@ impl Planner<'_, '_> {
     /// Returns whether the role lacked the layer. One that no longer reads the environment `own` gets nothing.
     pub(super) fn give_layer(
         &mut self,
-        project: &Project,
         role: &RoleName,
         own: &Place,
         layer: &Place,
@@ -36,18 +35,9 @@ impl Planner<'_, '_> {
             )));
         }
         self.replan_rules(role, rules)?;
-        // The jobs of previews get their rights from the record, and hold no role.
-        let previews =
-            project.credentials.iter().filter(|it| it.preview_lifetime.is_some() && it.role == *role);
-        let holders = self.holders.of(role).map(|_| self.holders.describe(role));
-        let gainers =
-            Vec::from_iter(holders.into_iter().chain(previews.map(|it| format!("CI login {}", it.name))));
-        if !gainers.is_empty() {
-            self.warn(format!(
-                "the holders of {role} gain read access to {}: {}",
-                layer.path,
-                gainers.join(", ")
-            ));
+        if self.holders.of(role).is_some() {
+            let holders = self.holders.describe(role);
+            self.warn(format!("the holders of {role} gain read access to {}: {holders}", layer.path));
         }
         Ok(true)
     }
@@ -76,6 +66,19 @@ impl Planner<'_, '_> {
             self.warn(format!("the holders of {role} no longer inherit {}: {holders}", layer.path));
         }
         if rules == before { Ok(()) } else { self.replan_rules(role, rules) }
+    }
+
+    /// The jobs of previews get their rights from the record, and hold no role.
+    pub(super) fn warn_about_previews(
+        &mut self,
+        project: &Project,
+        environment: &Environment,
+        effect: &str,
+        layer: &Place,
+    ) {
+        for (login, _) in project.preview_logins().filter(|(_, own)| own.name == environment.name) {
+            self.warn(format!("the CI login {} {effect} {}", login.row.full_name(), layer.path));
+        }
     }
 
     /// Says who can now change the environment `own`, and who reads it without being able to read its new layer.

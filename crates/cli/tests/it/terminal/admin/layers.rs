@@ -61,6 +61,7 @@ async fn existing_grants_tokens_and_jobs_follow_a_layer() {
     assert_eq!(ada.ok(ADD), "already up to date\n");
     assert_eq!(bob.ok(GET), "from-base");
     assert_eq!(web.ok("run --all shop/prod -- /usr/bin/printenv KEY HOST"), "from-base\nreal\n");
+    web.expect("secret export --layer shop/prod", 0, "from-base");
     assert!(!web.ok("secret export shop/prod").contains("from-base"));
     let step = &job["jobs"]["deploy"]["steps"][1];
     let runner = Runner::start(github, issuer);

@@ -28,6 +28,7 @@ fn sharing_needs_consent_is_not_transitive_and_can_be_withdrawn() {
     admin.expect("access who-can read platform/common --json", 0, "shop, with which this is shared");
     ada.ok(USE);
     assert_eq!(bob.ok(GET), "eu");
+    bob.expect("secret export --layer platform/common --layer shop/prod", 0, "REGION");
     bob.expect("secret get platform/private", 4, "");
     assert_eq!(access_of_bob(&cy, "platform"), ["common read [layer of shop/prod]"]);
 
