@@ -114,7 +114,7 @@ async fn rights_follow_the_project_and_show_in_reviews() {
     team.admin.expect("GET /v1/secrets/shop/qa/pr-12", 404).await;
 
     team.job(&login, pull_request(13)).await.json(&create("pr-13")).await;
-    team.admin.json("DELETE /v1/secrets/shop/preview/pr-13").await;
+    team.admin.json("DELETE /v1/secrets/shop/preview/pr-13?recoverable=true").await;
     let widened = json!({"permissions": [{"action": "read", "path": "*"}]});
     team.admin.json(&format!("PUT /v1/roles/shop-preview-read/permissions {widened}")).await;
     job.expect("GET /v1/secrets/shop/prod", 403).await;
