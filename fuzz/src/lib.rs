@@ -33,8 +33,10 @@ pub mod password_policy;
 pub mod peer_frames;
 pub mod pki_documents;
 pub mod policy;
+pub mod project_values;
 pub mod properties;
 pub mod proxy_protocol;
+pub mod pull_request;
 pub mod sections;
 pub mod settings_lines;
 pub mod snapshots;
@@ -136,6 +138,7 @@ mod seeds_are_accepted {
         password_policy,
         peer_frames,
         policy,
+        project_values,
         properties,
         proxy_protocol,
         snapshots,
@@ -146,6 +149,7 @@ mod seeds_are_accepted {
         token_template,
         totp_url,
         ca_fingerprint,
+        pull_request,
         vendor_expiry,
         x509_v1
     );

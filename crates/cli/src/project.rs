@@ -6,11 +6,14 @@ mod change;
 pub(crate) mod env;
 mod environment;
 pub(crate) mod init;
+mod layers;
 pub(crate) mod manage;
 mod older_servers;
 mod overview;
 mod personal;
+mod previews;
 mod registration;
+mod renames;
 mod scope;
 pub(crate) mod temporary;
 
@@ -19,6 +22,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail, ensure};
+use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, MountPath};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_formats::Entries;
@@ -26,26 +30,27 @@ pub(crate) use hyperion_vault_formats::is_restricted;
 use hyperion_vault_platform::private::has_trusted_owner;
 use toml::de::{DeTable, DeValue};
 
-pub(crate) use self::environment::parse_environment;
 use self::environment::{Environment, parse_project};
+pub(crate) use self::environment::{parse_environment, parse_selection};
 pub(crate) use self::older_servers::{explain, lacks_projects};
 use self::personal::Personal;
 pub(crate) use self::scope::{IN_PROJECT, Levels, Scope};
 use crate::duration::parse_secs;
-use crate::failure::UsageError;
+use crate::failure::{UsageError, with_hint};
 use crate::input::read_text;
-use crate::output::{printable, report_error};
-use crate::remote::{MountRemote, Remote};
+use crate::output::{self, Format, printable, report_error};
+use crate::remote::{MountRemote, Remote, block_on};
 use crate::saved_token::{self, SavedToken, parse_name};
 use crate::sources::{Assignment, LeaseSource, Selector, check_name};
 
 pub(crate) const FILE_NAME: &str = ".hyperion-vault.toml";
+const IN_OPTION: &str = "--in";
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// The number of items in each list. Each item needs a request.
 const ITEMS_MAX: usize = 256;
 const CACHE_DAYS_MAX: u64 = 30;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Project {
     pub(crate) path: PathBuf,
     /// The name of a saved login.
@@ -92,6 +97,28 @@ impl Project {
             UsageError(format!("no {FILE_NAME} found; run `hyperion-vault init` in the project's directory"))
         };
         Ok(Project::find()?.ok_or_else(missing)?)
+    }
+
+    /// Selects a project by its name or full path, without a file.
+    pub(crate) fn named(name: &str, remote: &MountRemote) -> anyhow::Result<Project> {
+        warn_if_bypassed(&remote.connection);
+        let client = remote.client()?;
+        let at = block_on(async {
+            let at = client.locate(name).await.map_err(with_hint);
+            crate::run::log_out(&client).await;
+            at
+        })?;
+        let mount = at.client().mount();
+        let selected = remote.with_defaults(None, Some(mount)).client()?;
+        ensure!(selected.mount() == mount, UsageError("--in and --mount name different mounts".to_owned()));
+        Ok(Project {
+            // Messages name the option where they would name the file.
+            path: IN_OPTION.into(),
+            name: Some(parse_project(at.name()).map_err(UsageError)?),
+            vault: remote.connection.vault().map(str::to_owned),
+            mount: (mount != BUILT_IN_MOUNT).then(|| mount.to_owned()),
+            ..Project::default()
+        })
     }
 
     pub(crate) fn read(path: &Path) -> anyhow::Result<Project> {
@@ -163,6 +190,39 @@ impl Project {
         })
     }
 
+    /// Returns the argument of `--in`.
+    fn full_name(&self) -> anyhow::Result<String> {
+        let name = self.name()?;
+        Ok(self.mount.as_ref().map_or_else(|| name.to_owned(), |mount| FullPath::of(mount, name).to_string()))
+    }
+
+    /// Starts a command that selects this project as the current one did.
+    fn command(&self, subcommand: &'static str) -> ShellCommand {
+        let name = self.full_name().ok().filter(|_| self.path == Path::new(IN_OPTION));
+        ShellCommand::new(subcommand).options("--in", name)
+    }
+
+    /// Selects only the stored maps of an environment, without expansion or other sources.
+    fn layers_of(&self, environment: Option<&str>) -> Project {
+        Project {
+            environment: environment.map(str::to_owned),
+            env: Vec::new(),
+            files: Vec::new(),
+            leases: Vec::new(),
+            expand: false,
+            expand_from: Vec::new(),
+            ..self.clone()
+        }
+    }
+
+    /// Selects what an export can contain.
+    pub(crate) fn without_files(&self) -> Project {
+        if !self.files.is_empty() {
+            report_error("warning: skipping [files], which only `run` writes");
+        }
+        Project { files: Vec::new(), ..self.clone() }
+    }
+
     /// Replaces the default environment.
     pub(crate) fn choose(&mut self, environment: Option<&str>) -> anyhow::Result<()> {
         if let Some(environment) = environment {
@@ -174,7 +234,8 @@ impl Project {
 
     fn environment(&self) -> anyhow::Result<Environment> {
         let missing = || {
-            let advice = "pass -e NAME (`hyperion-vault env list --environments` shows the names)";
+            let advice =
+                format!("pass -e NAME (`{}` shows the names)", self.command("env list --environments"));
             UsageError(format!("{} sets no default environment; {advice}", self.path.display()))
         };
         Ok(Environment::new(self.name()?, self.environment.as_deref().ok_or_else(missing)?))
@@ -220,6 +281,23 @@ impl Project {
         }
         Ok(remote.with_defaults(vault, self.mount.as_deref()))
     }
+}
+
+fn lines(lines: &[String]) -> String {
+    Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n")
+}
+
+/// With `--json`, the remarks go to standard error, and so does the table if the user has to confirm it.
+fn show_preview(format: &Format, will_ask: bool, table: &str, remarks: &[String]) -> anyhow::Result<()> {
+    if !format.json {
+        output::line(table)?;
+        return output::line(&lines(remarks));
+    }
+    if will_ask {
+        report_error(&format!("preview:\n{table}"));
+    }
+    remarks.iter().for_each(|remark| report_error(&printable(remark)));
+    Ok(())
 }
 
 /// Returns a warning if `run` will refuse this variable of an environment.

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use cache::CacheArgs;
 use clap::Args;
 use hyperion_vault_api::client::Client;
@@ -37,7 +37,8 @@ use tokio::time::timeout;
 
 use crate::collection::ReadError;
 use crate::duration::parse_secs;
-use crate::output::{line, printable, report_error};
+use crate::failure::UsageError;
+use crate::output::{Format, printable, report_error};
 use crate::remote::{MountRemote, block_on};
 use crate::sources::{Assignment, CertificateSource, FileSource, LeaseSource, Named, SourceArgs};
 
@@ -75,6 +76,7 @@ const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault run -e prod -- ./app
+  hyperion-vault run --in shop -e prod --dry-run
   hyperion-vault run --env DB_PASSWORD=shop/db -- ./shop
   hyperion-vault run --all app/staging -- ./app
   hyperion-vault run --layer app/base --layer app/prod --expand-from shop/db -- ./app
@@ -93,7 +95,7 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "NAME=SECRET", value_parser = Assignment::parse)]
     env: Vec<Assignment>,
     /// Export all values in a folder or map (repeatable); --env takes precedence
-    #[arg(long, value_name = "FOLDER|MAP", conflicts_with_all = ["layer", "project", "environment"])]
+    #[arg(long, value_name = "FOLDER|MAP", conflicts_with_all = ["layer", "project", "environment", "in_project"])]
     all: Vec<String>,
     /// Set NAME_USERNAME and NAME_PASSWORD from a new database account, or without NAME= the AWS_* variables from a role
     /// of the AWS engine (repeatable)
@@ -113,6 +115,12 @@ pub(crate) struct RunArgs {
     files_dir: Option<PathBuf>,
     #[command(flatten)]
     sources: SourceArgs,
+    /// Only show the variables and their sources, and do not start the program
+    #[arg(long)]
+    dry_run: bool,
+    /// Print the result of --dry-run as JSON
+    #[arg(long)]
+    json: bool,
     /// Ignore your personal overrides of the project's variables
     #[arg(long)]
     no_personal: bool,
@@ -136,7 +144,7 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     remote: MountRemote,
     /// The program and its arguments
-    #[arg(last = true, required_unless_present = "show_sources", value_name = "PROGRAM")]
+    #[arg(last = true, required_unless_present_any = ["show_sources", "dry_run"], value_name = "PROGRAM")]
     program: Vec<OsString>,
 }
 
@@ -163,6 +171,8 @@ impl OnRotate {
 pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     // The child runs as the same user and could otherwise read the token from /proc.
     hide_process()?;
+    let is_dry_run = args.dry_run || args.sources.show_sources;
+    ensure!(is_dry_run || !args.json, UsageError("--json needs --dry-run".to_owned()));
     let named = Named {
         all: &args.all,
         assignments: &args.env,
@@ -179,13 +189,14 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     // The server may still be starting.
     let client = remote.service_client()?;
     let mut leases = Leases::new(&remote.connection, &sources.leases);
-    if args.sources.show_sources {
+    if is_dry_run {
         let values = block_on(async {
             let read = first_read::from_vault(args, &sources, &client).await;
             log_out(&client).await;
-            read.map_err(ReadError::hinted)?.values
+            let snapshot = read.map_err(ReadError::hinted)?;
+            if args.dry_run && args.all.is_empty() { snapshot.with_inheritance() } else { snapshot.values }
         })?;
-        line(&values.sources_table())?;
+        values.print_sources(&Format { json: args.json })?;
         return variables::for_program(&values.list, &sources.files, Path::new(""), &args.program)
             .map(|_| ExitCode::SUCCESS);
     }
@@ -212,7 +223,7 @@ pub(crate) fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
 }
 
 /// Ends an automatic login. A failure does not change the exit status.
-async fn log_out(client: &Client) {
+pub(crate) async fn log_out(client: &Client) {
     let cause = match timeout(LOGOUT_TIMEOUT, client.log_out()).await {
         Ok(Ok(())) => return,
         // A batch token cannot be revoked.

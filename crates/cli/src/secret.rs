@@ -30,9 +30,12 @@ use hyperion_vault_api::secrets::{Kind, SecretMetadata, VerifyRequest, VersionIn
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::full_path::FullPath;
 
+pub(crate) use self::compare::{Change, Fields, compare};
+pub(crate) use self::diff::print as print_differences;
 pub(crate) use self::edit::edit_variables;
+pub(crate) use self::export::{ExportOptions, export_sources};
 pub(crate) use self::fields::patch as patch_map;
-pub(crate) use self::import::{DialectArg, check_limits, note as import_note};
+pub(crate) use self::import::{DialectArg, FileArgs, check_limits, note as import_note};
 use self::precondition::Precondition;
 pub(crate) use self::variable_history::{EnvHistoryArgs, EnvRollbackArgs};
 use crate::confirm::confirm;
@@ -173,6 +176,9 @@ struct DeleteArgs {
     /// Permanently destroy only this old version
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["forever", "if_version"])]
     version: Option<u64>,
+    /// Only show what would change
+    #[arg(long, conflicts_with = "version")]
+    dry_run: bool,
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
@@ -304,7 +310,7 @@ fn input_mode(is_exact: bool) -> InputMode {
 }
 
 async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
-    let DeleteArgs { name, forever, version, yes, precondition } = args;
+    let DeleteArgs { name, forever, version, dry_run, yes, precondition } = args;
     let client = precondition.apply(client);
     if let Some(version) = version {
         let message = format!("version {version} of {name}");
@@ -335,6 +341,13 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
     omissions::warn_of_dependents(&client, name).await;
+    if *dry_run {
+        if !is_folder && find_secret(&client, name).await?.is_none() {
+            bail!("{name} does not exist, or your token cannot list it");
+        }
+        names.iter().try_for_each(|name| line(&format!("delete {name}")))?;
+        return line("nothing was changed");
+    }
     confirm(*yes, &warning, name)?;
     if let Some(first) = names.first().filter(|_| is_folder && !forever) {
         deletions::separate_from_previous(&client, name, first).await;

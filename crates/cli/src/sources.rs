@@ -3,6 +3,7 @@
 mod assignment;
 mod certificate;
 mod file;
+mod inherited;
 mod lease;
 mod references;
 mod secrets;
@@ -25,6 +26,7 @@ use sha2::{Digest, Sha256};
 pub(crate) use self::assignment::{Assignment, check_variable_name};
 pub(crate) use self::certificate::CertificateSource;
 pub(crate) use self::file::FileSource;
+use self::inherited::ReadLayers;
 pub(crate) use self::lease::{LeaseSource, outdated_variables};
 use self::secrets::Secrets;
 pub(crate) use self::secrets::{Version, Versions};
@@ -40,8 +42,11 @@ use crate::remote::MountRemote;
 #[derive(Args)]
 pub(crate) struct SourceArgs {
     /// Environment of the project, such as prod; other options add to it [default: the one in the project file]
-    #[arg(short, long, value_name = "NAME", value_parser = project::parse_environment)]
+    #[arg(short, long, value_name = "NAME", value_parser = project::parse_selection)]
     environment: Option<String>,
+    /// Name or full path of a project, to use instead of a project file
+    #[arg(long = "in", value_name = "PROJECT", conflicts_with = "project")]
+    in_project: Option<String>,
     /// Add a folder or map as a layer (repeatable); later layers override earlier ones
     #[arg(long, value_name = "FOLDER|MAP")]
     layer: Vec<String>,
@@ -100,6 +105,9 @@ impl SourceArgs {
     ) -> anyhow::Result<(Sources, MountRemote)> {
         let project = match &self.project {
             Some(path) => Some(Project::read(path)?),
+            None if self.in_project.is_some() => {
+                self.in_project.as_ref().map(|name| Project::named(name, remote)).transpose()?
+            }
             None if self.environment.is_some() => Some(Project::require()?),
             // A file in the working directory must not change the meaning of a complete command.
             None if !(named.is_empty()
@@ -123,13 +131,16 @@ impl SourceArgs {
         };
         let (mut sources, remote) = match project {
             Some(mut project) => {
-                if named.files.is_none() && !std::mem::take(&mut project.files).is_empty() {
-                    report_error("warning: skipping [files], which only `run` writes");
+                if named.files.is_none() {
+                    project = project.without_files();
                 }
                 project.choose(self.environment.as_deref())?;
+                if !named.skips_personal {
+                    project.follow_renames_at(remote)?;
+                }
                 from_project(&project, remote, named)?
             }
-            None => (Sources::from_collections(named.all), remote.clone()),
+            None => (Sources::from_collections(named.all, named.files.is_some()), remote.clone()),
         };
         sources.layers.extend(self.layer.iter().map(|name| Layer::new(name, Selector::CommandLine)));
         sources.assignments.extend(named.assignments().map(|given| (given.clone(), Selector::CommandLine)));
@@ -188,11 +199,13 @@ pub(crate) enum Selector {
 struct Layer {
     names: Vec<String>,
     selector: Selector,
+    /// Whether an environment among them brings the layers that its project records.
+    inherits: bool,
 }
 
 impl Layer {
     fn new(name: &str, selector: Selector) -> Layer {
-        Layer { names: vec![name.to_owned()], selector }
+        Layer { names: vec![name.to_owned()], selector, inherits: true }
     }
 }
 
@@ -225,6 +238,7 @@ pub(crate) struct Sources {
 /// The result of one read.
 pub(crate) struct Snapshot {
     secrets: Secrets,
+    layers: ReadLayers,
     /// An error if the secrets cannot be combined, for example because of a clash or an invalid reference.
     pub(crate) values: anyhow::Result<Values>,
     /// Whether any secret was read through temporary access.
@@ -237,7 +251,7 @@ impl Sources {
     }
 
     /// Selects what everyone in the project gets.
-    fn shared(project: &Project) -> anyhow::Result<Sources> {
+    pub(crate) fn shared(project: &Project) -> anyhow::Result<Sources> {
         let assignments = project.env.iter().chain(&project.files);
         Ok(Sources {
             layers: project.layers()?.iter().map(|name| Layer::new(name, Selector::ProjectFile)).collect(),
@@ -254,8 +268,8 @@ impl Sources {
     }
 
     /// Selects folders and maps as a single layer.
-    fn from_collections(names: &[String]) -> Sources {
-        let layer = Layer { names: names.to_vec(), selector: Selector::CommandLine };
+    fn from_collections(names: &[String], inherits: bool) -> Sources {
+        let layer = Layer { names: names.to_vec(), selector: Selector::CommandLine, inherits };
         Sources { layers: vec![layer], ..Sources::default() }
     }
 
@@ -273,7 +287,7 @@ impl Sources {
         self.layers.iter().flat_map(|layer| &layer.names)
     }
 
-    pub(crate) async fn read(self, client: Client, naming: Naming) -> Result<Snapshot, ReadError> {
+    pub(crate) async fn read(mut self, client: Client, naming: Naming) -> Result<Snapshot, ReadError> {
         let is_temporary = Arc::new(AtomicBool::new(false));
         let flag = Arc::clone(&is_temporary);
         let client = client.on_temporary_read(move || flag.store(true, Ordering::Relaxed));
@@ -281,24 +295,23 @@ impl Sources {
         for (assignment, _) in &self.assignments {
             assignment.read(&client, &mut secrets).await?;
         }
-        for name in self.layer_names() {
-            secrets.collections.push(Collection::read(&client, name).await?);
-        }
+        let layers = inherited::read(&client, &self.layers, &mut secrets).await?;
+        self.layers.clone_from(&layers.merged);
         let certificates = self.certificates.iter().flat_map(|certificate| certificate.values([""; 3]));
         let leased = self.leases.iter().flat_map(|lease| lease.values(None)).chain(certificates).collect();
         let values = match Values::combine(&self, &mut secrets, naming, leased) {
             Ok(values) => references::read_and_expand(values, &self, &mut secrets, &client).await?,
             failure => failure,
         };
-        Ok(Snapshot { secrets, values, is_temporary: is_temporary.load(Ordering::Relaxed) })
+        Ok(Snapshot { secrets, layers, values, is_temporary: is_temporary.load(Ordering::Relaxed) })
     }
 
     /// Records which names are folders, to avoid resolving them on every poll, and the values to keep if their secrets
     /// disappear from those folders.
     pub(crate) fn remember(&mut self, snapshot: &mut Snapshot) -> anyhow::Result<()> {
-        self.previous = Arc::new(Values::from_layers(self, &mut snapshot.secrets, Naming::Variables)?.list);
-        let names = self.layers.iter_mut().flat_map(|layer| &mut layer.names);
-        names.zip(snapshot.collections()).for_each(|(name, collection)| collection.name().clone_into(name));
+        let read = snapshot.as_read(self);
+        self.previous = Arc::new(Values::from_layers(&read, &mut snapshot.secrets, Naming::Variables)?.list);
+        self.layers.clone_from(&snapshot.layers.named);
         Ok(())
     }
 
@@ -344,8 +357,25 @@ pub(crate) fn check_name(text: &str) -> anyhow::Result<()> {
 }
 
 impl Snapshot {
+    /// Returns `sources` with the layers that the project recorded at the time of this read.
+    fn as_read(&self, sources: &Sources) -> Sources {
+        Sources { layers: self.layers.merged.clone(), ..sources.clone() }
+    }
+
+    /// Returns the values, and marks those from a layer below the last one as inherited.
+    pub(crate) fn with_inheritance(self) -> anyhow::Result<Values> {
+        let mut values = self.values?;
+        let Some((own, lower)) = self.secrets.collections.split_last() else { return Ok(values) };
+        for value in &mut values.list {
+            let is_in = |layer: &Collection| layer.secrets.iter().any(|secret| secret.name == value.source);
+            value.is_inherited = !is_in(own) && lower.iter().any(is_in);
+        }
+        Ok(values)
+    }
+
     /// Builds the variables again with the credentials of leases and certificates, without a request.
     pub(crate) fn variables(&mut self, sources: &Sources, leased: Vec<Value>) -> anyhow::Result<Values> {
+        let sources = &self.as_read(sources);
         let values = Values::combine(sources, &mut self.secrets, Naming::Variables, leased)?;
         references::expand(values, sources, &self.secrets)
     }

@@ -2,13 +2,13 @@
 
 use anyhow::{Context, bail};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_api::history::{Material, SecretMaterial};
+use hyperion_vault_api::history::{Material, PutOptions, SecretMaterial};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 
 use crate::failure::with_hint;
-use crate::http_status::NOT_FOUND;
+use crate::http_status::{NOT_FOUND, PRECONDITION_FAILED};
 use crate::saved_token::parse_name;
 
 pub(super) struct Environment {
@@ -18,6 +18,12 @@ pub(super) struct Environment {
 
 pub(crate) fn parse_environment(text: &str) -> Result<String, String> {
     parse_name(text).map_err(|rule| format!("the name of an environment, such as prod, {rule}"))
+}
+
+/// Parses the name of an environment, or of a preview such as `preview/pr-12`.
+pub(crate) fn parse_selection(text: &str) -> Result<String, String> {
+    text.splitn(2, '/').try_for_each(|name| parse_environment(name).map(drop))?;
+    Ok(text.to_owned())
 }
 
 pub(super) fn parse_project(text: &str) -> Result<String, String> {
@@ -47,6 +53,43 @@ impl Environment {
     }
 }
 
+/// A map as it was read.
+pub(super) struct Stored {
+    secret: SecretMaterial,
+    pub(super) entries: Entries,
+}
+
+impl Stored {
+    pub(super) fn new(secret: SecretMaterial) -> anyhow::Result<Stored> {
+        Ok(Stored { entries: entries_of(&secret)?, secret })
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.secret.name
+    }
+
+    pub(super) fn version(&self) -> u64 {
+        self.secret.version
+    }
+
+    /// Returns the new version. Fails if the map has changed since it was read.
+    pub(super) async fn replace(&self, client: &Client, entries: &Entries) -> anyhow::Result<u64> {
+        let name = self.name();
+        let material = material_of(entries)?;
+        match client
+            .if_unchanged(&self.secret)
+            .update_material(name, Some(&material), &PutOptions::default())
+            .await
+        {
+            Ok(changed) => Ok(changed.version),
+            Err(error) if error.status() == Some(PRECONDITION_FAILED) => {
+                bail!("{name} changed in the meantime and was not overwritten; rerun the command")
+            }
+            Err(error) => Err(with_hint(error).context(name.to_owned())),
+        }
+    }
+}
+
 /// Returns the environments of a project that the token can see.
 pub(super) async fn list_names(client: &Client, project: &str) -> anyhow::Result<Vec<String>> {
     let folder = format!("{project}/");
@@ -66,6 +109,9 @@ pub(super) fn material_of(entries: &Entries) -> anyhow::Result<Material> {
 
 /// Ignores the order of the keys.
 pub(super) fn are_equal(one: &Entries, other: &Entries) -> bool {
-    one.iter().len() == other.iter().len()
-        && one.iter().all(|(key, entry)| other.get(key).is_some_and(|found| found.text() == entry.text()))
+    one.iter().len() == other.iter().len() && includes(one, other)
+}
+
+pub(super) fn includes(whole: &Entries, part: &Entries) -> bool {
+    part.iter().all(|(key, entry)| whole.get(key).is_some_and(|found| found.text() == entry.text()))
 }

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use super::environment::{Environment, are_equal, list_names, material_of};
 use crate::failure::with_hint;
 use crate::http_status::{DENIED, NOT_FOUND};
-use crate::output::{line, printable, report_error};
+use crate::output::{printable, report_error};
 
 const ACTIONS: [&str; 2] = ["read", "update"];
 /// Stands for the environments that a project may get later.
@@ -40,7 +40,9 @@ pub(crate) async fn explain<T>(client: &Client, result: Result<T, ClientError>) 
     match result {
         Ok(value) => Ok(value),
         Err(error) if lacks_projects(client, &error).await => {
-            bail!("this vault is older than the client and has no projects; upgrade all of its nodes")
+            let has_projects = client.list_projects().await.is_ok_and(|projects| !projects.is_empty());
+            let lack = if has_projects { "" } else { " and has no projects" };
+            bail!("this vault is older than the client{lack}; upgrade all of its nodes")
         }
         Err(error) => Err(with_hint(error)),
     }
@@ -115,12 +117,24 @@ impl Sequence {
         Ok(warnings)
     }
 
-    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<()> {
-        for step in &self.steps {
-            step.create_map(client).await?;
-            step.create_role(client).await?;
+    pub(super) fn planned(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for Step { environment, entries, role, .. } in &self.steps {
+            lines.extend(entries.is_some().then(|| format!("create environment {}", environment.map())));
+            lines.extend(
+                matches!(role, RoleStep::Create).then(|| format!("create role {}", environment.role())),
+            );
         }
-        Ok(())
+        lines
+    }
+
+    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<Vec<String>> {
+        let mut lines = Vec::new();
+        for step in &self.steps {
+            lines.push(step.create_map(client).await?);
+            lines.extend(step.create_role(client).await?);
+        }
+        Ok(lines)
     }
 }
 
@@ -151,9 +165,9 @@ impl Step {
     }
 
     /// Never overwrites an existing secret.
-    async fn create_map(&self, client: &Client) -> anyhow::Result<()> {
+    async fn create_map(&self, client: &Client) -> anyhow::Result<String> {
         let map = self.environment.map();
-        let Some(entries) = &self.entries else { return line(&format!("{map} already exists")) };
+        let Some(entries) = &self.entries else { return Ok(format!("{map} already exists")) };
         let material = material_of(entries)?;
         let options = PutOptions::default();
         let created = match &self.source {
@@ -161,10 +175,10 @@ impl Step {
             None => client.create_material(&map, &material, &options).await,
         };
         created.map_err(with_hint).with_context(|| map.clone())?;
-        line(&format!("created environment {map}"))
+        Ok(format!("created environment {map}"))
     }
 
-    async fn create_role(&self, client: &Client) -> anyhow::Result<()> {
+    async fn create_role(&self, client: &Client) -> anyhow::Result<Option<String>> {
         let name = self.environment.role();
         let path = rule_path(client, &self.environment.map());
         match self.role {
@@ -180,10 +194,10 @@ impl Step {
                     ACTIONS.map(|action| Permission { action: action.to_owned(), path: path.clone() });
                 let created = client.create_role_with_paths(&name, None, false, &rules).await;
                 created.map_err(with_hint).with_context(|| format!("the role {name}"))?;
-                line(&format!("created role {name}, which can read and change only {path}"))?;
+                return Ok(Some(format!("created role {name}, which can read and change only {path}")));
             }
         }
-        Ok(())
+        Ok(None)
     }
 }
 

@@ -8,17 +8,18 @@ use hyperion_vault_core::project::are_nested;
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_formats::{Entries, OutputFormat, write};
 
-use super::change::{report_new_warnings, steps, warnings};
+use super::change::{report_new_warnings, warnings};
 use super::environment::Environment;
 use super::older_servers::{Sequence, lacks_projects};
 use crate::failure::with_hint;
 use crate::http_status::{CONFLICT, DENIED};
-use crate::output::{line, report_error};
+use crate::output::report_error;
 
 /// A change that has been previewed.
 pub(super) struct Registration {
     project: String,
     method: Method,
+    steps: Vec<String>,
     warnings: Vec<String>,
 }
 
@@ -54,6 +55,7 @@ impl Registration {
         request.dry_run = true;
         let previewed = client.put_project(project, &request).await;
         request.dry_run = false;
+        let planned = previewed.as_ref().map(|preview| preview.steps.clone()).unwrap_or_default();
         let (warnings, method) = match previewed {
             Ok(preview) => (warnings(&preview), Method::OneCall(request)),
             Err(error) if lacks_projects(client, &error).await => {
@@ -76,7 +78,16 @@ impl Registration {
             }
             Err(error) => return Err(with_hint(error)),
         };
-        Ok(Registration { project: project.to_owned(), method, warnings })
+        let steps = match &method {
+            Method::OneCall(_) => planned,
+            Method::Unregistered(sequence) | Method::MapsOnly(sequence) => sequence.planned(),
+        };
+        Ok(Registration { project: project.to_owned(), method, steps, warnings })
+    }
+
+    /// Returns what [`Registration::apply`] would do.
+    pub(super) fn steps(&self) -> &[String] {
+        &self.steps
     }
 
     pub(super) fn warnings(&self) -> &[String] {
@@ -97,26 +108,24 @@ impl Registration {
         }
     }
 
-    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<()> {
+    /// Returns the lines to print.
+    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<Vec<String>> {
         let project = &self.project;
         match &self.method {
             Method::OneCall(request) => {
                 let change = client.put_project(project, request).await.map_err(with_hint)?;
                 report_new_warnings(&change, &self.warnings);
-                if change.steps.is_empty() {
-                    for environment in &request.environments {
-                        line(&format!("{project}/{} already exists", environment.name))?;
-                    }
-                }
-                line(&steps(&change))
+                let existing =
+                    request.environments.iter().map(|each| format!("{project}/{} already exists", each.name));
+                Ok(if change.steps.is_empty() { existing.collect() } else { change.steps })
             }
             Method::Unregistered(sequence) => sequence.apply(client).await,
             Method::MapsOnly(sequence) => {
-                sequence.apply(client).await?;
+                let steps = sequence.apply(client).await?;
                 let command =
                     ShellCommand::new("project create").arg(format_args!("/{}/{project}", client.mount()));
                 report_error(&format!("warning: only an admin or an owner can create the roles: {command}"));
-                Ok(())
+                Ok(steps)
             }
         }
     }

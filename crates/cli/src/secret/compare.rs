@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use zeroize::Zeroizing;
 
 /// Field values by name.
-pub(super) type Fields = BTreeMap<String, Zeroizing<Vec<u8>>>;
+pub(crate) type Fields = BTreeMap<String, Zeroizing<Vec<u8>>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     New,
     Changed,
     Same,
@@ -16,7 +16,7 @@ pub(super) enum Change {
 }
 
 impl Change {
-    pub(super) fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Change::New => "new",
             Change::Changed => "changed",
@@ -27,7 +27,7 @@ impl Change {
 }
 
 /// Classifies every field that appears on either side.
-pub(super) fn compare<'a>(before: &'a Fields, after: &'a Fields) -> BTreeMap<&'a str, Change> {
+pub(crate) fn compare<'a>(before: &'a Fields, after: &'a Fields) -> BTreeMap<&'a str, Change> {
     let removed = before.keys().map(|name| (name.as_str(), Change::Removed));
     let existing = after.iter().map(|(name, part)| {
         let change = match before.get(name) {

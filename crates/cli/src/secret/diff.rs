@@ -62,7 +62,7 @@ pub(super) async fn diff(client: &Client, args: &DiffArgs) -> anyhow::Result<()>
             )
         }
     };
-    match (print(&before, &after, args.reveal)?, is_complete) {
+    match (print(&before, &after, args.reveal, |_| String::new())?, is_complete) {
         (false, _) => Ok(()),
         (true, true) => line("no difference"),
         (true, false) => line("no difference in the secrets that this token can read"),
@@ -90,8 +90,13 @@ async fn previous_version(client: &Client, name: &str) -> anyhow::Result<u64> {
     older.map(|version| version.version).max().with_context(|| format!("{name} has no older version"))
 }
 
-/// Returns whether there was no difference.
-fn print(before: &Fields, after: &Fields, reveal: bool) -> anyhow::Result<bool> {
+/// Returns whether there was no difference. `note` returns the text that follows a name.
+pub(crate) fn print(
+    before: &Fields,
+    after: &Fields,
+    reveal: bool,
+    note: impl Fn(&str) -> String,
+) -> anyhow::Result<bool> {
     let mut is_same = true;
     for (name, change) in compare(before, after) {
         let (sign, colour) = match change {
@@ -101,7 +106,7 @@ fn print(before: &Fields, after: &Fields, reveal: bool) -> anyhow::Result<bool> 
             Change::Changed => ('~', Colour::Yellow),
         };
         is_same = false;
-        line(&coloured(&format!("{sign} {}", printable(name)), colour))?;
+        line(&coloured(&printable(&format!("{sign} {name}{}", note(name))), colour))?;
         if reveal {
             for (sign, parts) in [("  - ", before), ("  + ", after)] {
                 if let Some(part) = parts.get(name) {

@@ -65,17 +65,26 @@ struct Draft {
 }
 
 pub(super) async fn edit(client: &Client, name: &str) -> anyhow::Result<()> {
-    edit_as(Syntax::Yaml, client, name).await
+    edit_as(Syntax::Yaml, client, name, async |_: &Entries, _: &Entries| Ok(())).await
 }
 
 /// Edits a map as `KEY=value` lines, or as YAML if they cannot express its keys. Without a terminal, the editor is a
-/// script, which may expect the YAML of earlier releases.
-pub(crate) async fn edit_variables(client: &Client, name: &str) -> anyhow::Result<()> {
+/// script, which may expect the YAML of earlier releases. `review` gets the old and the new map, and can refuse the change.
+pub(crate) async fn edit_variables(
+    client: &Client,
+    name: &str,
+    review: impl AsyncFn(&Entries, &Entries) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let syntax = if io::stdin().is_terminal() { Syntax::Env } else { Syntax::Mixed };
-    edit_as(syntax, client, name).await
+    edit_as(syntax, client, name, review).await
 }
 
-async fn edit_as(syntax: Syntax, client: &Client, name: &str) -> anyhow::Result<()> {
+async fn edit_as(
+    syntax: Syntax,
+    client: &Client,
+    name: &str,
+    review: impl AsyncFn(&Entries, &Entries) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let base = match client.read_material(name, None).await {
         Ok(secret) => secret,
         Err(error) => return Err(with_undelete_hint(client, name, error).await),
@@ -92,7 +101,7 @@ async fn edit_as(syntax: Syntax, client: &Client, name: &str) -> anyhow::Result<
         if text.trim().is_empty() {
             bail!("the edited file is empty, so nothing was changed; {EMPTY_INPUT_HINT}");
         }
-        let error = match draft.save(client, &mut text).await {
+        let error = match draft.save(client, &mut text, &review).await {
             Ok(version) => return line(&format!("updated {} (version {version})", draft.base.name)),
             Err(error) => error,
         };
@@ -115,9 +124,17 @@ impl Draft {
 
     /// Returns the new version. Others' changes are merged into `text`, so after a conflict the next save overwrites only
     /// the conflicting keys.
-    async fn save(&mut self, client: &Client, text: &mut Zeroizing<String>) -> anyhow::Result<u64> {
+    async fn save(
+        &mut self,
+        client: &Client,
+        text: &mut Zeroizing<String>,
+        review: &impl AsyncFn(&Entries, &Entries) -> anyhow::Result<()>,
+    ) -> anyhow::Result<u64> {
         let name = self.base.name.clone();
         let mut mine = self.document.material(&self.base.material, text)?;
+        if let (Material::Map(before), Material::Map(after)) = (&self.base.material, &mine) {
+            review(&read_map(before.expose())?, &read_map(after.expose())?).await?;
+        }
         for _ in 0..MERGES_MAX {
             let conditional = client.if_unchanged(&self.base);
             match conditional.update_material(&name, Some(&mine), &PutOptions::default()).await {

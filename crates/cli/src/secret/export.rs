@@ -30,13 +30,22 @@ use crate::sources::{Named, Naming, SourceArgs, Sources};
   hyperion-vault secret export app/staging --format k8s-secret | kubectl apply -f -")]
 pub(super) struct ExportArgs {
     /// A secret or a folder
-    #[arg(value_name = "FOLDER|SECRET", conflicts_with_all = ["layer", "project", "environment"])]
+    #[arg(value_name = "FOLDER|SECRET", conflicts_with_all = ["layer", "project", "environment", "in_project"])]
     name: Option<String>,
     #[command(flatten)]
     sources: SourceArgs,
+    #[command(flatten)]
+    options: ExportOptions,
+}
+
+#[derive(Args)]
+pub(crate) struct ExportOptions {
     /// Output format
     #[arg(long, value_enum, default_value = "env")]
     format: FormatArg,
+    /// Print the result as JSON
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
     /// Name of the Kubernetes Secret [default: app-staging if the name or last layer is app/staging]
     #[arg(long = "as", value_name = "NAME")]
     manifest_name: Option<String>,
@@ -74,8 +83,18 @@ impl ExportArgs {
     }
 }
 
-pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sources) -> anyhow::Result<()> {
-    if io::stdout().is_terminal() && !args.reveal && !args.sources.show_sources {
+pub(super) async fn export(client: &Client, args: &ExportArgs, sources: Sources) -> anyhow::Result<()> {
+    export_sources(client, &args.options, sources, args.sources.show_sources).await
+}
+
+pub(crate) async fn export_sources(
+    client: &Client,
+    args: &ExportOptions,
+    mut sources: Sources,
+    show_sources: bool,
+) -> anyhow::Result<()> {
+    let chosen = if args.json { FormatArg::Json } else { args.format };
+    if io::stdout().is_terminal() && !args.reveal && !show_sources {
         bail!("refusing to print secret values to a terminal; pass --reveal or redirect standard output");
     }
     if args.secret_type.is_some() && args.format != FormatArg::K8sSecret {
@@ -87,7 +106,7 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sour
             lease.path
         ));
     }
-    let naming = match args.format {
+    let naming = match chosen {
         FormatArg::Env | FormatArg::DockerEnv | FormatArg::GithubEnv => Naming::Variables,
         _ => Naming::Keys,
     };
@@ -111,10 +130,10 @@ pub(super) async fn export(client: &Client, args: &ExportArgs, mut sources: Sour
             "warning: {later} does not override {earlier} in this format; give both the same key"
         ));
     }
-    if args.sources.show_sources {
-        return output::line(&values.sources_table());
+    if show_sources {
+        return values.print_sources(&output::Format { json: args.json });
     }
-    let format = match args.format {
+    let format = match chosen {
         FormatArg::Env => OutputFormat::Env,
         FormatArg::DockerEnv => OutputFormat::DockerEnv,
         FormatArg::GithubEnv => return github::export(&values.list),

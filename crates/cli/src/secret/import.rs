@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use hyperion_vault_api::client::Client;
 use hyperion_vault_formats::limits::FILE_BYTES_MAX;
-use hyperion_vault_formats::{Dialect, InputFormat, Tool};
+use hyperion_vault_formats::{Dialect, Entries, InputFormat, Tool};
 
 use adoption::Adoption;
 pub(crate) use plan::note;
@@ -41,8 +41,8 @@ use crate::output::{count_bar, line, printable, table};
   vault kv get -format=json secret/shop | hyperion-vault secret import - --from vault --into shop --yes
   hyperion-vault secret import bitwarden_export.json --from bitwarden --into team")]
 pub(super) struct ImportArgs {
-    /// File to import, or `-` for standard input
-    file: PathBuf,
+    #[command(flatten)]
+    input: FileArgs,
     /// Destination map or folder
     #[arg(long, value_name = "NAME", required_unless_present = "from")]
     into: Option<String>,
@@ -55,6 +55,19 @@ pub(super) struct ImportArgs {
     /// Mark the secrets so that `run` and `export` do not uppercase a name such as TF_VAR_zone
     #[arg(long, requires = "each")]
     keep_case: bool,
+    /// Show what would change without importing
+    #[arg(long)]
+    dry_run: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+/// A file, and how to read it.
+#[derive(Args)]
+pub(crate) struct FileArgs {
+    /// File to import, or `-` for standard input
+    file: PathBuf,
     /// Give each nested value its own key, such as db.password
     #[arg(long, conflicts_with = "from")]
     flatten: bool,
@@ -73,12 +86,6 @@ pub(super) struct ImportArgs {
     /// Tool that produced the unencrypted export
     #[arg(long, value_enum, value_name = "TOOL")]
     from: Option<ToolArg>,
-    /// Show what would change without importing
-    #[arg(long)]
-    dry_run: bool,
-    /// Skip the confirmation prompt
-    #[arg(long)]
-    yes: bool,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -121,6 +128,26 @@ enum ToolArg {
     LastPass,
 }
 
+impl FileArgs {
+    fn read(&self) -> anyhow::Result<source::Source> {
+        let bytes = read_bytes(&self.file, FILE_BYTES_MAX as u64)?;
+        source::read(self, &bytes).with_context(|| display_name(&self.file))
+    }
+
+    /// Returns the file's only map, and the remarks for the preview.
+    pub(crate) fn read_map(&self) -> anyhow::Result<(Entries, Vec<String>)> {
+        let source = self.read()?;
+        let mut maps = source.secrets.into_iter().map(|secret| secret.fields).filter(|map| !map.is_empty());
+        match (maps.next(), maps.next()) {
+            (Some(map), None) => Ok((map, source.remarks)),
+            (None, _) => bail!("no variables found in {}", display_name(&self.file)),
+            (Some(_), Some(_)) => {
+                bail!("{} holds several secrets; use `secret import`", display_name(&self.file))
+            }
+        }
+    }
+}
+
 impl ImportArgs {
     /// The destination without a trailing slash. Empty for the root folder.
     fn root(&self) -> &str {
@@ -129,8 +156,8 @@ impl ImportArgs {
 }
 
 pub(super) async fn import(client: &Client, args: &ImportArgs) -> anyhow::Result<()> {
-    let file = || display_name(&args.file);
-    let source = source::read(args, &read_bytes(&args.file, FILE_BYTES_MAX as u64)?).with_context(file)?;
+    let file = || display_name(&args.input.file);
+    let source = args.input.read()?;
     let listing = list(client, args.root()).await?;
     let at = client.locate(args.root()).await.map_err(with_hint)?;
     let Plan { secrets, remarks } = Plan::new(args, at.root(), source, &listing).with_context(file)?;

@@ -8,7 +8,8 @@ use hyperion_vault_formats::Variables;
 
 use super::history::{describe_changes, read_history};
 use crate::failure::{UsageError, with_hint};
-use crate::output::{self, Format, line, or_dash, printable, table, whole_secs};
+use crate::output::{self, Format, or_dash, table, whole_secs};
+use crate::project::env::WriteOptions;
 
 /// Show who changed which variables, and when.
 #[derive(Args)]
@@ -35,6 +36,8 @@ pub(crate) struct EnvRollbackArgs {
     /// Version whose value to restore; see `env history` [default: the one before the latest change]
     #[arg(long, value_name = "NUMBER")]
     to: Option<u64>,
+    #[command(flatten)]
+    options: WriteOptions,
 }
 
 impl EnvHistoryArgs {
@@ -63,11 +66,16 @@ impl EnvRollbackArgs {
         let to = self.to.map_or_else(|| before_latest_change(&versions, name), Ok)?;
         let key = versions.iter().rev().find_map(|version| changed_key(version, name)).unwrap_or(name);
         let current = versions.last().with_context(|| format!("{map} has no versions"))?.version;
-        let changed = client.if_version(current).roll_back_key(map, key, to).await.map_err(with_hint)?;
-        line(&printable(&format!(
-            "rolled back {name} in {map} to version {to} (new version {})",
-            changed.version
-        )))
+        let mut outcome = self.options.outcome(map);
+        if self.options.dry_run {
+            ensure!(versions.iter().any(|entry| entry.version == to), "{map} has no version {to}");
+        } else {
+            let changed = client.if_version(current).roll_back_key(map, key, to).await.map_err(with_hint)?;
+            outcome.version = Some(changed.version);
+        }
+        let change = format!("{name} in {map} to version {to}");
+        let done = format!("rolled back {change} (new version {})", outcome.version.unwrap_or_default());
+        self.options.print(&outcome, &format!("roll back {change}"), &done)
     }
 }
 

@@ -9,20 +9,25 @@ use super::secrets::Secrets;
 use crate::collection::ReadError;
 use crate::field::{find_field, primary_value};
 use crate::http_status::{DENIED, NOT_FOUND};
+use crate::project::parse_selection;
 
 /// `NAME=SECRET`, or `NAME=SECRET#FIELD`.
 #[derive(Clone)]
 pub(crate) struct Assignment {
     pub(crate) name: String,
     pub(crate) secret: String,
-    pub(super) field: Option<String>,
+    pub(crate) field: Option<String>,
 }
 
 impl Assignment {
     pub(crate) fn parse(text: &str) -> Result<Assignment, String> {
-        let (name, source) = text
-            .split_once('=')
-            .ok_or("must be NAME=SECRET, such as DB_PASSWORD=shop/db; -e selects an environment")?;
+        let (name, source) = text.split_once('=').ok_or_else(|| {
+            // A misplaced token must not be repeated.
+            let name = if parse_selection(text).is_ok() && !text.contains("hvt_") { text } else { "NAME" };
+            format!(
+                "must be NAME=SECRET, such as DB_PASSWORD=shop/db; to select an environment, pass -e {name}"
+            )
+        })?;
         Assignment::new(name, source)
     }
 

@@ -6,12 +6,13 @@ use std::mem;
 use anyhow::{Context, bail};
 use hyperion_vault_api::history::{Material, SecretMaterial};
 use hyperion_vault_formats::{Entries, Variables, read_map};
+use serde_json::json;
 use zeroize::Zeroizing;
 
 use super::secrets::Secrets;
 use super::{Selector, Sources, template};
 use crate::collection::{Collection, Environment};
-use crate::output::{or_dash, table};
+use crate::output::{self, Format, or_dash, table};
 
 /// The precedence of values from leases, which neither override others nor are overridden.
 const LEASED: usize = usize::MAX;
@@ -34,6 +35,8 @@ pub(crate) struct Value {
     pub(crate) selector: Selector,
     /// Whether its secret has disappeared since an earlier read.
     pub(crate) is_kept: bool,
+    /// Set by [`Snapshot::with_inheritance`](super::Snapshot::with_inheritance).
+    pub(crate) is_inherited: bool,
     /// The name in references. `None` for a key that cannot be converted to a variable name.
     pub(super) variable: Option<String>,
     /// The position of the value's layer. Assignments follow the layers.
@@ -75,6 +78,7 @@ impl Value {
             selector: rank.selector,
             precedence: rank.precedence,
             is_kept: false,
+            is_inherited: false,
             is_template: false,
             is_engine_login: false,
             is_in_entries: false,
@@ -292,11 +296,20 @@ impl Values {
         pairs.filter(|(value, winner)| value.precedence < winner.precedence).collect()
     }
 
-    /// Renders the table of `--show-sources`.
-    pub(crate) fn sources_table(&self) -> String {
+    /// Prints where each value comes from.
+    pub(crate) fn print_sources(&self, format: &Format) -> anyhow::Result<()> {
+        let rows = self.list.iter().map(|value| match value.is_inherited {
+            true => json!({"name": value.name, "source": value.source, "inherited": true}),
+            false => json!({"name": value.name, "source": value.source}),
+        });
+        output::print(format, &Vec::from_iter(rows), |_| self.sources_table())
+    }
+
+    fn sources_table(&self) -> String {
         let list = |names: &[String]| or_dash((!names.is_empty()).then(|| names.join(", ")));
         let rows = self.list.iter().map(|value| {
-            [value.name.clone(), value.source.clone(), list(&value.overridden), list(&value.references)]
+            let source = format!("{}{}", value.source, if value.is_inherited { " (inherited)" } else { "" });
+            [value.name.clone(), source, list(&value.overridden), list(&value.references)]
         });
         table(["NAME", "SOURCE", "OVERRIDES", "REFERENCES"], rows)
     }

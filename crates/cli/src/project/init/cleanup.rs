@@ -18,10 +18,19 @@ pub(super) struct Cleanup {
 }
 
 impl Cleanup {
-    pub(super) fn new(files: &Files, remaining: &Remaining, framework: Option<Framework>) -> Cleanup {
+    /// The `skipped` environments still need their files.
+    pub(super) fn new(
+        files: &Files,
+        remaining: &Remaining,
+        skipped: &[String],
+        framework: Option<Framework>,
+    ) -> Cleanup {
         let mut cleanup = Cleanup::default();
         let scripts = Scripts::find();
-        let imported = files.paths(Place::Vault);
+        let mut imported = files.paths(Place::Vault);
+        for layer in skipped.iter().filter_map(|name| files.environments.get(name)).flatten() {
+            imported.remove(layer.path.as_path());
+        }
         let mut unneeded = Vec::new();
         for &path in &imported {
             let file = path.display();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::shell::ShellCommand;
 
-use super::files::{Files, Place};
+use super::files::{BASE, Files, Place};
 use super::placement::{Contents, Definition, Outcome, place, references};
 use crate::input::environment;
 
@@ -125,10 +125,12 @@ fn other_modes(
     files: &Files,
     placed: &Placed<'_>,
 ) -> Option<String> {
-    let default = files.default_environment().filter(|default| *default != name)?;
+    let default = files.default_environment().filter(|default| *default != name && !files.is_base(name))?;
     let moved = placed.get(default)?.iter().filter(|found| found.moves());
     if files.framework.is_none() {
-        let is_missing = |key: &str| definitions.iter().all(|own| own.key != key);
+        let inherited = placed.get(BASE).filter(|_| files.inherits_base(name));
+        let is_missing =
+            |key: &str| definitions.iter().chain(inherited.into_iter().flatten()).all(|own| own.key != key);
         let unnamed = moved.filter(|found| {
             found.path.ends_with(".env.local")
                 || (files.guessed.contains(found.path) && is_missing(found.key))

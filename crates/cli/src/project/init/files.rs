@@ -8,8 +8,11 @@ use anyhow::{Context, bail, ensure};
 
 use super::framework::Framework;
 use super::repository::is_committed;
+use super::testing::TEST;
 use crate::project::parse_environment;
 
+/// The environment that the others inherit from.
+pub(super) const BASE: &str = "base";
 const DEVELOPMENT: [&str; 3] = ["dev", "development", "develop"];
 pub(super) const PRODUCTION: [&str; 4] = ["prod", "production", "prd", "live"];
 /// The environments that can be the default if there is none for development.
@@ -17,6 +20,8 @@ const TESTING: [&str; 4] = ["local", "staging", "stage", "test"];
 /// Words in the names of templates, backups and the files of other tools.
 const NOT_ENVIRONMENTS: &str = "age backup bak cjs copy default defaults dist enc encrypted example gpg js json keys me mjs \
     old orig sample save schema swp template tmpl toml tpl ts vault yaml yml";
+/// Words in the names of personal files that no framework loads.
+const PERSONAL_WORDS: [&str; 4] = ["mine", "override", "overrides", "personal"];
 const ENVIRONMENTS_MAX: usize = 64;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,15 +56,18 @@ pub(super) enum Place {
     Personal,
     /// The file is committed, and the program goes on loading it.
     Repository,
+    /// The file configures the test runner, which sets the variables itself.
+    TestRunner,
 }
 
+#[derive(Clone)]
 pub(super) struct Layer {
     pub(super) path: PathBuf,
     pub(super) place: Place,
 }
 
 impl Layer {
-    fn new(path: impl Into<PathBuf>, place: Place) -> Layer {
+    pub(super) fn new(path: impl Into<PathBuf>, place: Place) -> Layer {
         Layer { path: path.into(), place }
     }
 }
@@ -68,6 +76,8 @@ impl Layer {
 pub(super) struct Search<'a> {
     /// Makes `.env` a part of every environment, and imports committed files too.
     pub(super) is_shared: bool,
+    /// Whether the `.local` files hold the team's values.
+    pub(super) shares_local: bool,
     /// Whether the project file exists. A `.local` file then holds a colleague's overrides.
     pub(super) is_existing: bool,
     /// The default environment of an existing project.
@@ -76,6 +86,16 @@ pub(super) struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// A new project's only file holds its values, whatever its name. `.env.local` is shared only for development.
+    fn place_of_local(&self, kind: &Kind, is_development: bool, found: &Found<'_>) -> Place {
+        let is_shared = self.shares_local || (found.len() == 1 && !self.is_existing);
+        if is_shared && (is_development || kind.environment().is_some()) {
+            Place::Vault
+        } else {
+            Place::Personal
+        }
+    }
+
     /// Returns the place of a file that the program loads by itself.
     fn place_of(&self, file: &str) -> Place {
         let stays = !self.is_shared && is_committed(Path::new(file)) == Some(true);
@@ -93,6 +113,11 @@ pub(super) struct Files {
     pub(super) framework: Option<Framework>,
     /// The files that development gets although their names do not say so.
     pub(super) guessed: BTreeSet<PathBuf>,
+    /// The files that the framework loads for tests, whether or not they make an environment.
+    pub(super) test_mode: Vec<Layer>,
+    /// Whether the user asked for a test environment that the files do not define.
+    pub(super) has_derived_test: bool,
+    pub(super) shares_local: bool,
     pub(super) remarks: Vec<String>,
 }
 
@@ -118,7 +143,8 @@ impl Files {
     }
 
     fn assign(names: &[String], search: &Search<'_>) -> anyhow::Result<Files> {
-        let mut files = Files { framework: search.framework, ..Files::default() };
+        let mut files =
+            Files { framework: search.framework, shares_local: search.shares_local, ..Files::default() };
         let mut found = Found::new();
         for file in names {
             match classify(file) {
@@ -159,6 +185,7 @@ impl Files {
                 self.environments.insert(mode.to_owned(), layers);
             }
         }
+        self.test_mode = layers_of(framework, TEST, found, search);
         let usual = if named.contains(development) { development } else { "dev" };
         let name = search.default.filter(|name| DEVELOPMENT.contains(name)).unwrap_or(usual);
         let name = if self.environments.contains_key(name) { development } else { name };
@@ -180,7 +207,7 @@ impl Files {
         }
         if let Some(file) = found.get(&Kind::Personal(None))
             && found.len() == 1
-            && search.default.is_none()
+            && !search.is_existing
         {
             return self.add_plain(file, search);
         }
@@ -192,8 +219,9 @@ impl Files {
         for (kind, file) in found {
             let Kind::Personal(name) = kind else { continue };
             let name = name.as_deref().or(search.default).or(self.default_environment());
+            let place = if search.shares_local { Place::Vault } else { Place::Personal };
             match name.and_then(|name| self.environments.get_mut(name)) {
-                Some(layers) => layers.push(Layer::new(*file, Place::Personal)),
+                Some(layers) => layers.push(Layer::new(*file, place)),
                 None => self.skip(file),
             }
         }
@@ -228,8 +256,31 @@ impl Files {
 
     /// Whether several environments get this file without the user having named it.
     pub(super) fn is_default(&self, path: &Path) -> bool {
+        let defined = self.environments.iter().filter(|(name, _)| !(self.has_derived_test && *name == TEST));
         self.guessed.contains(path)
-            && self.environments.values().flatten().filter(|layer| layer.path == path).count() > 1
+            && defined.flat_map(|(_, layers)| layers).filter(|layer| layer.path == path).count() > 1
+    }
+
+    /// In a framework, `base` is a mode like any other.
+    pub(super) fn is_base(&self, name: &str) -> bool {
+        name == BASE && self.framework.is_none()
+    }
+
+    /// An inherited value would override the test runner's, so its environment gets copies of the others instead.
+    pub(super) fn inherits_base(&self, name: &str) -> bool {
+        let mut layers = self.environments.get(name).into_iter().flatten();
+        self.is_base(BASE) && name != BASE && layers.all(|layer| layer.place != Place::TestRunner)
+    }
+
+    /// Returns the layers of an environment after those that it inherits.
+    pub(super) fn with_base(&self, name: &str) -> Vec<Layer> {
+        let names = self.inherits_base(name).then_some(BASE).into_iter().chain([name]);
+        names.filter_map(|name| self.environments.get(name)).flatten().cloned().collect()
+    }
+
+    /// Laravel's name for it is `testing`.
+    pub(super) fn test_environment(&self) -> Option<&'static str> {
+        self.first_of(if self.framework.is_some() { &[TEST] } else { &["testing", TEST] })
     }
 
     /// Returns the variable that puts the framework in the mode `name`. Development is every framework's default, and
@@ -267,23 +318,14 @@ fn layers_of(framework: Framework, mode: &str, found: &Found<'_>, search: &Searc
     let locate = |kind: Kind| {
         let file = *found.get(&kind)?;
         let place = if kind.is_loaded_by(framework, file) { search.place_of(file) } else { Place::Vault };
-        Some((kind, Layer::new(file, place)))
+        Some(match (&kind, place) {
+            (Kind::Personal(_), Place::Vault) => {
+                Layer::new(file, search.place_of_local(&kind, mode == development, found))
+            }
+            _ => Layer::new(file, place),
+        })
     };
-    let mut layers: Vec<_> = kinds.into_iter().filter_map(locate).collect();
-    // If all other files are committed, the team's secrets are in the `.local` ones.
-    let has_secrets = search.is_existing
-        || layers
-            .iter()
-            .any(|(kind, layer)| layer.place == Place::Vault && !matches!(kind, Kind::Personal(_)));
-    for (kind, layer) in &mut layers {
-        if let Kind::Personal(name) = kind
-            && layer.place == Place::Vault
-            && (has_secrets || (name.is_none() && mode != development))
-        {
-            layer.place = Place::Personal;
-        }
-    }
-    layers.into_iter().map(|(_, layer)| layer).collect()
+    kinds.into_iter().filter_map(locate).collect()
 }
 
 /// Returns `None` for a file that is not named like a `.env` file.
@@ -296,15 +338,22 @@ fn classify(file: &str) -> Option<Kind> {
         Some(rest) => rest.strip_prefix(['.', '-', '_'])?,
         None => file.strip_suffix(".env")?.trim_start_matches('.'),
     };
-    let is_other = |word| NOT_ENVIRONMENTS.split(' ').any(|other| other == word);
+    let is_other = |word| NOT_ENVIRONMENTS.split(' ').chain(PERSONAL_WORDS).any(|other| other == word);
     let personal = label.strip_suffix(".local");
     Some(match parse_environment(personal.unwrap_or(label)) {
         _ if label.split(['.', '-', '_']).any(is_other) => Kind::Skipped,
         Err(_) => Kind::Skipped,
         Ok(name) if name == "local" => Kind::Personal(None),
         Ok(name) if personal.is_some() => Kind::Personal(Some(name)),
+        Ok(name) if is_local_variant(&name) => Kind::Skipped,
         Ok(name) => Kind::Environment(name),
     })
+}
+
+/// Recognizes names such as `dev-local` and `local_test`.
+fn is_local_variant(name: &str) -> bool {
+    let Some(("local", mode) | (mode, "local")) = name.split_once(['-', '_']) else { return false };
+    DEVELOPMENT.contains(&mode) || PRODUCTION.contains(&mode) || TESTING.contains(&mode)
 }
 
 #[cfg(test)]
@@ -330,6 +379,7 @@ mod tests {
             (".env.txt .env_QA prod.env", "{dev: [.env.txt], prod: [prod.env], qa: [.env_QA]} {}"),
             (".env .env.dev .env.prod", "{dev: [.env, .env.dev], prod: [.env, .env.prod]} {}"),
             (".env .env.dev.local .env.local", "{dev: [.env]} {dev: [.env.local, .env.dev.local]}"),
+            (".env .env.override .env.dev-local personal.env", "{dev: [.env]} {}"),
             (".env.local", "{dev: [.env.local]} {}"),
             (".env.local .env.prod", "{prod: [.env.prod]} {}"),
             (".env .env.dev", ".env could hold production"),

@@ -22,6 +22,8 @@ pub(super) enum Outcome {
     Personal,
     /// Its whole file stays in place.
     Committed,
+    /// The test runner sets it.
+    TestRunner,
     /// The line must stay in its file, for this reason.
     Stays(&'static str),
 }
@@ -58,6 +60,7 @@ pub(super) fn place<'a>(layers: &'a [Layer], files: &Files, contents: &'a Conten
             };
             let outcome = match (layer.place, reason) {
                 (Place::Repository, _) => Outcome::Committed,
+                (Place::TestRunner, _) => Outcome::TestRunner,
                 (_, Some(reason)) => Outcome::Stays(reason),
                 (Place::Vault, None) => Outcome::Vault,
                 (Place::Personal, None) => Outcome::Personal,

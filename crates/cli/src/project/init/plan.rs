@@ -1,279 +1,217 @@
-//! Reads the files of `init`, and checks everything that could stop it halfway.
+//! Compares the files of `init` with the vault, and checks everything that could stop it halfway.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
-use anyhow::{Context, ensure};
 use hyperion_vault_api::client::Client;
-use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_formats::limits::FILE_BYTES_MAX;
-use hyperion_vault_formats::{Dialect, Entries, InputFormat, ReadOptions, Variables, Warning, read_file};
-use zeroize::Zeroizing;
+use hyperion_vault_formats::Entries;
 
-use super::cleanup::{Cleanup, Remaining};
+use super::access::Ownership;
+use super::base::Inheritance;
+use super::cleanup::Cleanup;
 use super::differences;
-use super::files::{Files, PRODUCTION};
+use super::draft::Draft;
+use super::files::{Files, Layer};
 use super::framework::Framework;
-use super::placement::{Contents, Definition, Outcome, place};
-use crate::input::read_bytes;
-use crate::output::{line, or_dash, printable, table};
-use crate::project::environment::{are_equal, list_names, material_of};
+use super::placement::{Contents, place};
+use crate::failure::with_hint;
+use crate::http_status::{DENIED, NOT_FOUND};
+use crate::output::report_error;
+use crate::project::environment::{Stored, list_names};
 use crate::project::registration::Registration;
-use crate::project::{Environment, FILE_NAME, Personal, Project, restriction_warning};
-use crate::secret::{check_limits, import_note};
+use crate::project::{Environment, Project};
+
+pub(super) struct Input<'a> {
+    pub(super) project: &'a Project,
+    /// Whether there is no project file yet.
+    pub(super) is_new: bool,
+    pub(super) files: &'a Files,
+    pub(super) contents: &'a Contents,
+    /// The one environment to import.
+    pub(super) only: Option<&'a str>,
+}
 
 pub(super) struct Plan {
-    draft: Draft,
-    pub(super) registration: Registration,
+    pub(super) draft: Draft,
+    changes: Changes,
+    registration: Registration,
+    inheritance: Option<Inheritance>,
     /// What to do with the files afterwards.
     pub(super) advice: Vec<String>,
 }
 
 #[derive(Default)]
-struct Draft {
-    dialect: Option<Dialect>,
-    personal: Vec<(Environment, Personal)>,
-    remaining: Remaining,
-    rows: Vec<[String; 4]>,
-    remarks: BTreeSet<String>,
+struct Changes {
+    ownership: Option<Ownership>,
+    /// The environments to register, with the variables of those that have no map yet.
+    wanted: Vec<(String, Option<Entries>)>,
+    /// Maps that were created empty, with their first variables.
+    filled: Vec<(Stored, Entries)>,
+    /// The environments that get their first variables.
+    imported: Vec<String>,
+    /// Those of them that the owner cannot write yet.
+    unwritable: Vec<String>,
+    /// Existing environments that the owner cannot read yet. The plan assumes that they are empty.
+    unreadable: Vec<String>,
+    skipped: Vec<String>,
 }
 
 impl Plan {
-    pub(super) async fn new(
-        client: &Client,
-        project: &Project,
-        files: &Files,
-        dialect: Option<Dialect>,
-    ) -> anyhow::Result<Plan> {
-        let dialect = dialect.or(files.framework.and_then(Framework::dialect));
-        let mut draft =
-            Draft { dialect, remarks: files.remarks.iter().cloned().collect(), ..Draft::default() };
-        let contents = draft.load_all(files)?;
-        for path in &files.guessed {
-            draft.check_not_production(path, files, &contents)?;
-        }
-        let mut wanted = Vec::new();
+    pub(super) async fn new(client: &Client, input: &Input<'_>) -> anyhow::Result<Plan> {
+        let &Input { files, contents, .. } = input;
+        let project = input.project.name()?;
+        let mut draft = Draft::new(files, contents)?;
+        let mut changes =
+            Changes { ownership: Ownership::read(client, project).await?, ..Changes::default() };
         for (name, layers) in &files.environments {
-            let environment = Environment::new(project.name()?, name);
-            let definitions = place(layers, files, &contents);
-            let stored = environment.read(client).await?;
-            draft.describe(name, &definitions);
-            let entries =
-                draft.shared(&environment, &definitions, stored.as_ref(), files.mode_variable(name))?;
-            draft.add_personal(project, environment, &definitions, stored.as_ref().unwrap_or(&entries))?;
-            wanted.push((name.clone(), stored.is_none().then_some(entries)));
+            match input.only.is_none_or(|only| only == name) {
+                true => changes.add(client, input, (name, layers), &mut draft).await?,
+                false => changes.skipped.push(name.clone()),
+            }
         }
-        for name in list_names(client, project.name()?).await? {
+        for name in list_names(client, project).await?.iter().filter(|name| !changes.imported.contains(name))
+        {
             draft.remarks.insert(format!(
-                "note: {}/{name} is already in the vault; if it belongs to another project, pass --name",
-                project.name()?
+                "note: {project}/{name} is already in the vault; if it belongs to another project, pass --name"
             ));
         }
-        let registration = Registration::plan(client, project.name()?, wanted).await?;
-        let cleanup = Cleanup::new(files, &draft.remaining, files.framework.or_else(Framework::detect));
+        let registration = Registration::plan(client, project, std::mem::take(&mut changes.wanted)).await?;
+        let inheritance = Inheritance::among(project, &changes.imported, files);
+        let framework = files.framework.or_else(Framework::detect);
+        let cleanup = Cleanup::new(files, &draft.remaining, &changes.skipped, framework);
+        draft.remarks.extend(changes.access_remark());
+        draft.remarks.extend(inheritance.as_ref().map(Inheritance::remark));
         draft.remarks.extend(registration.warnings().iter().cloned());
-        draft.remarks.extend(differences::find(files, &contents));
+        draft.remarks.extend(differences::find(files, contents));
         draft.remarks.extend(cleanup.warnings);
-        Ok(Plan { draft, registration, advice: cleanup.advice })
+        Ok(Plan { draft, changes, registration, inheritance, advice: cleanup.advice })
     }
 
-    pub(super) fn preview(&self) -> anyhow::Result<()> {
-        line(&table(["ENVIRONMENT", "VARIABLE", "FILE", "NOTE"], self.draft.rows.iter().cloned()))?;
-        self.draft.remarks.iter().try_for_each(|remark| line(&printable(remark)))
+    /// Gives the owner access to what they could not read, and plans again with its real content. If that fails, they
+    /// lose the access again.
+    pub(super) async fn verified(
+        self,
+        client: &Client,
+        input: &Input<'_>,
+        steps: &mut Vec<String>,
+    ) -> anyhow::Result<Plan> {
+        let unreadable = &self.changes.unreadable;
+        let Some(ownership) = self.changes.ownership.as_ref().filter(|_| !unreadable.is_empty()) else {
+            return Ok(self);
+        };
+        let granted = ownership.take(client, unreadable).await?;
+        let plan = Plan::new(client, input).await.and_then(|plan| {
+            let denied = plan.changes.unreadable.join(", ");
+            anyhow::ensure!(denied.is_empty(), "a policy denies you access to {denied}; nothing was changed");
+            Ok(plan)
+        });
+        if plan.is_err() {
+            ownership.give_up(client, unreadable).await?;
+            let command = ownership.grant_command("YOUR_NAME", &unreadable.join(","));
+            report_error(&format!("your access is unchanged; to see what is stored, run `{command}`"));
+        }
+        plan.inspect(|_| steps.extend(granted))
     }
 
-    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<()> {
-        self.registration.apply(client).await?;
+    /// An owner can always give access to someone who has a login, but may not be allowed to invite.
+    pub(super) fn colleague_step(&self, client: &Client, environment: &Environment) -> Option<String> {
+        match self.changes.ownership.as_ref().filter(|ownership| ownership.only_admins_invite()) {
+            Some(ownership) => {
+                Some(format!("Add a colleague:     {}", ownership.grant_command("NAME", &environment.name)))
+            }
+            None => Some(format!(
+                "Invite a colleague:  {}",
+                self.registration.invite_command(client, environment)?
+            )),
+        }
+    }
+
+    /// Adds a line to `steps` for each change that it has made.
+    pub(super) async fn apply(&self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
+        if self.changes.filled.is_empty() || !self.registration.steps().is_empty() {
+            steps.extend(self.registration.apply(client).await?);
+        }
+        if let Some(ownership) = &self.changes.ownership {
+            steps.extend(ownership.take(client, &self.changes.unwritable).await?);
+        }
+        for (stored, entries) in &self.changes.filled {
+            let version = stored.replace(client, entries).await?;
+            steps.push(format!("updated {} (version {version})", stored.name()));
+        }
+        if let Some(inheritance) = &self.inheritance {
+            steps.extend(inheritance.apply(client).await);
+        }
         for (environment, personal) in &self.draft.personal {
             personal.save()?;
-            line(&format!("saved your personal overrides for {} on this machine", environment.map()))?;
+            steps.push(format!("saved your personal overrides for {} on this machine", environment.map()));
         }
         Ok(())
     }
 }
 
-impl Draft {
-    /// People switch environments by linking or copying a file to `.env`.
-    fn check_not_production(
+impl Changes {
+    async fn add(
         &mut self,
-        path: &Path,
-        files: &Files,
-        contents: &Contents,
+        client: &Client,
+        input: &Input<'_>,
+        (name, layers): (&String, &[Layer]),
+        draft: &mut Draft,
     ) -> anyhow::Result<()> {
-        let file = printable(&path.display().to_string());
-        let advice = "so developers would get production's values; name each file with --file NAME=FILE (nothing was changed)";
-        let Some(entries) = contents.get(path) else { return Ok(()) };
-        for (key, entry) in entries.iter() {
-            let is_mode = matches!(key.rsplit('_').next(), Some("ENV" | "ENVIRONMENT"));
-            let is_production = PRODUCTION.iter().any(|name| name.eq_ignore_ascii_case(entry.text()));
-            ensure!(!(is_mode && is_production), "{} marks {file} as production, {advice}", printable(key));
-        }
-        // Development's own files are not evidence of production.
-        let development = files.default_environment().and_then(|name| files.environments.get(name));
-        let layers = PRODUCTION.iter().filter_map(|name| files.environments.get(*name)).flatten();
-        for layer in
-            layers.filter(|layer| development.into_iter().flatten().all(|own| own.path != layer.path))
-        {
-            let Some(production) = contents.get(&layer.path) else { continue };
-            let other = layer.path.display();
-            ensure!(entries.is_empty() || !are_equal(entries, production), "{file} equals {other}, {advice}");
-            let same = entries
-                .iter()
-                .filter(|(key, entry)| production.get(key).is_some_and(|found| found.text() == entry.text()));
-            let keys: Vec<_> = same.map(|(key, _)| key).collect();
-            if !keys.is_empty() {
-                self.remarks
-                    .insert(format!("note: {file} has the same value as {other} for {}", keys.join(", ")));
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds the variables of an environment to the preview.
-    fn describe(&mut self, name: &str, definitions: &[Definition<'_>]) {
-        for &Definition { key, entry, path, outcome } in definitions {
-            let note = match outcome {
-                Outcome::Committed => continue,
-                Outcome::Stays(reason) => {
-                    self.remaining.entry(path.to_owned()).or_default().insert(key.to_owned());
-                    format!("stays in the file: {reason}")
-                }
-                Outcome::Vault | Outcome::Personal => {
-                    self.remarks.extend(entry.warnings().iter().copied().filter_map(hint));
-                    or_dash(Some(import_note(entry, None)).filter(|note| !note.is_empty()))
-                }
-            };
-            let label =
-                if outcome == Outcome::Personal { format!("{name} (personal)") } else { name.to_owned() };
-            self.rows.push([label, key.to_owned(), printable(&path.display().to_string()), note]);
-        }
-        if definitions.iter().all(|definition| definition.outcome == Outcome::Committed) {
-            self.rows.push([name, "-", "-", "no variables to import"].map(str::to_owned));
-        }
-    }
-
-    /// Returns the variables for the vault. `stored` are those that it already has.
-    fn shared(
-        &mut self,
-        environment: &Environment,
-        definitions: &[Definition<'_>],
-        stored: Option<&Entries>,
-        mode_variable: Option<&str>,
-    ) -> anyhow::Result<Entries> {
-        let map = environment.map();
-        let mut entries = collect(definitions, Outcome::Vault)?;
-        self.remarks
-            .extend(entries.iter().filter_map(|(key, entry)| restriction_warning(&map, key, entry.text())));
-        if let Some(stored) = stored {
-            let mut comparable = Entries::default();
-            for (key, entry) in stored.iter().filter(|(key, _)| Some(*key) != mode_variable) {
-                match definitions.iter().find(|found| found.key == key && !found.moves()) {
-                    Some(found) => {
-                        self.remarks
-                            .insert(format!("note: {key} in {map} overrides {}", found.path.display()));
-                    }
-                    None => comparable.insert_copy(key, entry)?,
-                }
-            }
-            let command = ShellCommand::new("secret import FILE").option("--into", &map).literal("--dry-run");
-            ensure!(
-                entries.is_empty() || are_equal(&comparable, &entries),
-                "{map} already exists with other variables, so nothing was changed; compare them with `{command}`, \
-                 or choose another project with --name"
-            );
-        } else if let Some(variable) = mode_variable {
-            entries.insert(variable, Zeroizing::new(environment.name.clone()))?;
-            let note = "added, so that this environment starts the mode of the same name";
-            self.rows.push([environment.name.as_str(), variable, "-", note].map(str::to_owned));
-        }
-        check_limits(&map, &material_of(&entries)?)?;
-        Ok(entries)
-    }
-
-    fn add_personal(
-        &mut self,
-        project: &Project,
-        environment: Environment,
-        definitions: &[Definition<'_>],
-        shared: &Entries,
-    ) -> anyhow::Result<()> {
-        let entries = collect(definitions, Outcome::Personal)?;
-        if entries.is_empty() {
+        let environment = Environment::new(input.project.name()?, name);
+        let stored = self.read(client, &environment, input.is_new, draft).await?;
+        if self.skipped.contains(name) {
             return Ok(());
         }
-        let name = &environment.name;
-        let mut personal = Personal::read(project, &environment)?;
-        let mut unshared = Vec::new();
-        for (key, entry) in entries.iter() {
-            match shared.get(key) {
-                // An equal override would only hide later changes.
-                Some(shared) if shared.text() == entry.text() => continue,
-                Some(shared) if !shared.text().is_empty() => {}
-                _ => unshared.push(key),
+        let definitions = place(layers, input.files, input.contents);
+        draft.describe(name, &definitions);
+        let entries = draft.shared(input, &environment, &definitions, stored.as_ref())?;
+        let none = Entries::default();
+        let shared = entries.as_ref().or(stored.as_ref().map(|stored| &stored.entries)).unwrap_or(&none);
+        draft.add_personal(input, environment, &definitions, shared)?;
+        self.imported.extend(entries.is_some().then(|| name.clone()));
+        let created = match (stored, entries) {
+            (Some(stored), Some(entries)) => {
+                let known = self.ownership.as_ref().and_then(|ownership| ownership.environment(name));
+                self.unwritable.extend(known.filter(|known| !known.can_write).map(|_| name.clone()));
+                self.filled.push((stored, entries));
+                None
             }
-            let variable = Variables::default().for_key(key)?;
-            match personal.entries.get(&variable) {
-                Some(kept) => ensure!(
-                    kept.text() == entry.text(),
-                    "you have another personal {variable}; remove it from the file, or run `{}` (nothing was changed)",
-                    ShellCommand::new("env unset").option("-e", name).arg(&variable).literal("--personal")
-                ),
-                None => personal.entries.insert(&variable, Zeroizing::new(entry.text().to_owned()))?,
-            }
-        }
-        if !unshared.is_empty() {
-            let command = ShellCommand::new("env set").option("-e", name).literal("NAME");
-            self.remarks.insert(format!(
-                "warning: your {} will not be in the vault for {name}; to give colleagues and CI a value, run \
-                 `{command}` later",
-                unshared.join(", ")
-            ));
-        }
-        if !personal.entries.is_empty() {
-            self.personal.push((environment, personal));
-        }
+            (_, entries) => entries.filter(|_| !self.unreadable.contains(name)),
+        };
+        self.wanted.push((name.clone(), created));
         Ok(())
     }
 
-    fn load_all(&mut self, files: &Files) -> anyhow::Result<Contents> {
-        let paths: BTreeSet<_> = files.environments.values().flatten().map(|layer| &layer.path).collect();
-        paths.into_iter().map(|path| Ok((path.clone(), self.load(path)?))).collect()
+    /// Returns `None` if the environment does not exist, or if its owner cannot read it.
+    async fn read(
+        &mut self,
+        client: &Client,
+        environment: &Environment,
+        is_new: bool,
+        draft: &mut Draft,
+    ) -> anyhow::Result<Option<Stored>> {
+        let name = &environment.name;
+        let ownership = match (client.read_material(&environment.map(), None).await, &self.ownership) {
+            (Ok(secret), _) => return Stored::new(secret).map(Some),
+            (Err(error), _) if error.status() == Some(NOT_FOUND) => return Ok(None),
+            (Err(error), Some(ownership)) if error.status() == Some(DENIED) => ownership,
+            (Err(error), _) => return Err(with_hint(error).context(environment.map())),
+        };
+        match ownership.environment(name) {
+            None => self.unwritable.push(name.clone()),
+            Some(_) if is_new => self.unreadable.push(name.clone()),
+            // A repeat must not bring back access that the owner has given up.
+            Some(_) => {
+                let command = ownership.grant_command("YOUR_NAME", name);
+                draft.remarks.insert(format!(
+                    "skipped {name}, which you cannot read; to import it, first run `{command}`"
+                ));
+                self.skipped.push(name.clone());
+            }
+        }
+        Ok(None)
     }
 
-    fn load(&mut self, path: &Path) -> anyhow::Result<Entries> {
-        self.parse(path, &read_bytes(path, FILE_BYTES_MAX as u64)?)
-            .with_context(|| printable(&path.display().to_string()))
+    fn access_remark(&self) -> Option<String> {
+        let names = [self.unreadable.as_slice(), &self.unwritable].concat().join(", ");
+        (!names.is_empty())
+            .then(|| format!("note: as an owner, you will give yourself write access to {names}"))
     }
-
-    fn parse(&mut self, path: &Path, bytes: &[u8]) -> anyhow::Result<Entries> {
-        let format = InputFormat::from_file_name(&path.to_string_lossy()).or(Some(InputFormat::Env));
-        let file =
-            read_file(bytes, &ReadOptions { format, dialect: self.dialect, ..ReadOptions::default() })?;
-        self.remarks.extend(file.notes.iter().map(|note| format!("note: {}: {note}", path.display())));
-        file.entries.check_decrypted()?;
-        Ok(file.entries)
-    }
-}
-
-fn collect(definitions: &[Definition<'_>], outcome: Outcome) -> anyhow::Result<Entries> {
-    let mut entries = Entries::default();
-    let mut variables = Variables::default();
-    for definition in definitions.iter().filter(|definition| definition.outcome == outcome) {
-        variables
-            .for_key(definition.key)
-            .with_context(|| printable(&definition.path.display().to_string()))?;
-        entries.insert_copy(definition.key, definition.entry)?;
-    }
-    Ok(entries)
-}
-
-fn hint(warning: Warning) -> Option<String> {
-    if warning == Warning::Variable {
-        return Some(format!(
-            "hint: `run` replaces ${{NAME}} if you add expand = true to {FILE_NAME}. It then does so even in single-quoted \
-             values, refuses ${{NAME:-default}} and leaves $NAME as it is"
-        ));
-    }
-    let dialect = "hint: --dialect node or --dialect compose reads the files as that program does";
-    warning.depends_on_dialect().then(|| dialect.to_owned())
 }

@@ -18,7 +18,7 @@ impl Adoption {
     /// Returns `None` unless the destination has the form `PROJECT/ENVIRONMENT`, after the `mount` of a full path.
     pub(super) fn of(args: &ImportArgs, mount: &str, secrets: &[PlannedSecret]) -> Option<Adoption> {
         let first = secrets.first()?;
-        let path = match (args.from?, &first.content) {
+        let path = match (args.input.from?, &first.content) {
             (ToolArg::Doppler, Content::Map(_)) => first.name.as_str(),
             (ToolArg::Doppler, Content::Value(_)) => first.name.rsplit_once('/')?.0,
             (ToolArg::Infisical, _) => args.root(),

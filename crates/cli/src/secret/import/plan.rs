@@ -107,7 +107,7 @@ impl Plan {
 /// or already contains the project.
 fn destination(args: &ImportArgs, path: &str, listing: &Listing) -> String {
     let names_secret = args.into.as_ref().is_some_and(|into| !into.is_empty() && !into.ends_with('/'));
-    if matches!(args.from, Some(ToolArg::Doppler)) && names_secret {
+    if matches!(args.input.from, Some(ToolArg::Doppler)) && names_secret {
         let project = format!("{}/{}/", args.root(), path.split('/').next().unwrap_or_default());
         if !listing.keys().any(|name| name.starts_with(&project)) {
             return args.root().to_owned();

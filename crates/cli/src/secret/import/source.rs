@@ -6,7 +6,7 @@ use hyperion_vault_formats::{
     Warning, import as read_export, read_file,
 };
 
-use super::ImportArgs;
+use super::FileArgs;
 
 /// The parsed input.
 pub(super) struct Source {
@@ -15,7 +15,7 @@ pub(super) struct Source {
     pub(super) remarks: Vec<String>,
 }
 
-pub(super) fn read(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<Source> {
+pub(super) fn read(args: &FileArgs, bytes: &[u8]) -> anyhow::Result<Source> {
     let source = match args.from {
         Some(tool) => {
             let export = read_export(tool.into(), bytes)?;
@@ -29,7 +29,7 @@ pub(super) fn read(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<Source> {
     Ok(source)
 }
 
-fn read_plain_file(args: &ImportArgs, bytes: &[u8]) -> anyhow::Result<Source> {
+fn read_plain_file(args: &FileArgs, bytes: &[u8]) -> anyhow::Result<Source> {
     let from_name = InputFormat::from_file_name(&args.file.to_string_lossy());
     let options = ReadOptions {
         format: args.format.map(InputFormat::from).or(from_name),

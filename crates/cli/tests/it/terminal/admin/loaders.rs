@@ -1,5 +1,7 @@
 //! A program gets the same values from its real loader before `init`, after it, and after following its advice.
 
+mod runners;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,11 +39,13 @@ type Values = BTreeMap<String, Value>;
 struct Checkout<'a> {
     vault: &'a Vault,
     path: PathBuf,
+    /// Follows `init` in [`Checkout::assert_unchanged`].
+    options: &'static str,
 }
 
 impl<'a> Checkout<'a> {
     fn new(vault: &'a Vault, name: &str, files: &[(&str, &str)]) -> Checkout<'a> {
-        let checkout = Checkout { vault, path: vault.home().join(name) };
+        let checkout = Checkout { vault, path: vault.home().join(name), options: "" };
         fs::create_dir(&checkout.path).unwrap();
         checkout.git(&["init"]);
         for (file, text) in files {
@@ -119,14 +123,14 @@ impl<'a> Checkout<'a> {
             seen
         };
         let before = observe(false);
-        let preview = self.cli("init --dry-run");
+        let preview = self.cli(&format!("init --dry-run{}", self.options));
         for key in exceptions {
             let is_noted = |line: &str| line.contains(key) && !line.trim_end().ends_with(" -");
             assert!(preview.lines().any(is_noted), "{key}: {preview}");
         }
-        let shown = self.cli("init --yes");
+        let shown = self.cli(&format!("init --yes{}", self.options));
         assert_eq!(observe(true), before, "{shown}");
-        self.cli("init --yes");
+        self.cli(&format!("init --yes{}", self.options));
         self.follow(&shown);
         assert_eq!(observe(true), before, "after following the advice: {shown}");
         self.git(&["diff", "--exit-code"]);
@@ -159,7 +163,13 @@ fn check_layers(
             }
         }
         let shown = checkout.assert_unchanged(script, modes, &[]);
-        assert!(shown.contains("Once it works") && !shown.contains("from.env"), "{shown}");
+        // If only `.local` files are left, nothing reaches the vault and every file stays.
+        assert_eq!(shown.contains("Once it works"), committed & 3 != 3, "{shown}");
+        assert!(!shown.contains("from.env"), "{shown}");
+        if committed & 3 == 3 {
+            let shared = Checkout { options: " --with-local", ..checkout };
+            assert!(shared.assert_unchanged(script, modes, &[]).contains("Once it works"));
+        }
     }
 }
 
@@ -265,7 +275,7 @@ fn local_secrets_reach_only_development_and_a_colleagues_stay_personal() {
     let files = [NEXT, (".env", "PAGE=10\n"), (".env.production", "PAGE=50\n"), (".env.local", "KEY=team\n")];
     let checkout = Checkout::new(&vault, "shop", &files);
     checkout.git(&["add", "--force", ".env", ".env.production"]);
-    let shown = checkout.cli("init --yes");
+    let shown = checkout.cli("init --yes --with-local");
     assert!(shown.contains("`run -e test`; without -e, it would get dev's KEY"), "{shown}");
     assert_eq!(checkout.cli("secret export -e production --format docker-env"), "");
 

@@ -1,0 +1,151 @@
+//! `env list`, `env get`, `env export` and `env diff`.
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use hyperion_vault_api::client::Client;
+use hyperion_vault_formats::{Entries, OutputFormat, write};
+use serde_json::json;
+use zeroize::Zeroizing;
+
+use super::check_name;
+use crate::collection::ReadError;
+use crate::failure::{UsageError, with_hint};
+use crate::http_status::{DENIED, INVALID, NOT_FOUND};
+use crate::output::{self, Format, line, table};
+use crate::project::environment::list_names;
+use crate::project::{Project, parse_selection};
+use crate::secret::{Change, ExportOptions, Fields, compare, export_sources, print_differences};
+use crate::sources::{Naming, Sources, Value, Values};
+
+/// Print an environment as a .env file, or in another format.
+///
+/// Includes the inherited values, but not your personal overrides.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault env export -e staging > staging.env
+  hyperion-vault env export -e prod --format k8s-secret | kubectl apply -f -")]
+pub(super) struct ExportArgs {
+    /// Keep references as they are stored, and leave out the project file's other sources, to edit and import the file
+    #[arg(long)]
+    stored: bool,
+    #[command(flatten)]
+    options: ExportOptions,
+}
+
+/// Compare two environments.
+///
+/// Lists the variables that the second one adds (+), lacks (-) or sets differently (~). Inherited values count, and
+/// personal overrides do not. References are compared as they are stored.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  hyperion-vault env diff prod
+  hyperion-vault env diff staging prod --reveal")]
+pub(super) struct DiffArgs {
+    /// Two environments, or one to compare the selected environment with
+    #[arg(value_name = "ENVIRONMENT", value_parser = parse_selection, required = true, num_args = 1..=2, action = clap::ArgAction::Set)]
+    names: Vec<String>,
+    /// Show the values
+    #[arg(long, conflicts_with = "json")]
+    reveal: bool,
+    #[command(flatten)]
+    format: Format,
+}
+
+async fn read(client: &Client, sources: Sources) -> anyhow::Result<Values> {
+    sources.read(client.clone(), Naming::Variables).await.map_err(ReadError::hinted)?.with_inheritance()
+}
+
+fn find<'a>(values: &'a Values, name: &str) -> Option<&'a Value> {
+    values.list.iter().find(|value| value.name == name)
+}
+
+pub(super) async fn list(client: &Client, project: &Project, format: &Format) -> anyhow::Result<()> {
+    read(client, Sources::of_project(project)?).await?.print_sources(format)
+}
+
+pub(super) async fn get(
+    client: &Client,
+    project: &Project,
+    name: &str,
+    format: &Format,
+) -> anyhow::Result<()> {
+    check_name(name)?;
+    let values = read(client, Sources::of_project(project)?).await?;
+    let list = project.command("env list").options("-e", &project.environment);
+    let value =
+        find(&values, name).with_context(|| format!("{name} is not set; `{list}` shows the variables"))?;
+    let is_leased = project.leases.iter().any(|lease| lease.path == value.source);
+    ensure!(!is_leased, "{name} comes from a lease, which only `run` takes");
+    if !format.json {
+        return output::secret(&value.bytes);
+    }
+    let text =
+        std::str::from_utf8(&value.bytes).ok().with_context(|| format!("{name} is not text; omit --json"))?;
+    let mut fields = Entries::default();
+    for (field, text) in [("name", name), ("source", &value.source), ("value", text)] {
+        fields.insert(field, Zeroizing::new(text.to_owned()))?;
+    }
+    output::secret_line(write(&fields, OutputFormat::Json)?.text.trim_end().as_bytes())
+}
+
+pub(super) async fn export(client: &Client, project: &Project, args: &ExportArgs) -> anyhow::Result<()> {
+    let sources = match args.stored {
+        true => Sources::shared(&project.layers_of(project.environment.as_deref()))?,
+        false => Sources::shared(&project.without_files())?,
+    };
+    export_sources(client, &args.options, sources, false).await
+}
+
+pub(super) async fn diff(
+    client: &Client,
+    project: &Project,
+    args: &DiffArgs,
+    has_option: bool,
+) -> anyhow::Result<()> {
+    project.name()?;
+    let (first, second) = match args.names.as_slice() {
+        [second] => (project.environment()?.name, second),
+        [first, second] if !has_option => (first.clone(), second),
+        _ => return Err(UsageError("name two environments, or one together with -e".to_owned()).into()),
+    };
+    let old = read(client, Sources::shared(&project.layers_of(Some(&first)))?).await?;
+    let new = read(client, Sources::shared(&project.layers_of(Some(second)))?).await?;
+    let [before, after] = [&old, &new].map(|values| {
+        Fields::from_iter(values.list.iter().map(|value| (value.name.clone(), value.bytes.clone())))
+    });
+    if args.format.json {
+        let changes = compare(&before, &after).into_iter().filter(|(_, change)| *change != Change::Same);
+        let rows = changes.map(|(name, change)| {
+            let sources = [&old, &new].map(|values| find(values, name).map(|value| &value.source));
+            json!({"name": name, "change": change.as_str(), "sources": sources})
+        });
+        return line(&serde_json::Value::from_iter(rows).to_string());
+    }
+    let note = |name: &str| -> String {
+        let notes = [(&first, &old), (second, &new)].into_iter().filter_map(|(environment, values)| {
+            let value = find(values, name).filter(|value| value.is_inherited)?;
+            Some(format!(" ({environment} inherits it from {})", value.source))
+        });
+        notes.collect()
+    };
+    if print_differences(&before, &after, args.reveal, note)? { line("no difference") } else { Ok(()) }
+}
+
+pub(super) async fn list_environments(
+    client: &Client,
+    project: &Project,
+    format: &Format,
+) -> anyhow::Result<()> {
+    let folder = format!("{}/", project.name()?);
+    let names: Vec<String> = match client.read_project(project.name()?).await {
+        Ok(found) => found.environments.into_iter().map(|environment| environment.name).collect(),
+        // The folder has not been adopted, or the server has no projects.
+        Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND)) => {
+            list_names(client, project.name()?).await?
+        }
+        Err(error) => return Err(with_hint(error)),
+    };
+    output::print(format, &names, |names| {
+        table(["ENVIRONMENT", "SECRET"], names.iter().map(|name| [name.clone(), format!("{folder}{name}")]))
+    })
+}

@@ -1,0 +1,92 @@
+//! A day's work with `init`, `env` and `run`, compared with transcripts of the whole output.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use super::projects::user;
+use super::{Cli, command, start};
+use crate::terminal::{shell_in_pty, shell_line};
+
+/// Runs each line `admin$ COMMAND` or `ada$ COMMAND` in a shell, in a directory named `shop`.
+fn replay(name: &str) {
+    let file = format!("{}/tests/transcripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let expected = fs::read_to_string(&file).unwrap();
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    let ada = user(&admin, "ada");
+    let directory = vault.home().canonicalize().unwrap().join("shop");
+    fs::create_dir(&directory).unwrap();
+    let cli = command(&vault, &[]);
+    let path = format!("{}:/usr/bin:/bin", Path::new(cli.get_program()).parent().unwrap().display());
+    let mut actual = String::new();
+    for line in expected.lines() {
+        let (token, script) = match line.split_once("$ ") {
+            Some(("admin", script)) => (&admin.token, script),
+            Some(("ada", script)) => (&ada.token, script),
+            _ => continue,
+        };
+        let mut shell = Command::new("sh");
+        shell.env_clear().envs(cli.get_envs().map(|(name, value)| (name, value.unwrap())));
+        shell.env("PATH", &path).env("VAULT_TOKEN", token).current_dir(&directory);
+        let output = shell.args(["-c", &format!("({script}) 2>&1 || echo \"[exit $?]\"")]).output().unwrap();
+        let text =
+            String::from_utf8(output.stdout).unwrap().replace(&format!("{}/", directory.display()), "");
+        actual.extend([line].into_iter().chain(text.lines()).flat_map(|line| [line, "\n"]));
+    }
+    assert!(actual == expected, "the output differs from {file}:\n{actual}(end of output)");
+}
+
+#[test]
+fn an_owner_imports_into_her_empty_project() {
+    replay("owner");
+}
+
+#[test]
+fn personal_files_reach_the_team_only_on_request() {
+    replay("personal_files");
+}
+
+#[test]
+fn tests_are_offered_their_own_environment() {
+    replay("test_environment");
+}
+
+#[test]
+fn renames_and_removals_name_the_references() {
+    replay("references");
+}
+
+#[test]
+fn exports_imports_and_comparisons_keep_values_inherited() {
+    replay("transfer");
+}
+
+#[test]
+fn the_short_help_of_run_fits_on_a_screen() {
+    let vault = start();
+    let help = String::from_utf8(command(&vault, &["run", "-h"]).output().unwrap().stdout).unwrap();
+    assert!(help.lines().count() < 24 && help.lines().all(|line| line.len() <= 80), "{help}");
+    Cli::admin(&vault).expect("run --help", 0, "--cache-key-file");
+}
+
+#[test]
+fn a_person_at_a_terminal_is_asked_first() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    cli.save(".env", "HOST=db\nURL=pg://${HOST}\n");
+    cli.save("phpunit.xml", "<env name='HOST' value='memory'/>");
+    let init = shell_line(&["init", "--name", "shop"]);
+    for (answer, names) in [("n", "[\"dev\"]\n"), ("y", "[\"dev\",\"test\"]\n")] {
+        let (code, shown) = shell_in_pty(&vault, &init, &[("[Y/n] ", answer), ("to continue: ", "yes")]);
+        assert_eq!(code, Some(0), "{shown}");
+        assert_eq!(cli.ok("env list --environments --json"), names);
+    }
+    let unset = shell_line(&["env", "unset", "HOST"]);
+    let edit = format!("EDITOR='sed -i /^HOST/d' {}", shell_line(&["env", "edit"]));
+    for (line, answer, code, left) in [(unset, "no", 1, 2), (edit, "yes", 0, 1)] {
+        let (found, shown) = shell_in_pty(&vault, &line, &[("to continue: ", answer)]);
+        assert!(found == Some(code) && shown.contains("URL in shop/dev refers to HOST"), "{shown}");
+        assert_eq!(cli.json("env list").as_array().unwrap().len(), left);
+    }
+}

@@ -1,0 +1,1 @@
+export default { envPrefix: "T_", test: { globals: true } };
