@@ -9,7 +9,7 @@ use clap::Args;
 use futures::future::join_all;
 use hyperion_vault_app_operations::cluster::HostPort;
 use hyperion_vault_platform::OsEntropy;
-use hyperion_vault_server::recovery::{Recovery, peers_of_node, recover_node};
+use hyperion_vault_server::recovery::{Recovery, RecoveryError, peers_of_node, recover_node};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -53,7 +53,14 @@ pub(crate) fn run(args: &RecoverArgs) -> anyhow::Result<()> {
 
 /// The command has no cluster secret, so it can tell only that something listens at a member's address.
 fn warn_about_live_peers(state_file: &Path) -> anyhow::Result<()> {
-    let peers = peers_of_node(state_file)?;
+    let peers = match peers_of_node(state_file) {
+        // The recovery itself decides whether the files are usable.
+        Err(RecoveryError::Recover(error)) => {
+            report_error(&format!("warning: cannot tell whether other members are running: {error}"));
+            return Ok(());
+        }
+        peers => peers?,
+    };
     let probes = peers.iter().map(|(id, address)| async move {
         accepts_connections(address).await.then(|| format!("node {id} at {}", printable(address)))
     });

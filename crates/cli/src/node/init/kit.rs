@@ -84,7 +84,8 @@ pub(super) fn check_key(key: &str, draft: &Draft) -> anyhow::Result<()> {
         recipients.context(RECOVERY_RECIPIENTS.name)?.and_then(|recipients| recipients.encrypt(b"probe"));
     ensure!(
         probe.is_some_and(|probe| identities.decrypt(&probe).is_some()),
-        "this recovery key would not open new backups; list its public key in VAULT_RECOVERY_RECIPIENTS in vault.env"
+        "this recovery key would not open new backups; pass the current key as --identity, or list its public key in \
+         VAULT_RECOVERY_RECIPIENTS in vault.env"
     );
     Ok(())
 }
