@@ -7,10 +7,10 @@ use std::path::PathBuf;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_server::config::Settings;
 use hyperion_vault_server::config::settings_table::{
     ALLOWED_IPS, DATA_DIR, DB_PATH, NODE_ID, PEERS, READ_AUTH,
 };
-use hyperion_vault_server::config::{ANY_NETWORK, Settings};
 use hyperion_vault_server::preflight;
 
 use self::journal::Journal;
@@ -61,7 +61,8 @@ pub(super) async fn run(args: &InitArgs, layout: &Layout) -> anyhow::Result<()> 
             && Record::of_node(layout)?.draft.settings == change.before.settings,
         "the settings were edited meanwhile; {UNCHANGED}"
     );
-    let journal = Journal::begin(layout, &change.rewrite, change.was_running).context(UNCHANGED)?;
+    let is_running = change.is_running_well().await?;
+    let journal = Journal::begin(layout, &change.rewrite, is_running).context(UNCHANGED)?;
     match change.carry_out().await {
         Ok(()) => change.finish(args, &journal),
         Err(error) => Err(match go_back(layout, &journal).await {
@@ -139,14 +140,17 @@ fn revise(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Resu
     record.draft.set_default(DATA_DIR.name, absolute(&layout.data)?);
     revision::apply(args, layout, record)?;
     let after = &record.draft;
-    let is_changed = |name: &&str| before.get(name) != after.get(name);
+    let is_changed = |name: &&str| {
+        before.get(name) != after.get(name) || before.has_secret(name) != after.has_secret(name)
+    };
     args.named_settings().filter(is_changed).try_for_each(|name| refuse_fixed(name, layout))?;
-    let is_opened = is_changed(&ALLOWED_IPS.name) && after.get(ALLOWED_IPS.name) == Some(ANY_NETWORK);
+    let is_opened = is_changed(&ALLOWED_IPS.name)
+        && after.list(ALLOWED_IPS.name).iter().any(|network| network.ends_with("/0"));
     ensure!(
         !is_opened
             || after.get(READ_AUTH.name) == Some("token")
             || args.named_settings().any(|name| name == READ_AUTH.name),
-        "this node allows reads without a token, so `any` would publish its secrets; add --set VAULT_READ_AUTH=token"
+        "this node allows reads without a token, so allowing every address would publish its secrets; add --set VAULT_READ_AUTH=token"
     );
     Ok(())
 }
@@ -221,6 +225,15 @@ impl<'a> Change<'a> {
         draft.notes.iter().try_for_each(|note| line(note))
     }
 
+    /// An interrupted change can leave a service that keeps restarting, and so is active for moments.
+    async fn is_running_well(&self) -> anyhow::Result<bool> {
+        if !self.was_running || Journal::read(self.layout)?.is_none() {
+            return Ok(self.was_running);
+        }
+        let Ok((present, _)) = checks::parse(self.layout, &self.before) else { return Ok(false) };
+        Ok(!readiness::lacks_certificate(&present)? && preflight::check_ready(&present).await.is_ok())
+    }
+
     fn needs_restart(&self) -> bool {
         self.was_running && !self.layout.is_systemd
     }
@@ -287,6 +300,7 @@ impl<'a> Change<'a> {
     fn finish(mut self, args: &InitArgs, journal: &Journal) -> anyhow::Result<()> {
         let layout = self.layout;
         let after = self.record.draft.outline();
+        let other_nodes = notes::other_nodes(layout, &self.record.draft, &self.rewrite);
         if !self.record.is_by_hand {
             self.record.remember(args)?;
             self.record.save(layout, Stage::Finished)?;
@@ -296,7 +310,7 @@ impl<'a> Change<'a> {
         let mut paragraphs = vec![format!("The change is made.{restart}")];
         paragraphs.extend((!layout.is_systemd).then(|| super::start_command(layout)).transpose()?);
         paragraphs.extend(notes::login(layout, &self.before, &after)?);
-        paragraphs.push(notes::other_nodes(layout, &self.rewrite));
+        paragraphs.push(other_nodes);
         line(&format!("\n{}", paragraphs.join("\n\n")))?;
         kit::after_change(layout, &after)?.map_or(Ok(()), |advice| line(&format!("\n{advice}")))
     }

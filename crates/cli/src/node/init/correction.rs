@@ -33,7 +33,10 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
             || is_in_group(&KEY_OPTIONS)
     })?;
     record.is_corrected = true;
-    record.draft.notes.clear();
+    // The notes of a join or rebuild describe the cluster or the backup, and still apply.
+    if record.options.is_new_vault() {
+        record.draft.notes.clear();
+    }
     let default_address = format!("{}:8300", record.draft.host());
     revision::apply(&new, layout, record)?;
     let allows_tokenless = record.draft.get(READ_AUTH.name) != Some("token");

@@ -51,7 +51,7 @@ impl Draft {
         self.settings.entry(setting.to_owned()).or_insert_with(|| value.into());
     }
 
-    /// The host names in a setting.
+    /// The host names or networks in a setting.
     pub(super) fn list(&self, setting: &str) -> Vec<String> {
         let names = self.get(setting).unwrap_or_default().split(',').map(str::trim);
         names.filter(|name| !name.is_empty()).map(str::to_ascii_lowercase).collect()

@@ -30,6 +30,7 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
         let is_known = TABLE.iter().any(|known| name.starts_with(known.name)) || !name.starts_with("VAULT_");
         ensure!(!name.contains('='), "--unset takes only the name of a setting");
         ensure!(name != READ_AUTH.name, "{name} must have a value; use --set");
+        record.draft.settings.remove(&format!("{name}_FILE"));
         ensure!(record.draft.settings.remove(name).is_some() || is_known, "--unset: {name} is not a setting");
     }
     args.set.iter().try_for_each(|assignment| answers::assign(assignment, &mut record.draft))?;

@@ -44,8 +44,9 @@ fn address(before: &Draft, after: &Draft) -> Option<String> {
     if old == new || former.name.is_empty() {
         return None;
     }
-    let is_certified =
-        [TLS_NAMES, TLS_CA_NAMES].iter().any(|names| after.list(names.name).contains(&former.name));
+    let is_pinned = https::source(before) == Some(Tls::PrivateCa);
+    let is_certified = after.list(TLS_NAMES.name).contains(&former.name)
+        || (is_pinned && after.list(TLS_CA_NAMES.name).contains(&former.name));
     let has_same_port = Draft { name: former.name, ..after.outline() }.address() == old;
     let clients = match is_certified && has_same_port {
         true => format!("Saved logins, links and CI jobs keep working at {old} while that name leads here."),
@@ -90,7 +91,7 @@ fn to_private_ca(layout: &Layout, after: &Draft, served: Option<CaFingerprint>) 
     match served {
         Some(ca) => format!(
             "{start} Those that are pinned to it keep working. Give the others {FINGERPRINT_VARIABLE}={ca} first, which \
-             works before and after this change, and print their CI jobs again afterwards."
+             already works at the CA's names, and print their CI jobs again afterwards."
         ),
         None => format!(
             "{start} To hand out its fingerprint while both work, first run `{}`.",
@@ -114,10 +115,10 @@ pub(super) fn login(layout: &Layout, before: &Draft, after: &Draft) -> anyhow::R
 }
 
 /// The first node's settings do not show whether others have joined.
-pub(super) fn other_nodes(layout: &Layout, rewrite: &Rewrite) -> String {
-    let keys = SHARED_KEYS.iter().filter(|name| rewrite.files.contains_key(**name));
+pub(super) fn other_nodes(layout: &Layout, draft: &Draft, rewrite: &Rewrite) -> String {
+    let keys = SHARED_KEYS.iter().filter(|name| draft.files.contains_key(**name));
     let keys = Vec::from_iter(keys.map(|name| layout.file(name))).join(" and ");
-    let start = "If the vault has other nodes,";
+    let start = "If the vault has other nodes that lack this change,";
     if keys.is_empty() {
         format!("{start} make the same change on each, one at a time.")
     } else {
