@@ -136,22 +136,26 @@ fn exact_needles(query: &Query) -> Needles {
 fn lowercase_needles(query: &Query) -> Needles {
     let mut needles = Needles::default();
     let about = query.about.to_lowercase();
-    if !FullPath::is_full(&about) {
-        needles.require_one_of(Some(about).filter(|about| !about.is_empty()));
-    } else if !format!("/{BUILT_IN_MOUNT}").starts_with(&about) {
-        // The condition above is needed because records don't name the built-in mount.
-        needles.require_one_of(names_in(&about).last().map(str::to_owned));
-        needles.require_one_of(names_in(&about).map(|name| format!("\"{name}")).chain([about.clone()]));
+    if let Some(forms) = written_forms(&about) {
+        needles
+            .require_one_of(names_in(&about).last().filter(|_| FullPath::is_full(&about)).map(str::to_owned));
+        needles.require_one_of(forms);
     }
-    let paths = Vec::from_iter(query.about_any.iter().map(|path| path.to_lowercase()));
-    let last_names = paths.iter().map(|path| names_in(path).skip(1).last().map(str::to_owned));
-    needles.require_one_of(last_names.collect::<Option<Vec<_>>>().unwrap_or_default());
+    let forms = query.about_any.iter().map(|path| written_forms(&path.to_lowercase()));
+    needles.require_one_of(forms.collect::<Option<Vec<_>>>().unwrap_or_default().concat());
     let names = query.person.iter().flat_map(|person| [person].into_iter().chain(&query.aliases));
     let kinds = BTreeSet::from_iter(query.person.iter().flat_map(|_| &query.holders).map(|(kind, _)| kind));
     let holders = kinds.into_iter().map(|kind| format!(r#""holder":{{"kind":"{kind}""#));
     needles.require_one_of(names.map(|person| format!("{}\"", person.to_lowercase())).chain(holders));
     needles.require_one_of(Some(query.actor_part.to_lowercase()).filter(|part| !part.is_empty()));
     needles
+}
+
+/// Returns the texts of which a record about this has one. `None` if it may have none, because records don't name the
+/// built-in mount.
+fn written_forms(about: &str) -> Option<Vec<String>> {
+    let names = names_in(about).filter(|_| FullPath::is_full(about)).map(|name| format!("\"{name}"));
+    (!format!("/{BUILT_IN_MOUNT}").starts_with(about)).then(|| names.chain([about.to_owned()]).collect())
 }
 
 /// A record has the mount and the name in separate fields, and the name can begin after any slash of a full path.

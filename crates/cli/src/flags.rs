@@ -6,7 +6,7 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Options that people mix up, an option with which a command may do the same, and the advice. The first match applies.
-const ALTERNATIVES: [(&[&str], &str, &str); 7] = [
+const ALTERNATIVES: [(&[&str], &str, &str); 6] = [
     (&["--env"], "environment", "to choose an environment, pass -e NAME"),
     (&["-e", "--env", "--environment"], "read", "name the environment with --read NAME or --write NAME"),
     (&["--project"], "in", "to choose a project, pass --in PROJECT"),
@@ -15,7 +15,6 @@ const ALTERNATIVES: [(&[&str], &str, &str); 7] = [
         "into",
         "for an environment, use `hyperion-vault env import`",
     ),
-    (&["--json"], "layer", "for JSON, pass --format json"),
     (&["--format"], "json", "for JSON, pass --json"),
     (&["--plan", "--preview", "--check"], "dry-run", "to change nothing, pass --dry-run"),
 ];

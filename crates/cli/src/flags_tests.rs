@@ -48,6 +48,7 @@ fn shared_options_have_one_form() {
             }
         }
     }
+    released.sort();
     assert_eq!(released, ["run --env", "setup gitlab --project"]);
 }
 
@@ -92,7 +93,6 @@ fn an_unknown_option_suggests_the_commands_own() {
         ("token list --in shop", "project show PROJECT"),
         ("secret get KEY -e prod", "PROJECT/ENVIRONMENT"),
         ("secret import .env -e prod", "env import"),
-        ("secret export shop/dev --json", "--format json"),
         ("role list --format json", "pass --json"),
     ] {
         let arguments =

@@ -19,9 +19,10 @@ pub struct Advice {
 }
 
 impl Projects {
-    /// `project` is the one that the request names, if any. The advice has only what [`Projects::show`] tells the caller.
+    /// `named` is the project or secret that the request names. The advice has only what
+    /// [`Projects::show`] tells the caller.
     #[must_use]
-    pub fn advice(&self, caller: &Principal, denied: &Denied, project: Option<&str>) -> Option<Advice> {
+    pub fn advice(&self, caller: &Principal, denied: &Denied, named: Option<&str>) -> Option<Advice> {
         let (project, text) = match denied {
             Denied::Missing { secret: Some(secret), .. } => {
                 let (operation, mount, name) = &**secret;
@@ -30,8 +31,13 @@ impl Projects {
                 let text = self.about_secret(&caller, &project, *operation, name)?;
                 (project, text)
             }
+            // An owner may have no rule in the project's mount yet.
+            Denied::Missing { path, .. } if *denied == Denied::outside_rules(path) => {
+                let (inside, name) = self.locate(caller, &format!("{path}/{}", named?)).ok()??;
+                return self.advice(caller, &Denied::on_secret(Operation::Read, &inside.mount, &name), None);
+            }
             _ if *denied == ProjectPermit::DENIED => {
-                let project = self.show(caller, project?).ok()?;
+                let project = self.show(caller, named?).ok()?;
                 let text = ask_owners(&project)?;
                 (project, text)
             }
@@ -105,7 +111,7 @@ fn for_owner(
         _ if !is_whole && !environment.is_folder => return None,
         Operation::Read if !environment.can_read => "--read",
         Operation::Update | Operation::Patch | Operation::Create if !environment.can_write => "--write",
-        Operation::Hide | Operation::DeleteCurrent if is_whole => {
+        Operation::Hide | Operation::DeleteRecoverably | Operation::DeleteCurrent if is_whole => {
             let command = ShellCommand::new("env delete").option("--in", argument).operands([&name]);
             return Some(format!("delete an environment with `{command}`"));
         }

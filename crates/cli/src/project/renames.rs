@@ -163,7 +163,7 @@ mod tests {
         };
         let rewrite =
             |from, to| Renamed { mount: BUILT_IN_MOUNT, from, to }.rewrite(&file("shop", "dev")).unwrap();
-        assert_eq!(rewrite("shop/dev", "shop/v1.2"), file("shop", "v1.2"));
+        assert_eq!(rewrite("shop/dev", "shop/local"), file("shop", "local"));
         assert_eq!(rewrite("shop", "store"), file("store", "dev"));
         assert_eq!(rewrite("wiki/dev", "wiki/qa"), file("shop", "dev"));
     }

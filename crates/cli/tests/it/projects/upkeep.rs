@@ -124,7 +124,9 @@ async fn only_an_admin_takes_an_assigned_name_that_no_role_had() {
     admin.create("shop", &[], 200).await;
     admin.send("PATCH @/shop", json!({"add_people": ["ada"]}), 200).await;
     let roles = ["shop-a", "shop-b", "shop-c", "shop-d", "shop-e"];
-    admin.send("POST auth/staff/users/bob", json!({"password": "chosen-by-bob", "token_roles": roles}), 204).await;
+    admin
+        .send("POST auth/staff/users/bob", json!({"password": "chosen-by-bob", "token_roles": roles}), 200)
+        .await;
     assert_mentions(
         &admin.create("shop", &["a"], 200).await["warnings"],
         "get access to shop/a: user staff/bob",
