@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Follows the manual on booted Debian machines: `cargo xtask soak systemd`. As root, in the root of the clone:
 #
-#     bash xtask/tests/systemd.sh PACKAGE.deb [team|manual|prerequisites]...
+#     bash xtask/tests/systemd.sh PACKAGE.deb [team|changes|manual|prerequisites]...
 #
+# `changes` needs the latest release's package in VAULT_RELEASED_PACKAGE.
 # To keep the downloaded systems for the next run, name a directory in VAULT_TEST_SYSTEMS.
 set -euo pipefail
 
 package=$(realpath "$1")
 shift
-[ $# -gt 0 ] || set -- team manual prerequisites
+[ $# -gt 0 ] || set -- team changes manual prerequisites
 
 if [ -z "${VAULT_TEST_SYSTEMS:-}" ]; then
     VAULT_TEST_SYSTEMS=$(mktemp -d -p /var/tmp)

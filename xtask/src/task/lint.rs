@@ -40,10 +40,12 @@ const SCRIPTS: Step = Step::new(
         "xtask/apt/inert/update-rc.d",
         "xtask/tests/kubernetes/run.sh",
         "xtask/tests/systemd.sh",
+        "xtask/tests/systemd/changes.sh",
         "xtask/tests/systemd/machines.sh",
         "xtask/tests/systemd/manual.sh",
         "xtask/tests/systemd/person.sh",
         "xtask/tests/systemd/prerequisites.sh",
+        "xtask/tests/systemd/site.sh",
         "xtask/tests/systemd/team.sh",
     ],
 );

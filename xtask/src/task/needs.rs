@@ -68,6 +68,8 @@ pub(crate) const NEEDS: &[Need] = &[
     // Only its `config` command is used, which needs no Docker daemon.
     CONDA.tool("compose", "crates/formats/tests/compose.txt", "the .env format tests"),
     NODE_LOADERS,
+    PHPUNIT,
+    LARAVEL,
     NPM.tool("external-secrets", "crates/cli/tests/external-secrets/package-lock.json", "a test of deploy/"),
     NPM.tool("axe", "crates/web/tests/browser/package-lock.json", "the accessibility tests"),
     NPM.tool("oidc-provider", "crates/cli/tests/oidc-provider/package-lock.json", "the OIDC login tests"),
@@ -137,6 +139,9 @@ pub(crate) const DATABASES: &[Need] = &[
 ];
 const NODE_LOADERS: Need =
     NPM.tool("node-loaders", "crates/cli/tests/loaders/package-lock.json", "the tests of `init`");
+const PHPUNIT: Need = debian("phpunit", "phpunit", "the tests of `init`");
+const LARAVEL: Need =
+    debian("php-laravel-framework", "/usr/share/php/Illuminate/autoload.php", "the tests of `init`");
 pub(crate) const LOADERS: &[Need] = &[
     debian("git", "git", "the tests of `init`"),
     debian("nodejs", "node", "the tools from npm"),
@@ -149,6 +154,13 @@ pub(crate) const LOADERS: &[Need] = &[
     debian("ruby-dotenv", "/usr/share/doc/ruby-dotenv/copyright", "the tests of `init`"),
     debian("ruby-railties", "/usr/share/doc/ruby-railties/copyright", "the tests of `init`"),
     NODE_LOADERS,
+    PHPUNIT,
+    LARAVEL,
+    NPM.tool(
+        "node-test-runners",
+        "crates/cli/tests/loaders/runners/package-lock.json",
+        "the tests of `init`",
+    ),
     PIP.tool("python-loaders", "crates/cli/tests/loaders/requirements.txt", "the tests of `init`"),
 ];
 pub(crate) const MDBOOK: Need = CONDA.tool("mdbook", "xtask/mdbook.txt", "building the manual");
@@ -156,12 +168,14 @@ pub(crate) const DEBOOTSTRAP: Need =
     debian("debootstrap", "debootstrap", "the test of packages on an old system");
 pub(crate) const SYSTEMD: &[Need] = &[
     DEBOOTSTRAP,
+    MOTO,
     debian("systemd-container", "systemd-nspawn", "the tests on booted systems"),
     debian("iproute2", "ip", "the tests on booted systems"),
     debian("oathtool", "oathtool", "the tests on booted systems"),
 ];
 pub(crate) const KUBERNETES: &[Need] = &[
     CONDA.tool("kubernetes", "xtask/tests/kubernetes/conda.txt", "the test of the chart"),
+    debian("age", "age-keygen", "the test of the chart"),
     debian("curl", "curl", "the test of the chart"),
     debian("iproute2", "ip", "the test of the chart"),
     debian("nftables", "nft", "the test of the chart"),

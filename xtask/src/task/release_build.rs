@@ -1,4 +1,4 @@
-//! Builds the latest release and its tests from git, for `soak upgrade` and `soak previous`.
+//! Builds the latest release and its tests from git, for `soak upgrade`, `soak systemd` and `soak previous`.
 
 use std::path::Path;
 

@@ -59,17 +59,22 @@ const PROVISIONING: &str = "cargo build --locked --bin hyperion-vault
 PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m provisioning target/debug/hyperion-vault";
 const SWITCH: &str = "cargo build --locked --bin hyperion-vault
 PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m switch target/debug/hyperion-vault";
-const SYSTEMD: &str = "cargo build --locked --bin hyperion-vault
+/// Release `$0` packages itself. Its copy of the source has no commit from which to take the time.
+const SYSTEMD_SCRIPT: &str = r#"cargo build --locked --bin hyperion-vault
 rm -rf target/systemd
 cargo xtask package --quick --binary target/debug/hyperion-vault --out target/systemd deb
-bash xtask/tests/systemd.sh target/systemd/*.deb";
+released=$PWD/target/systemd/released
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct "$0") CARGO_TARGET_DIR=target env --chdir "target/released/$0/source" \
+    cargo run --locked --package xtask -- package --quick --binary "$VAULT_RELEASED_BINARY" --out "$released" deb
+VAULT_RELEASED_PACKAGE=$(echo "$released"/*.deb) bash xtask/tests/systemd.sh target/systemd/*.deb"#;
 /// The profile `bench` keeps the symbols by which allocations are recognized.
 const COUNTS: &str = "cargo build --locked --profile bench --package hyperion-vault --target-dir target
 cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 3 --check \
     --vault target/release/hyperion-vault --folder target/bench --json target/counts.json";
 
-/// The test that needs the executable of the latest release.
+/// This test and the next need the executable of the latest release.
 const UPGRADE: &str = "upgrade";
+const SYSTEMD: &str = "systemd";
 /// The test whose step only builds the binary for [`previous::run`].
 const PREVIOUS: &str = "previous";
 
@@ -122,7 +127,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "loaders",
-        description: "the loaders of Next.js, Vite, Rails, Symfony and Django give the same values after `init` and its advice",
+        description: "the loaders and test runners of Next.js, Vite, Rails, Symfony and Django give the same values after `init` and its advice",
         needs: needs::LOADERS,
         step: TESTS,
         args: &["--package", "hyperion-vault", "--run-ignored", "only", "admin::loaders::"],
@@ -292,11 +297,11 @@ const SOAKS: &[Soak] = &[
         args: &["--package", "xtask", "--run-ignored", "only", "packages_run_on_debian_11"],
     },
     Soak {
-        name: "systemd",
-        description: "the guide takes booted Debian machines from the package to a team's cluster and through its loss, the setup by hand works, and installing the prerequisites starts no server (needs root)",
+        name: SYSTEMD,
+        description: "the guide takes booted Debian machines from the package to a team's cluster and through its loss, the kit rebuilds an upgraded node after each changed answer, the setup by hand works, and installing the prerequisites starts no server (needs root)",
         needs: needs::SYSTEMD,
-        step: Step::new("sh", &["-ec", SYSTEMD]),
-        args: &[],
+        step: Step::new("sh", &["-ec", SYSTEMD_SCRIPT]),
+        args: &[LATEST_RELEASE],
     },
     Soak {
         name: "decade",
@@ -307,7 +312,7 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "kubernetes",
-        description: "the chart is installed, upgraded, resized, drained, exposed and scaled on a real control plane, and no write fails",
+        description: "the chart is installed, upgraded, resized, drained, exposed, scaled and restored on a real control plane, and no write fails",
         needs: needs::KUBERNETES,
         step: Step::new("sh", &["-ec", KUBERNETES]),
         args: &[LATEST_RELEASE],
@@ -440,10 +445,16 @@ const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "owners",
-        description: "in 20 random rounds through every frontend, the owners of two projects gain nothing of each other's",
+        description: "in 20 random rounds through every frontend, the owners of two projects gain nothing of each other's, `project show` agrees with what everyone can read, and 200 projects don't slow a group's reads",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "20"), ("VAULT_TEST_LONG", "1")]),
-        args: &["--package", "hyperion-vault", "owners::random::"],
+        args: &[
+            "--package",
+            "hyperion-vault",
+            "owners::random::",
+            "owners::overview::",
+            "owners::many_projects::",
+        ],
     },
     Soak {
         name: "denied-value",
@@ -518,7 +529,7 @@ fn run(soak: &Soak, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
         let unseeded = Vec::from_iter(env.iter().copied().filter(|(name, _)| !name.ends_with("_SEED")));
         return previous::run(soak.step, &unseeded, root);
     }
-    let released = (soak.name == UPGRADE).then(|| ReleaseBuild::ensure(root)).transpose()?;
+    let released = matches!(soak.name, UPGRADE | SYSTEMD).then(|| ReleaseBuild::ensure(root)).transpose()?;
     let mut env = env.to_vec();
     env.extend(released.as_ref().map(|build| ("VAULT_RELEASED_BINARY", build.executable.as_str())));
     let rows = selected_rows(soak).unwrap_or_default();

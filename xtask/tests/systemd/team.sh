@@ -1,7 +1,6 @@
 # shellcheck shell=bash
 # Follows the guides from the package to a team's cluster, and through the loss of every node.
-. xtask/tests/systemd/machines.sh
-. xtask/tests/systemd/person.sh
+. xtask/tests/systemd/site.sh
 
 package=$1
 guide=docs/getting-started/go-to-production.md
@@ -9,38 +8,6 @@ team_guide=docs/getting-started/replace-a-dotenv-file.md
 directory=https://ca.example.com:14000/dir
 # Short enough to watch the nodes renew by themselves.
 certificate_secs=90
-
-# Pebble stands in for Let's Encrypt, and validates every order on port 80.
-start_pebble() {
-    local files=$home/$machine/root
-    create bookworm 10.0.0.100
-    download pebble
-    point ca.example.com 10.0.0.100
-    boot
-    inside apt-get install --yes --no-install-recommends pebble >"$home/log" 2>&1 || fail "$(tail "$home/log")"
-    local request=(inside openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes)
-    "${request[@]}" -subj /CN=root -keyout root.key -out root.crt 2>/dev/null
-    "${request[@]}" -subj /CN=pebble -keyout tls.key -out tls.crt -CA root.crt -CAkey root.key \
-        -addext subjectAltName=DNS:ca.example.com -addext basicConstraints=CA:FALSE 2>/dev/null
-    cat >"$files/pebble.json" <<END
-{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "httpPort": 80, "tlsPort": 443,
-    "certificate": "tls.crt", "privateKey": "tls.key", "certificateValidityPeriod": $certificate_secs}}
-END
-    inside systemd-run --quiet --unit pebble --same-dir -E PEBBLE_VA_NOSLEEP=1 -E PEBBLE_AUTHZREUSE=0 pebble -config pebble.json
-    eventually inside curl -sSf --cacert root.crt -o issuer.crt https://ca.example.com:15000/roots/0
-}
-
-# Boots a fresh Debian at the address $1, which trusts Pebble and has the shared storage, and installs the package.
-new_machine() {
-    create bookworm "$1"
-    cp "$home"/ca/root/{root,issuer}.crt "$home/$machine/usr/local/share/ca-certificates"
-    cp "$package" "$home/$machine/root"
-    mkdir -p "$home/storage" "$home/$machine/mnt/backups"
-    mount --bind "$home/storage" "$home/$machine/mnt/backups"
-    boot
-    inside update-ca-certificates >/dev/null 2>&1
-    enter "$(block_of docs/getting-started/install-the-server.md 'apt install')"
-}
 
 # Takes the answers from the guide's table.
 initialize() {
@@ -113,13 +80,14 @@ await_renewal() {
     done
 }
 
+# Adds node $1, with the further options $2.
 add_node() {
     local renumber="s/add 2/add $1/; s/node2/node$1/g"
     point "node$1.vault.example.com" "10.0.0.$1"
     on "node$1" new_machine "10.0.0.$1"
     on node1 enter "$(block_of "$guide" 'cluster add' | sed "$renumber")"
     mv "$home/node1/root/node$1.join" "$home/node$1/root"
-    on "node$1" enter "$(block_of "$guide" 'init --join' | sed "$renumber")" 'to continue' yes
+    on "node$1" enter "$(block_of "$guide" 'init --join' | sed "$renumber") ${2:-}" 'to continue' yes
 }
 
 change_value() {
@@ -148,7 +116,7 @@ passed() {
     echo "passed: $1"
 }
 
-on ca start_pebble
+on ca start_pebble "$certificate_secs"
 on laptop new_machine 10.0.0.101
 on colleague new_machine 10.0.0.102
 
@@ -178,7 +146,9 @@ passed "the renewal of the certificate"
 
 log_in_admin
 add_node 2
-add_node 3
+# As for a node with a private address, whose own name Let's Encrypt would refuse.
+add_node 3 '--name vault.example.com'
+on node3 inside grep -qx VAULT_TLS_NAMES=vault.example.com /etc/hyperion-vault/vault.env || fail "node 3 orders its own name"
 point vault.example.com 10.0.0.{1,2,3}
 eventually is_healthy
 inside setpriv --reuid hyperion-vault test -w /mnt/backups/vault || fail "the first node cannot write backups"
