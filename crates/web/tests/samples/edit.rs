@@ -230,7 +230,10 @@ fn editor(text: Text) -> Editor {
         draft(1, "DATABASE_URL", Intent::Remove),
         draft(2, "DATABASE_URL", Intent::Show),
         draft(1, "SENTRY_DSN", Intent::Copy(2)),
-        draft(0, "REGION", Intent::Rename),
+        (
+            Place::new(0, &text("env"), &text("REGION")),
+            Draft::new(Intent::Rename, &text("3-7f3a"), plain(text, "ZONE")),
+        ),
         draft(1, "REGION", Intent::Text),
         draft(0, LONG_KEY, Intent::Json),
     ];

@@ -165,7 +165,7 @@ async fn only_members_learn_whom_to_ask() {
     let Team { vault, bob, .. } = start().await;
     let mut outsider =
         Tab::new(&vault, &token_with_permissions(&vault, "other", &[("read", "other")]).await).await;
-    outsider.open("/ui/secrets/?home").await.shows("<h1>Secrets");
+    outsider.open("/ui/secrets/?home").await.shows("<title>Secrets");
     for address in [MANAGE, "/ui/secrets/shop/prod", "/ui/secrets/shop/absent", "/ui/edit/shop/base"] {
         for (tab, is_member) in [(&bob, true), (&outsider, false)] {
             let page = tab.api.build(&format!("GET {address}")).send().await.unwrap().text().await.unwrap();

@@ -45,7 +45,7 @@ struct Rows {
 }
 
 impl Rows {
-    /// Replaces what the cell had.
+    /// A direct grant needs no explanation, so it stays unless the level differs.
     fn add(
         &mut self,
         (kind, name): (&'static str, &str),
@@ -60,7 +60,9 @@ impl Rows {
             change: None,
         });
         let column = self.environments.iter().position(|known| known == environment);
-        if let Some(cell) = column.and_then(|column| row.levels.get_mut(column)) {
+        if let Some(cell) = column.and_then(|column| row.levels.get_mut(column))
+            && cell.as_ref().is_none_or(|known| known.level != held.level)
+        {
             *cell = Some(held);
         }
         row
