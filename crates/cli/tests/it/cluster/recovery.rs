@@ -8,15 +8,19 @@ use serde_json::json;
 use super::writers::create_many;
 use super::{Cluster, until};
 use crate::recover::recover_admin;
-use crate::terminal::{expect_code, run};
 use crate::vault::{MASTER_KEY, expect};
 
 impl Cluster {
-    /// Runs `hyperion-vault cluster recover`, and returns whether it succeeded and its output.
-    fn recover(&self, id: u64) -> (bool, String) {
-        let output = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"))
-            .args(["cluster", "recover", "--yes", "--data-dir"])
+    /// Runs `hyperion-vault cluster recover` in the node's network, from which alone its peers can be reached. Returns
+    /// whether it succeeded, and its output.
+    fn recover(&self, id: u64, options: &[&str]) -> (bool, String) {
+        let mut words = self.network.launcher(id);
+        words.push(env!("CARGO_BIN_EXE_hyperion-vault").to_owned());
+        let output = Command::new(&words[0])
+            .args(&words[1..])
+            .args(["cluster", "recover", "--data-dir"])
             .arg(self.nodes[&id].data_dir())
+            .args(options)
             .output()
             .unwrap();
         let text = [output.stdout, output.stderr].concat();
@@ -29,7 +33,7 @@ async fn recovered_cluster_rejects_old_members() {
     let mut cluster = Cluster::start(3).await;
     let mut written = create_many(&cluster.client(), "before", 10, 2, 0).await;
     let formed = cluster.status(1).await.unwrap().cluster_id().unwrap().to_owned();
-    let (succeeded, text) = cluster.recover(1);
+    let (succeeded, text) = cluster.recover(1, &["--yes"]);
     assert!(!succeeded && text.contains("in use by another process"), "{text}");
 
     cluster.kill(1);
@@ -37,12 +41,13 @@ async fn recovered_cluster_rejects_old_members() {
     let data_dir = cluster.nodes[&1].data_dir();
     let files = || ["vault.redb", "vault.raft.log"].map(|name| std::fs::read(data_dir.join(name)).unwrap());
     let before = files();
-    let declined = run(&cluster.nodes[&3], &["cluster", "recover", "--data-dir", data_dir.to_str().unwrap()]);
-    expect_code(&declined, 1, &format!("seem to be running: node 3 at {}.", cluster.raft_address(3)));
+    let (succeeded, text) = cluster.recover(1, &[]);
+    let warning = format!("seem to be running: node 3 at {}.", cluster.raft_address(3));
+    assert!(!succeeded && text.contains(&warning), "{text}");
     assert!(files() == before, "a declined recovery changed a file");
 
     cluster.kill(3);
-    let (succeeded, text) = cluster.recover(1);
+    let (succeeded, text) = cluster.recover(1, &["--yes"]);
     assert!(succeeded && !text.contains("warning"), "{text}");
     cluster.start_node(1).await;
     let status = cluster.wait_status("node 1 leads alone", |status| status.leader() == Some(1)).await;

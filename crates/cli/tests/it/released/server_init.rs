@@ -36,8 +36,14 @@ impl Machine {
     /// `offset` is the difference between its clock and the real one, in libfaketime's format.
     pub(super) fn new(manifest: &Manifest, host: &'static str, offset: &str) -> Machine {
         let mut server = manifest.vault(&[]);
-        for name in ["VAULT_KMS_MODE", "VAULT_LOCAL_MASTER_KEY", "VAULT_BOOTSTRAP_TOKEN", "VAULT_ALLOWED_IPS"]
-        {
+        for name in [
+            "VAULT_KMS_MODE",
+            "VAULT_LOCAL_MASTER_KEY",
+            "VAULT_BOOTSTRAP_TOKEN",
+            "VAULT_ALLOWED_IPS",
+            "VAULT_AUTH_MAX_FAILURES",
+            "VAULT_SHUTDOWN_DELAY_SECS",
+        ] {
             server.unset(name);
         }
         let clock = Vec::from(faketime::environment(offset).unwrap());
