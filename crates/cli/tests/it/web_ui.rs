@@ -183,7 +183,6 @@ fn visit_admin_pages(browser: &mut Browser, base: &str) {
     browser.open(&format!("{base}/ui/compare?left=shop&right=lab"));
     browser.wait_for_text("Not in lab");
     assert_accessible(browser);
-    browser.click("Set ");
     browser.click("Copy from shop");
     browser.wait_for_text("1 unsaved change");
     browser.click("Review changes");
