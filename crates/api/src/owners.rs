@@ -63,11 +63,13 @@ pub struct SetAccessRequest {
 pub struct ProjectLoginRequest {
     pub name: String,
     pub environment: String,
+    /// Also `previews`, with which the job of a pull request reaches only its own preview in the environment.
     pub level: String,
     /// `github`, `gitlab` or `kubernetes`.
     pub provider: String,
-    /// `vault_url`, an optional `path` of the auth method, and `repository` and `branch` for GitHub, `project` and
-    /// `branch` for GitLab, or `namespace` and `service_account` for Kubernetes.
+    /// `vault_url`, an optional `path` of the auth method, and `repository` for GitHub, `project` for GitLab, or
+    /// `namespace` and `service_account` for Kubernetes. GitHub and GitLab take one of `branch` and `tag`, in which `*` is a
+    /// wildcard, and `pull_requests`, which is `true`. The level `previews` takes `preview_ttl`, such as `3d`.
     pub answers: BTreeMap<String, String>,
 }
 

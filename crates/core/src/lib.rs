@@ -26,6 +26,8 @@ pub mod policy_name;
 pub mod ports;
 pub mod project;
 pub mod project_credential;
+pub mod project_preview;
+pub mod project_rename;
 pub mod rotation;
 pub mod secret;
 pub mod server_ca;

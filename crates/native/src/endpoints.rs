@@ -19,6 +19,7 @@ use hyperion_vault_api::import::ImportRequest;
 use hyperion_vault_api::invitations::{InvitationRequest, IssuedInvitation};
 use hyperion_vault_api::kept::{KeptAccess, KeptAccessRequest, KeptInProjectRequest};
 use hyperion_vault_api::kms::{KeyVerification, KmsStatus, RewrapAnswer, RewrapDetails};
+use hyperion_vault_api::layers::{LayersRequest, ProjectDetails};
 use hyperion_vault_api::lockouts::LockoutDetails;
 use hyperion_vault_api::material::{
     ChangeSecretBody, CreateSecretBody, MERGE_PATCH_MEDIA_TYPE, MetadataAnswer,
@@ -34,6 +35,7 @@ use hyperion_vault_api::owners::{
     SetAccessRequest,
 };
 use hyperion_vault_api::people::LinkRequest;
+use hyperion_vault_api::previews::{PreviewInfo, PreviewRequest};
 use hyperion_vault_api::problems::{
     CredentialRepair, CredentialRepairRequest, ProblemInfo, ProblemsInfo, SilenceInfo, SilenceRequest,
     UnsilenceRequest,
@@ -58,8 +60,9 @@ use crate::spec::Shape::{Flag, Number, Object, Text, TextList};
 use crate::spec::{JSON, Query, Shape, Spec, TEXT};
 use crate::{
     HandlerResult, NativeApi, access, audit, backup, browser_login, cluster, deletion, description, import,
-    invitations, kept, kms, lockouts, move_copy, notifications, owners, people, people_links, probes,
-    problems, projects, roles, row_keys, secrets, setup, shares, temporary, tokens, usage, uses, watch,
+    invitations, kept, kms, lockouts, move_copy, notifications, owners, people, people_links, previews,
+    probes, problems, projects, roles, row_keys, secrets, setup, shares, temporary, tokens, usage, uses,
+    watch,
 };
 
 pub type Route = hyperion_vault_pipeline::Route<Endpoint>;
@@ -143,7 +146,7 @@ endpoints! {
                 ("limit", Number(1, 10_000), "Maximum number of results. X-Next-After contains the cursor for the next page"),
             ]);
 
-    ReadSecret GET "/v1/secrets/{name}" 200 Configurable Address SecretRead secrets::read(secrets):
+    ReadSecret GET "/v1/secrets/{name}" 200 Configurable Address SecretRead secrets::read(secrets, projects):
         Spec::new("Read a secret", Readers).secret_name().in_mount().response::<SecretValue>()
             .query(&[
                 ("version", Number(1, i64::MAX), "Version to read. Past versions require a token with read access"),
@@ -251,7 +254,7 @@ endpoints! {
     ChangePassword POST "/v1/account/password" 204 Applied Guess PasswordChange people::change_password(logins):
         Spec::new("Change the caller's own password", Token).request::<ChangePasswordRequest>();
 
-    CreateRole POST "/v1/roles" 201 Applied Token RoleCreate roles::create(roles):
+    CreateRole POST "/v1/roles" 201 Applied Token RoleCreate roles::create(roles, projects):
         Spec::new("Create a role", Token).request::<CreateRoleBody>().response::<RoleDetails>();
 
     ListRoles GET "/v1/roles" 200 Configurable Token RoleList roles::list(roles):
@@ -417,6 +420,15 @@ endpoints! {
         Spec::new("Add a CI login for an environment", Token)
             .request::<ProjectLoginRequest>().response::<SetupReport>();
 
+    ListPreviews GET "/v1/admin/projects/{name}/previews" 200 Configurable Token ProjectRead previews::list(projects):
+        Spec::new("List the previews that the token can see", Token).list_response::<PreviewInfo>();
+
+    CreatePreview POST "/v1/admin/projects/{name}/previews" 200 Applied Token ProjectWrite previews::create(projects):
+        Spec::new("Create or extend the preview of a job", Token).request::<PreviewRequest>().response::<ProjectChange>();
+
+    DeletePreview POST "/v1/admin/projects/{name}/delete-preview" 200 Applied Token ProjectDelete previews::delete(projects):
+        Spec::new("Delete a preview", Token).request::<PreviewRequest>().response::<ProjectChange>();
+
     IssueProjectToken POST "/v1/admin/projects/{name}/tokens" 201 Applied Token TokenIssue owners::issue_token(owners):
         Spec::new("Issue a token for an environment", Token).request::<ProjectTokenRequest>().response::<IssuedToken>();
 
@@ -479,7 +491,7 @@ endpoints! {
         Spec::new("List the projects that the token can see", Token).list_response::<ProjectInfo>();
 
     ReadProject GET "/v1/admin/projects/{name}" 200 Configurable Token ProjectRead projects::read(projects):
-        Spec::new("Read a project, and what the token may do in it", Token).response::<ProjectInfo>();
+        Spec::new("Read a project, and what the token may do in it", Token).response::<ProjectDetails>();
 
     PutProject PUT "/v1/admin/projects/{name}" 200 Applied Token ProjectWrite projects::put(projects):
         Spec::new("Create, copy or adopt a project or its environments", Token)
@@ -488,6 +500,10 @@ endpoints! {
     SetProjectOwners PATCH "/v1/admin/projects/{name}" 200 Applied Token ProjectOwners projects::set_owners(projects):
         Spec::new("Change the owners of a project", Token)
             .request::<ProjectOwnersRequest>().response::<ProjectChange>();
+
+    ChangeLayers POST "/v1/admin/projects/{name}/layers" 200 Applied Token ProjectWrite projects::change_layers(projects):
+        Spec::new("Change the layers of environments, or share them with other projects", Token)
+            .request::<LayersRequest>().response::<ProjectChange>();
 
     RenameProject POST "/v1/admin/projects/{name}/rename" 200 Applied Token ProjectRename projects::rename(projects):
         Spec::new("Rename a project or an environment", Token)

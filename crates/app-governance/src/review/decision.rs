@@ -76,7 +76,7 @@ impl AccessReview {
         if let Some(token) = &rights.named {
             return self.acls.of_named(token, &self.replica.view(), &self.grants);
         }
-        let names = (&rights.policies, rights.roles.as_slice());
+        let names = (&rights.policies, rights.roles.as_slice(), &rights.previews);
         let view = self.replica.view();
         self.acls.with_temporary(names, &rights.temporary, rights.entity.as_deref(), &view, &self.grants)
     }

@@ -107,6 +107,9 @@ impl AccessReview {
         collector.describe_second_factors()?;
         let mut subjects = collector.subjects;
         self.add_temporary(&view, &mut subjects)?;
+        if scope >= Scope::People {
+            self.add_previews(&view, &mut subjects)?;
+        }
         assign_labels(&mut subjects);
         subjects.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
         Ok(Directory { subjects, is_partial: !is_complete })

@@ -6,6 +6,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::{Environment, Project};
@@ -56,19 +57,24 @@ impl AccessReview {
         project: Project,
     ) -> Result<Vec<Effective>, AppError> {
         let permit = permit.clone();
-        self.blocking(move |review| {
+        let search = self.blocking(move |review| {
             let all = review.projects()?;
             let mut survey = Survey::new(review, &permit, &project, &all)?;
             let mut found = Vec::new();
-            for subject in review.load(Scope::Everything)?.subjects {
+            let directory = review.load(Scope::Everything)?;
+            for subject in directory.subjects {
                 if !matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy) {
                     found.extend(survey.examine(&subject)?);
                 }
             }
             found.extend(preview_logins(&project, &all));
-            Ok(found)
-        })
-        .await
+            Ok((found, directory.is_partial))
+        });
+        let (found, is_partial) = search.await?;
+        if is_partial {
+            request::notify("others may have access too, because there are too many logins to examine");
+        }
+        Ok(found)
     }
 
     fn probe<'a>(

@@ -152,6 +152,7 @@ impl AccessReview {
             };
             reasons.extend(found.into_iter().map(reason));
         }
+        reasons.extend(self.preview_reason(rights, question)?);
         let is_default = || {
             question.decide(&Arc::new(Acl::compile(&[], &[&Policy::built_in_default()]))) != Decision::Denied
         };

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use hyperion_vault_app::access::identity::SsoUser;
+use hyperion_vault_app::access::previews::PreviewRules;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::scan::{Extent, scan_table};
 use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenGrant};
@@ -20,9 +21,11 @@ impl AccessReview {
         let Some(accessor) = Accessor::parse(who) else { return Ok(None) };
         let view = self.replica.view();
         let Some(token) = service_tokens::get(&*view, &accessor)? else { return Ok(None) };
-        let found = self.collector(&view)?.valid_rights(token)?;
-        let rights = found.map(|(rights, _)| self.with_temporary(&view, rights)).transpose()?;
-        Ok(rights.map(|rights| Subject::new(SubjectKind::ServiceToken, &accessor, rights)))
+        let grant = token.grant.clone();
+        let Some((rights, _)) = self.collector(&view)?.valid_rights(token)? else { return Ok(None) };
+        let previews = PreviewRules::of_token(&view, &self.grants, &grant)?;
+        let rights = self.with_temporary(&view, Rights { previews, ..rights })?;
+        Ok(Some(Subject::new(SubjectKind::ServiceToken, &accessor, rights)))
     }
 }
 

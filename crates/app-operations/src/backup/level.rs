@@ -5,6 +5,7 @@ use hyperion_vault_app::state::scan::scan_table;
 use hyperion_vault_app_governance::record::has_sign_offs;
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::StoredIdentity;
+use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
 use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::state::command::SetRules;
 use hyperion_vault_core::state::sealed::{AsStored, Sealable};
@@ -32,13 +33,20 @@ fn has_additions(rows: &dyn Rows, keys: &KeySet) -> Result<bool, StateFault> {
         }
     }
     for stored in scan_table::<StoredSetting>(rows).small_pages() {
-        if trusts_unverified_emails(stored?, keys) {
+        let mut stored = stored?;
+        if stored.setting.kind() == SettingKind::Project {
+            stored.open(keys);
+        }
+        let is_newer = matches!(&stored.setting, ClusterSetting::Project(it) if it.level() > BASE_LEVEL);
+        if is_newer || trusts_unverified_emails(stored, keys) {
             return Ok(true);
         }
     }
     for stored in scan_table::<StoredIdentity>(rows).small_pages() {
-        // Ended grants count too, because the record's MAC covers them.
-        if stored?.identity.temporary.is_some() {
+        let identity = stored?.identity;
+        // Ended grants count too, because the record's MAC covers them. An earlier release cannot take a role from a
+        // record that stays above its limit.
+        if identity.temporary.is_some() || identity.roles().len() > TOKEN_ROLES_MAX {
             return Ok(true);
         }
     }

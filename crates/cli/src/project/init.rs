@@ -44,7 +44,7 @@ const TOKENLESS_READS: &str = "warning: this vault lets every allowed address re
 ///
 /// Shows a preview without values and asks for confirmation. Each .env.NAME becomes the map PROJECT/NAME, with a role
 /// PROJECT-NAME that can read and change only that map. `.env` becomes dev, unless development has its own file, and
-/// `.env.local` becomes your personal overrides, unless it is the only file. `.env.base` becomes a layer of the others.
+/// `.env.local` becomes your personal overrides, unless it is the only file.
 /// In Next.js, Vite, Rails and Symfony, committed files stay where they are, and the others are imported in the
 /// framework's order.
 /// The project file .hyperion-vault.toml then lets `run` and `env` find them.
@@ -73,6 +73,9 @@ pub(crate) struct InitArgs {
     /// Share .env.local and the other .local files with the team, instead of keeping them as personal overrides
     #[arg(long, conflicts_with = "file")]
     with_local: bool,
+    /// Make the environment base a layer of the others, whose readers can then read it too
+    #[arg(long)]
+    with_base: bool,
     /// Add the environment test if `run` would override the values that your tests set, as in phpunit.xml
     #[arg(long)]
     with_test: bool,
@@ -122,6 +125,7 @@ pub(crate) fn run(args: &InitArgs) -> anyhow::Result<()> {
     if is_new {
         project.environment = files.default_environment().map(str::to_owned);
     }
+    files.choose_base(args.with_base);
     let mut contents = contents::load(&mut files, args.dialect.map(Into::into))?;
     let mut conflict = Conflict::find(&mut files, &mut contents)?;
     // A lagging follower must not decide what exists.

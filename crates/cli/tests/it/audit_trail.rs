@@ -69,7 +69,7 @@ const ANY_ACCESSOR: &str = "an accessor";
 /// An authorized request for every route, plus setup and cleanup. A few cannot succeed here: membership changes need
 /// more nodes, a restore needs a backup, share codes are random, and there are no people.
 #[rustfmt::skip]
-const SUCCESSES: [Step; 110] = [
+const SUCCESSES: [Step; 114] = [
     (Caller::Admin, "POST /v1/secrets", r#"{"name": "db/a", "kind": "automatic", "rotation_interval_secs": 86400}"#, 201, "secret.create", "db/a", 1),
     (Caller::Admin, "GET /v1/secrets", "", 200, "secret.list", "", 0),
     (Caller::Reader, "GET /v1/secrets/db/a", "", 200, "secret.read", "db/a", 1),
@@ -118,6 +118,9 @@ const SUCCESSES: [Step; 110] = [
     (Caller::Admin, "POST /v1/admin/access/kept", r#"{"kind": "group", "name": "x"}"#, 404, "access.review", "", 0),
     (Caller::Admin, "POST /v1/admin/projects/missing/access", "", 404, "identity.write", "missing", 0),
     (Caller::Admin, "POST /v1/admin/projects/missing/logins", "", 404, "login.set_up", "missing", 0),
+    (Caller::Admin, "GET /v1/admin/projects/missing/previews", "", 404, "project.read", "missing", 0),
+    (Caller::Admin, "POST /v1/admin/projects/missing/previews", r#"{"environment": "a", "name": "b"}"#, 404, "project.write", "missing", 0),
+    (Caller::Admin, "POST /v1/admin/projects/missing/delete-preview", r#"{"environment": "a", "name": "b"}"#, 404, "project.delete", "missing", 0),
     (Caller::Admin, "POST /v1/admin/projects/missing/tokens", "", 404, "token.issue", "missing", 0),
     (Caller::Admin, "POST /v1/admin/projects/missing/revoke", "", 404, "token.revoke", "missing", 0),
     (Caller::Admin, "GET /v1/admin/projects/missing/readers", "", 404, "access.review", "missing", 0),
@@ -158,6 +161,7 @@ const SUCCESSES: [Step; 110] = [
     (Caller::Admin, "PUT /v1/admin/projects/old", "{}", 200, "project.write", "old", 0),
     (Caller::Admin, "GET /v1/admin/projects/old", "", 200, "project.read", "old", 0),
     (Caller::Admin, "PATCH /v1/admin/projects/old", r#"{"owners_may_invite": true}"#, 200, "project.owners", "old", 0),
+    (Caller::Admin, "POST /v1/admin/projects/old/layers", r#"{"environments": ["dev"]}"#, 404, "project.write", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/old/rename", r#"{"to": "new"}"#, 200, "project.rename", "old", 0),
     (Caller::Admin, "POST /v1/admin/projects/new/delete", "{}", 200, "project.delete", "new", 0),
     (Caller::Admin, "GET /v1/admin/lockouts", "", 200, "lockout.list", "", 0),

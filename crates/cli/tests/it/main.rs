@@ -22,6 +22,7 @@ mod ca_listener;
 mod callers;
 mod canary;
 mod careers;
+mod ci_logins;
 mod client_address;
 mod cluster;
 mod conformance;

@@ -36,7 +36,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 106] = [
+const TABLE: [(&str, Access); 110] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -81,6 +81,9 @@ const TABLE: [(&str, Access); 106] = [
     ("POST /v1/admin/projects/{name}/temporary-access", Access::Admin),
     ("POST /v1/admin/projects/{name}/kept-access", Access::Admin),
     ("POST /v1/admin/projects/{name}/logins", Access::Admin),
+    ("GET /v1/admin/projects/{name}/previews", Access::Token),
+    ("POST /v1/admin/projects/{name}/previews", Access::Admin),
+    ("POST /v1/admin/projects/{name}/delete-preview", Access::Admin),
     ("POST /v1/admin/projects/{name}/tokens", Access::Admin),
     ("POST /v1/admin/projects/{name}/revoke", Access::Admin),
     ("GET /v1/admin/projects/{name}/readers", Access::Admin),
@@ -118,6 +121,7 @@ const TABLE: [(&str, Access); 106] = [
     ("PUT /v1/admin/projects/{name}", Access::Admin),
     ("GET /v1/admin/projects/{name}", Access::Token),
     ("PATCH /v1/admin/projects/{name}", Access::Admin),
+    ("POST /v1/admin/projects/{name}/layers", Access::Admin),
     ("POST /v1/admin/projects/{name}/rename", Access::Admin),
     ("POST /v1/admin/projects/{name}/delete", Access::Admin),
     ("GET /v1/admin/lockouts", Access::Admin),
@@ -161,6 +165,7 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::RemoveDestination
         | Endpoint::ReadProject
         | Endpoint::SetProjectOwners
+        | Endpoint::ChangeLayers
         | Endpoint::RenameProject
         | Endpoint::DeleteProject
         | Endpoint::UnsilenceProblem
@@ -175,6 +180,9 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::ReviewKeptInProject
         | Endpoint::ReviewKeptAccess
         | Endpoint::AddProjectLogin
+        | Endpoint::ListPreviews
+        | Endpoint::CreatePreview
+        | Endpoint::DeletePreview
         | Endpoint::IssueProjectToken
         | Endpoint::RevokeInProject
         | Endpoint::ProjectReaders
@@ -414,7 +422,11 @@ impl Matrix {
             | Endpoint::ConfirmVerdicts
             | Endpoint::CleanUpAfter => (path(""), json!({"name": name})),
             Endpoint::InvitePerson => (path(""), json!({"name": name})),
+            Endpoint::CreatePreview | Endpoint::DeletePreview => {
+                (path("missing"), json!({"environment": "preview", "name": "pr-1"}))
+            }
             Endpoint::InviteToProject
+            | Endpoint::ListPreviews
             | Endpoint::ReadProjectAccess
             | Endpoint::SetProjectAccess
             | Endpoint::ListTemporaryAccess
@@ -437,6 +449,7 @@ impl Matrix {
             Endpoint::PutProject | Endpoint::SetProjectOwners | Endpoint::DeleteProject => {
                 (path(&name), json!({}))
             }
+            Endpoint::ChangeLayers => (path(&name), json!({"environments": ["dev"]})),
             Endpoint::RenameProject => (path(&name), json!({"to": "renamed"})),
             Endpoint::AddDestination => {
                 (path(&name), json!({"url": "http://127.0.0.1:0", "changes": "unused"}))

@@ -3,6 +3,7 @@
 mod company;
 mod invitations;
 mod many_projects;
+mod overview;
 mod random;
 mod temporary;
 

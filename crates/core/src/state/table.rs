@@ -11,6 +11,7 @@ pub mod compaction;
 pub mod credential_checks;
 pub(crate) mod cubbyhole_charges;
 pub mod deadlines;
+pub mod deleted_roles;
 pub mod ended_tokens;
 pub mod engine_due;
 pub mod engine_rows;
@@ -82,6 +83,7 @@ pub enum Tag {
     KvMountPaths = 19,
     Changes = 20,
     EndedTokens = 21,
+    DeletedRoles = 22,
     AccessCounts = 32,
     Policies = 33,
     ServiceTokens = 34,

@@ -318,7 +318,7 @@ impl Components {
         }
     }
 
-    fn access_review(&self, settings: &Settings, logins: &Arc<Logins>) -> AccessReview {
+    pub(super) fn access_review(&self, settings: &Settings, logins: &Arc<Logins>) -> AccessReview {
         let questions = Questions {
             replica: Arc::clone(&self.replica),
             secret_mounts: self.secret_mounts(),

@@ -55,7 +55,7 @@ use hyperion_vault_app_operations::quotas::QuotaUsage;
 use hyperion_vault_app_operations::readiness::Readiness;
 use hyperion_vault_audit::AuditLog;
 use hyperion_vault_auth_methods::ldap::LdapMethod;
-use hyperion_vault_auth_methods::{AppRoleMethod, AwsMethod};
+use hyperion_vault_auth_methods::{AppRoleMethod, AwsMethod, JwtMethod};
 use hyperion_vault_aws_engine::Aws;
 use hyperion_vault_compat::{EngineApi, VaultApi};
 use hyperion_vault_core::allowlist::Allowlist;
@@ -86,6 +86,7 @@ use super::peers::{PeerHandler, RaftPeers};
 use crate::world::aws::{AwsAccount, Sts};
 use crate::world::database::DatabaseServer;
 use crate::world::directory::DirectoryServers;
+use crate::world::issuer::UnreachableIssuer;
 use crate::world::random::Random;
 use crate::world::receiver::Receiver;
 
@@ -317,6 +318,7 @@ impl Parts {
             vec![
                 Arc::new(AppRoleMethod),
                 Arc::new(AwsMethod::new(Arc::new(Sts))),
+                Arc::new(JwtMethod::new(Arc::new(UnreachableIssuer))),
                 Arc::new(LdapMethod::new(Arc::new(DirectoryServers))),
             ],
         );

@@ -12,6 +12,7 @@ mod ldap;
 mod mfa;
 mod notifications;
 mod pki;
+mod previews;
 mod projects;
 mod quotas;
 mod secrets;
@@ -46,6 +47,7 @@ pub(crate) struct Workload {
     totp: totp::Totp,
     mfa: mfa::Mfa,
     pki: pki::Pki,
+    previews: previews::Previews,
     ssh: ssh::Ssh,
     temporary: temporary_access::TemporaryAccess,
     readers: access_record::Readers,
@@ -64,6 +66,7 @@ impl Workload {
             totp: totp::Totp::default(),
             mfa: mfa::Mfa::default(),
             pki: pki::Pki::default(),
+            previews: previews::Previews::default(),
             ssh: ssh::Ssh::default(),
             temporary: temporary_access::TemporaryAccess::default(),
             readers: access_record::Readers::default(),
@@ -89,6 +92,7 @@ impl Workload {
         totp::Totp::set_up(&self.client).await;
         self.mfa.set_up(&self.client).await;
         temporary_access::TemporaryAccess::set_up(&self.client).await;
+        self.previews.set_up(&self.client).await;
         identity_tokens::set_up(&self.client).await;
         pki::Pki::set_up(&self.client).await;
         ssh::Ssh::set_up(&self.client).await;
@@ -127,6 +131,7 @@ impl Workload {
                 aws::step(&self.client).await;
             } else if random.percent(15) {
                 projects::step(&self.client).await;
+                self.previews.step(&self.client).await;
                 self.temporary.step(&self.client).await;
             } else if random.percent(20) {
                 aws_engine::step(&self.client).await;
@@ -170,6 +175,7 @@ impl Workload {
     pub(crate) async fn read_everything(&self) -> Result<(), String> {
         due_work::read_secret(&self.client).await;
         projects::verify(&self.client).await?;
+        previews::Previews::verify(&self.client).await?;
         self.temporary.verify(&self.client).await?;
         self.transit.verify(&self.client).await;
         let shared = self.backup_history.lock().clone();

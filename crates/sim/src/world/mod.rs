@@ -6,6 +6,7 @@ pub(crate) mod clock;
 pub(crate) mod database;
 pub(crate) mod directory;
 pub(crate) mod disk;
+pub(crate) mod issuer;
 pub(crate) mod kms;
 pub(crate) mod link;
 pub(crate) mod network;

@@ -50,11 +50,13 @@ impl Projects {
         environment: &Environment,
     ) -> Result<Vec<LayerSummary>, AppError> {
         let in_force = self.reach(view, project, environment)?.layers;
-        let summarize = |layer: &Layer| {
+        let summarize = |layer: &Layer| -> Result<LayerSummary, AppError> {
             let found = in_force.iter().find(|place| place.path == layer.path);
-            let is_folder = found.is_some_and(|place| place.is_folder);
-            LayerSummary { path: layer.path.to_string(), is_folder, is_lost: found.is_none() }
+            // The variables of an environment that has both a map and a folder are those of the map.
+            let is_folder =
+                found.is_some_and(|place| place.is_folder) && !secrets::exists(&**view, &layer.path)?;
+            Ok(LayerSummary { path: layer.path.to_string(), is_folder, is_lost: found.is_none() })
         };
-        Ok(environment.layers().iter().map(summarize).collect())
+        environment.layers().iter().map(summarize).collect()
     }
 }

@@ -84,6 +84,11 @@ pub(super) fn reminder(layout: &Layout) -> anyhow::Result<String> {
         "A change was interrupted. To finish it, repeat its options with"
     } else if layout.own_settings()?.contains_key(READ_AUTH.name) {
         "To change an answer, add its option to"
+    } else if layout.read_settings()?.get(READ_AUTH.name).is_none_or(|value| value != "token") {
+        return Ok(format!(
+            "Warning: vault.env lacks VAULT_READ_AUTH, so this node allows reads without a token. To require one:\n  {}",
+            command(layout).literal("--set VAULT_READ_AUTH=token")
+        ));
     } else {
         "vault.env lacks VAULT_READ_AUTH, so a copy of it would allow reads without a token. To add the value in effect"
     };
@@ -92,6 +97,9 @@ pub(super) fn reminder(layout: &Layout) -> anyhow::Result<String> {
 
 /// Refuses an option or setting that takes more than a restart to change, and names the way to do it.
 pub(super) fn refuse_fixed(name: &str, layout: &Layout) -> anyhow::Result<()> {
+    if name == "--kms-secret-file" {
+        return Ok(());
+    }
     let option = name.strip_prefix("--");
     if is_among(name, &MASTER_KEY) || option.is_some_and(|option| is_among(option, &revision::KEY_OPTIONS)) {
         bail!(
@@ -139,6 +147,10 @@ fn revise(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Resu
     record.differing(args)?.iter().try_for_each(|option| refuse_fixed(&format!("--{option}"), layout))?;
     record.draft.set_default(DATA_DIR.name, absolute(&layout.data)?);
     revision::apply(args, layout, record)?;
+    if args.kms_secret_file.is_some() {
+        let mut credential = args.only(|option| option == "kms-secret-file")?;
+        super::master_key::draft(&mut credential, layout, &mut record.draft)?;
+    }
     let after = &record.draft;
     let is_changed = |name: &&str| {
         before.get(name) != after.get(name) || before.has_secret(name) != after.has_secret(name)

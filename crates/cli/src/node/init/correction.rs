@@ -1,11 +1,12 @@
 //! Lets an unfinished setup continue with other answers than those of its first run.
 
 use anyhow::ensure;
-use hyperion_vault_server::config::settings_table::{NODE_ID, PEERS, READ_AUTH};
+use hyperion_vault_server::config::settings_table::{KMS_KEY_ID, NODE_ID, PEERS, READ_AUTH};
 use hyperion_vault_server::preflight;
 
-use super::args::InitArgs;
+use super::args::{InitArgs, MasterKey};
 use super::bundle::{MASTER_KEY, is_among};
+use super::draft::Draft;
 use super::layout::Layout;
 use super::record::{Record, Stage};
 use super::revision::{self, KEY_OPTIONS, TLS_OPTIONS};
@@ -47,13 +48,24 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
     {
         new.node_address = Some(format!("{}:8300", record.draft.host()));
     }
-    if differs(&["master-key"]) {
-        record.draft.remove(&MASTER_KEY);
+    if let Some(kind) = new.master_key.filter(|_| differs(&["master-key"])) {
+        remove_other_providers(kind, &mut record.draft);
     }
     if differs(&KEY_OPTIONS) {
         master_key::draft(&mut new, layout, &mut record.draft)?;
     }
     apply_rest(&new, layout, record)
+}
+
+/// The chosen provider keeps what `vault.env` and --set gave it.
+fn remove_other_providers(kind: MasterKey, draft: &mut Draft) {
+    let own = match kind {
+        MasterKey::Aws => KMS_KEY_ID.name,
+        MasterKey::Pkcs11 => "VAULT_PKCS11_",
+        MasterKey::Transit => "VAULT_TRANSIT_",
+        MasterKey::File => "VAULT_LOCAL_",
+    };
+    draft.remove(&Vec::from_iter(MASTER_KEY.into_iter().filter(|prefix| *prefix != own)));
 }
 
 fn is_open(option: &str, record: &Record, has_data: bool) -> bool {
@@ -85,4 +97,19 @@ fn apply_rest(new: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::R
         rebuild::check(&record.options, layout, &mut record.draft)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn corrected_provider_keeps_its_settings() {
+        let mut draft = Draft::default();
+        for name in ["VAULT_KMS_MODE", "VAULT_LOCAL_MASTER_KEY_FILE", "VAULT_TRANSIT_CA_FILE"] {
+            draft.set(name, "value");
+        }
+        remove_other_providers(MasterKey::Transit, &mut draft);
+        assert_eq!(Vec::from_iter(draft.settings.keys()), ["VAULT_TRANSIT_CA_FILE"]);
+    }
 }

@@ -117,6 +117,8 @@ pub(super) struct Files {
     pub(super) test_mode: Vec<Layer>,
     /// Whether the user asked for a test environment that the files do not define.
     pub(super) has_derived_test: bool,
+    /// Whether the user asked for `base` to be a layer.
+    shares_base: bool,
     pub(super) shares_local: bool,
     pub(super) remarks: Vec<String>,
 }
@@ -261,9 +263,20 @@ impl Files {
             && defined.flat_map(|(_, layers)| layers).filter(|layer| layer.path == path).count() > 1
     }
 
+    /// A layer gives people access, so the name of a file is not enough to make one.
+    pub(super) fn choose_base(&mut self, is_layer: bool) {
+        self.shares_base = is_layer;
+        if self.environments.contains_key(BASE) && !self.is_base(BASE) {
+            let option = if self.framework.is_none() { "pass --with-base now, or " } else { "" };
+            self.remarks.push(format!(
+                "note: this does not make {BASE} a layer; for that, {option}use `project layer` later"
+            ));
+        }
+    }
+
     /// In a framework, `base` is a mode like any other.
     pub(super) fn is_base(&self, name: &str) -> bool {
-        name == BASE && self.framework.is_none()
+        name == BASE && self.shares_base && self.framework.is_none()
     }
 
     /// An inherited value would override the test runner's, so its environment gets copies of the others instead.
@@ -370,6 +383,16 @@ mod tests {
             }
         }
         format!("{shown:?}").replace('"', "")
+    }
+
+    #[test]
+    fn base_is_a_layer_only_on_request() {
+        let names = [".env", ".env.base"].map(str::to_owned);
+        for is_layer in [false, true] {
+            let mut files = Files::assign(&names, &Search::default()).unwrap();
+            files.choose_base(is_layer);
+            assert_eq!(files.inherits_base("dev"), is_layer);
+        }
     }
 
     #[test]

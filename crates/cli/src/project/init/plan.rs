@@ -85,7 +85,7 @@ impl Plan {
     }
 
     /// Gives the owner access to what they could not read, and plans again with its real content. If that fails, they
-    /// lose the access again.
+    /// lose the access again. Otherwise they keep it for what is imported, and for the default environment.
     pub(super) async fn verified(
         self,
         client: &Client,
@@ -107,7 +107,18 @@ impl Plan {
             let command = ownership.grant_command("YOUR_NAME", &unreadable.join(","));
             report_error(&format!("your access is unchanged; to see what is stored, run `{command}`"));
         }
-        plan.inspect(|_| steps.extend(granted))
+        let plan = plan?;
+        let mut unneeded = Vec::new();
+        for (name, step) in unreadable.iter().zip(granted) {
+            if plan.changes.imported.contains(name) || input.project.environment.as_ref() == Some(name) {
+                steps.push(step);
+            } else {
+                steps.push(format!("nothing to import into {name}, so you keep no access to it"));
+                unneeded.push(name.clone());
+            }
+        }
+        ownership.give_up(client, &unneeded).await?;
+        Ok(plan)
     }
 
     /// An owner can always give access to someone who has a login, but may not be allowed to invite.

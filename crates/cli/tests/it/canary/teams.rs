@@ -4,6 +4,8 @@ use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use super::Run;
+use crate::jwt_issuer::JwtIssuer;
+use crate::vault::expect;
 
 fn request(run: &Run, method: Method, path: &str, body: &Value) -> RequestBuilder {
     run.admin(method, &format!("/v1/admin/{path}")).json(body)
@@ -20,8 +22,9 @@ async fn get(run: &mut Run, path: &str) {
 /// Needs the auth methods `userpass` and `kubernetes`.
 pub(super) async fn projects(run: &mut Run) {
     let variables = json!({"KEY": run.secret("project variable")}).to_string();
-    let project = json!({"environments": [{"name": "prod", "variables": variables}]});
+    let project = json!({"environments": [{"name": "prod", "variables": variables}, {"name": "base"}]});
     run.send_public(request(run, Method::PUT, "projects/store", &project), 200).await;
+    post(run, "projects/store/layers", json!({"environments": ["prod"], "add": ["base"]}), 200).await;
     let owners = json!({"owners_may_invite": true});
     run.send_public(request(run, Method::PATCH, "projects/store", &owners), 200).await;
     for (path, body) in [
@@ -41,6 +44,7 @@ pub(super) async fn projects(run: &mut Run) {
     let login = json!({"name": "pod", "environment": "prod", "level": "read", "provider": "kubernetes",
         "answers": {"namespace": "store", "service_account": "web", "vault_url": "https://vault.example.com"}});
     post(run, "projects/store/logins", login, 201).await;
+    previews(run).await;
     post(run, "people/link", json!({"name": "bob", "other": "userpass/eve", "different": true}), 204).await;
     for path in ["", "/store", "/store/access", "/store/readers", "/store/audit", "/store/problems"] {
         get(run, &format!("projects{path}")).await;
@@ -48,6 +52,31 @@ pub(super) async fn projects(run: &mut Run) {
     post(run, "projects/store/revoke", json!({"name": "web"}), 204).await;
     post(run, "projects/store/rename", json!({"to": "market"}), 200).await;
     post(run, "projects/market/delete", json!({}), 200).await;
+}
+
+async fn previews(run: &mut Run) {
+    let issuer = JwtIssuer::generate();
+    let url = issuer.serve();
+    let answers = json!({"project": "org/store", "vault_url": url, "issuer": url, "role": "jobs"});
+    post(run, "setup/gitlab", json!({"answers": answers}), 200).await;
+    let project = json!({"environments": [{"name": "preview"}]});
+    run.send_public(request(run, Method::PUT, "projects/store", &project), 200).await;
+    let login = json!({"name": "jobs", "environment": "preview", "level": "previews", "provider": "gitlab",
+        "answers": {"project": "org/store", "vault_url": url}});
+    let report = expect(request(run, Method::POST, "projects/store/logins", &login), 201).await;
+    let (_, role) = report["created"][0].as_str().unwrap().split_once('/').unwrap();
+    let jwt = issuer.sign(json!({"iss": url, "aud": url, "sub": "job", "project_path": "org/store",
+        "pipeline_source": "merge_request_event", "ref": "fix"}));
+    let login = json!({"role": role, "jwt": jwt});
+    let login = expect(run.vault.request(Method::POST, "/v1/auth/gitlab/login").json(&login), 200).await;
+    let token = login["auth"]["client_token"].as_str().unwrap();
+    run.canaries.add("token of a job", token);
+    for route in ["previews", "delete-preview"] {
+        let change = run.vault.request(Method::POST, &format!("/v1/admin/projects/store/{route}"));
+        let preview = json!({"environment": "preview", "name": "fix"});
+        run.send_public(change.bearer_auth(token).json(&preview), 200).await;
+        get(run, "projects/store/previews").await;
+    }
 }
 
 /// The destination refuses connections, so that its errors are searched too.

@@ -13,6 +13,7 @@ pub(super) const TEAMS: [[&str; 3]; 2] = [["shop", "ada", "alan"], ["shop-eu", "
 pub(super) const PROJECTS: &str = "/v1/admin/projects";
 pub(super) const AUDIENCE: &str = "https://vault.example.com";
 pub(super) const SUBJECT: &str = "repo:org/shop:ref:refs/heads/main";
+const ISSUER: &str = "https://issuer.example.com";
 const PASSWORD: &str = "a-long-password";
 
 pub(super) struct Company {
@@ -91,8 +92,19 @@ impl Company {
 
     /// Logs in with the login role that a snippet names.
     pub(super) async fn run_job(&self, snippet: &str) -> String {
+        self.log_in_job(snippet, &self.issuer.github_token(ISSUER, AUDIENCE)).await
+    }
+
+    pub(super) async fn run_pull_request_job(&self, snippet: &str, number: usize) -> String {
+        let claims = json!({
+            "iss": ISSUER, "aud": AUDIENCE, "sub": "repo:org/shop:pull_request", "repository": "org/shop",
+            "ref": format!("refs/pull/{number}/merge"), "head_ref": format!("change-{number}"), "event_name": "pull_request",
+        });
+        self.log_in_job(snippet, &self.issuer.sign(claims)).await
+    }
+
+    async fn log_in_job(&self, snippet: &str, jwt: &str) -> String {
         let role = snippet.split_once("login role=").unwrap().1.split(' ').next();
-        let jwt = self.issuer.github_token("https://issuer.example.com", AUDIENCE);
         token_of(&self.anonymous("auth/github/login", json!({"role": role, "jwt": jwt})).await)
     }
 

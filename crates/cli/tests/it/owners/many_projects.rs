@@ -2,9 +2,10 @@
 
 #![allow(clippy::print_stdout, reason = "the soak test reports its times")]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use super::company::{Company, PROJECTS};
 use crate::agreement::caller::Caller;

@@ -34,6 +34,7 @@ async fn changes_a_running_node_and_undoes_it() {
     assert!(plan.contains("- OUR_PIN") && !plan.contains("1234-5678"), "{plan}");
     for (option, text) in [
         ("--master-key=aws", "kms rewrap"),
+        ("--kms-secret-file=pin", "does not apply to this kind of master key"),
         ("--set=VAULT_KMS_MODE=aws", "kms rewrap"),
         ("--node-address=127.0.0.1:1", "cluster add"),
         ("--name=vault.example", "--new-ca"),
@@ -96,6 +97,8 @@ fn node_that_was_set_up_by_hand_keeps_its_lines_and_its_read_rule() {
     let machine = Machine::new();
     outcome(&mut machine.change("--allow=any"), 1, "there is no vault");
     outcome(&mut machine.init("--allow=127.0.0.1"), 0, "");
+    machine.write("vault.env", &settings(&machine).replace("VAULT_READ_AUTH=token\n", ""));
+    outcome(&mut machine.init("--allow=127.0.0.1"), 0, "--change --set VAULT_READ_AUTH=token");
     fs::remove_file(machine.file("init.json")).unwrap();
     let text = settings(&machine);
     let lines = text

@@ -12,6 +12,7 @@ use hyperion_vault_app::engines::{DeadlineCorrection, EngineWorker, Publisher};
 use hyperion_vault_app::jobs::{Job, RunsOn};
 use hyperion_vault_app::secrets::{Rotation, RotationAttempts, RotationDependencies};
 use hyperion_vault_app_governance::people::People;
+use hyperion_vault_app_governance::projects::PreviewExpiry;
 use hyperion_vault_app_governance::record::worker::AccessRecording;
 use hyperion_vault_app_operations::backup::cleanup::RestoreCleanup;
 use hyperion_vault_app_operations::bootstrap::ClusterBootstrap;
@@ -76,6 +77,11 @@ impl Parts {
             self.run(KeyUpkeep::new(self.key_replacement(), stop())),
             self.run(RestoreCleanup { replica: replica.clone() }),
             self.run(AccessSweep { replica: replica.clone() }),
+            self.run(PreviewExpiry {
+                projects: native.projects.clone(),
+                audit_log: self.audit_log.clone(),
+                request_ids: RequestIds::new(self.entropy.clone()),
+            }),
             self.run(SettleTime { replica: replica.clone() }),
             self.run(DeadlineCorrection::new(native.people.engines.clone())),
             self.run(QuotaUpkeep::new(replica.clone(), Quotas::default())),

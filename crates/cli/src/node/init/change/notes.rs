@@ -2,7 +2,7 @@
 
 use hyperion_vault_core::server_ca::{CaFingerprint, FINGERPRINT_VARIABLE};
 use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_server::config::settings_table::{READ_AUTH, TLS_CA_NAMES, TLS_NAMES, shown};
+use hyperion_vault_server::config::settings_table::{PEERS, READ_AUTH, TLS_CA_NAMES, TLS_NAMES, shown};
 
 use crate::node::init::args::Tls;
 use crate::node::init::bundle::BACKUP_PLACES;
@@ -16,6 +16,7 @@ const SHARED_KEYS: [&str; 3] = ["acme-account.key", "ca.crt", "ca.key"];
 
 pub(super) fn consequences(layout: &Layout, before: &Draft, after: &Draft) -> anyhow::Result<Vec<String>> {
     let mut notes = Vec::from_iter(address(before, after));
+    notes.extend(node_address(before, after));
     notes.extend(trust(layout, before, after)?);
     for setting in BACKUP_PLACES {
         if let Some(place) = before.get(setting).filter(|place| after.get(setting) != Some(*place)) {
@@ -55,6 +56,14 @@ fn address(before: &Draft, after: &Draft) -> Option<String> {
     Some(format!(
         "{clients} Passwords, second factors and tokens also work at {new}. Single sign-on needs redirect URIs for it."
     ))
+}
+
+/// A node's address is its first name by default, and a rename does not change it.
+fn node_address(before: &Draft, after: &Draft) -> Option<String> {
+    let host = before.host();
+    let is_used = after.get(PEERS.name)?.contains(&format!("={host}:"));
+    (is_used && before.name != after.name)
+        .then(|| format!("Other nodes still reach this one at {host}, so that must keep leading here."))
 }
 
 fn trust(layout: &Layout, before: &Draft, after: &Draft) -> anyhow::Result<Option<String>> {
@@ -127,5 +136,19 @@ pub(super) fn other_nodes(layout: &Layout, draft: &Draft, rewrite: &Rewrite) -> 
         format!(
             "{start} copy {keys} beside the vault.env of each, and then make the same change there{omit}, one at a time."
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rename_says_that_peers_keep_the_former_name() {
+        let mut before = Draft { name: "old.example".to_owned(), ..Draft::default() };
+        before.set(PEERS.name, "1=old.example:8300");
+        let after = Draft { name: "new.example".to_owned(), ..before.outline() };
+        assert!(node_address(&before, &after).unwrap().contains("at old.example"));
+        assert_eq!(node_address(&before, &before), None);
     }
 }

@@ -52,7 +52,19 @@ fn new_kinds_of_access_raise_the_level_while_they_are_stored() {
     }
 
     user(&admin, "bob");
+    let many = Vec::from_iter((0..17).map(|number| format!("e{number}"))).join(",");
+    admin.ok(&format!("project create wide -e {many}"));
+    admin.ok(&format!("project grant wide bob --read {}", many.replace(',', " --read ")));
+    assert_eq!(level(&admin), 17);
+    admin.ok("project delete wide --yes");
+    assert_eq!(level(&admin), 16);
+
     admin.ok("project create shop -e dev,prod");
+    admin.ok("setup github --repository org/shop --path jwt --in shop --read dev --tag v*");
+    admin.ok("env create preview --in shop");
+    admin.ok("setup github --repository org/shop --path jwt --in shop --previews preview");
+    assert_eq!(level(&admin), 17);
+    admin.ok("env delete preview --in shop --yes");
     admin.ok("project grant shop bob --read dev");
     assert_eq!(level(&admin), 16);
     admin.ok("project grant shop bob --read prod --for 1h");

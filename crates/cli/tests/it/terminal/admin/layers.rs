@@ -198,6 +198,18 @@ fn copies_get_layers_and_a_deletion_ends_them() {
 }
 
 #[test]
+fn a_layer_with_a_map_and_a_folder_supplies_the_map() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    admin.piped("secret put shop/base --field KEY", "from-map", 0, "");
+    admin.piped("secret put shop/base/key", "from-folder", 0, "");
+    admin.ok("project create shop -e base,prod");
+    admin.ok(ADD);
+    assert_eq!(admin.ok("env get KEY --in shop -e base"), "from-map");
+    assert_eq!(admin.ok(GET), "from-map");
+}
+
+#[test]
 fn layers_wait_until_every_node_is_upgraded() {
     let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
     let admin = Cli::admin(&vault);
