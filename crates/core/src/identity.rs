@@ -30,6 +30,8 @@ use crate::time::Timestamp;
 
 /// The feature level from which single sign-on is tied to subjects, and leavers' logins outlast their entities.
 pub const PEOPLE_SINCE: u32 = 16;
+/// The feature level from which an entity or group can have more roles than a token.
+pub const MANY_ROLES_SINCE: u32 = 17;
 
 /// The name of an entity or group. Unique within its kind, ignoring ASCII case.
 pub type IdentityName = ShortText<IDENTITY_NAME_BYTES_MAX>;

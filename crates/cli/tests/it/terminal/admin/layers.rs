@@ -216,4 +216,9 @@ fn layers_wait_until_every_node_is_upgraded() {
     admin.ok("project create shop -e base,prod");
     admin.expect(ADD, 1, "this vault is older than the client; upgrade all of its nodes");
     admin.expect("project show shop", 0, "read every environment without a token");
+
+    user(&admin, "bob");
+    let many = Vec::from_iter((0..17).map(|number| format!("e{number}")));
+    admin.ok(&format!("project create wide -e {}", many.join(",")));
+    admin.expect(&format!("project grant wide bob --read {}", many.join(" --read ")), 1, "feature level 16");
 }

@@ -2,7 +2,8 @@
 
 use super::{Level, levels, since};
 use crate::auth::SecretIdGrant;
-use crate::identity::{Alias, Identity, PEOPLE_SINCE, StoredIdentity, TEMPORARY_SINCE};
+use crate::identity::{Alias, Identity, MANY_ROLES_SINCE, PEOPLE_SINCE, StoredIdentity, TEMPORARY_SINCE};
+use crate::limits::TOKEN_ROLES_MAX;
 use crate::policy::{REVIEW_RULE_SINCE, Rule};
 use crate::service_token::{CHOSEN_IDS_SINCE, TokenGrant};
 use crate::state::command::{
@@ -82,7 +83,8 @@ levels! {
         kind, id, name, metadata, policies, groups, created_at, updated_at, revision, is_disabled, expires,
         merged, is_external, sealed,
         aliases => aliases.level(),
-        roles => since(PERMISSIONS_SINCE, roles.is_some()),
+        roles => since(PERMISSIONS_SINCE, roles.is_some())
+            .max(since(MANY_ROLES_SINCE, roles.as_ref().is_some_and(|roles| roles.len() > TOKEN_ROLES_MAX))),
         factors => since(PERMISSIONS_SINCE, factors.is_some()),
         is_paused => since(PEOPLE_SINCE, is_paused.is_some()),
         distinct_from => since(PEOPLE_SINCE, distinct_from.is_some()),
