@@ -41,8 +41,8 @@ use hyperion_vault_api::problems::{
     UnsilenceRequest,
 };
 use hyperion_vault_api::projects::{
-    DeleteProjectRequest, ProjectChange, ProjectInfo, ProjectOwnersRequest, PutProjectRequest,
-    RenameProjectRequest,
+    DeleteProjectRequest, EnvironmentRename, ProjectChange, ProjectInfo, ProjectOwnersRequest,
+    PutProjectRequest, RenameProjectRequest,
 };
 use hyperion_vault_api::roles::{CreateRoleBody, RoleDetails, SetPermissionsBody};
 use hyperion_vault_api::row_keys::{ReplaceKeyRequest, RowKeys};
@@ -492,6 +492,10 @@ endpoints! {
 
     ReadProject GET "/v1/admin/projects/{name}" 200 Configurable Token ProjectRead projects::read(projects):
         Spec::new("Read a project, and what the token may do in it", Token).response::<ProjectDetails>();
+
+    ListRenames GET "/v1/admin/renames/{name}" 200 Configurable Token ProjectRead projects::list_renames(projects):
+        Spec::new("List the renames in the project MOUNT/NAME, without spending a use of the token", Token)
+            .secret_name().list_response::<EnvironmentRename>();
 
     PutProject PUT "/v1/admin/projects/{name}" 200 Applied Token ProjectWrite projects::put(projects):
         Spec::new("Create, copy or adopt a project or its environments", Token)

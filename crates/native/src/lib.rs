@@ -144,6 +144,11 @@ impl Frontend for NativeApi {
         endpoints::dispatch(self, endpoint, call)
     }
 
+    /// The CLI asks for renames before the request for which a token's uses were counted out.
+    fn spends_token_use(&self, endpoint: Endpoint) -> bool {
+        endpoint != Endpoint::ListRenames
+    }
+
     fn advice(&self, call: &Call, caller: &Principal, denied: &Denied) -> Option<String> {
         let advice = self.projects.advice(caller, denied, Some(&call.parameter))?;
         Some(format!("{PROJECT_ADVICE}{}, {}", advice.project, advice.text))

@@ -15,7 +15,7 @@ use hyperion_vault_app_governance::projects::{
     PutProject,
 };
 use hyperion_vault_core::identity::IdentityKind;
-use hyperion_vault_core::policy::{ProjectPermit, SecretPermit};
+use hyperion_vault_core::policy::{Principal, ProjectPermit, SecretPermit};
 use hyperion_vault_pipeline::{Call, respond};
 
 use crate::HandlerResult;
@@ -31,12 +31,28 @@ pub(crate) async fn read(projects: &Projects, call: &mut Call) -> HandlerResult 
     let caller = call.principal()?;
     call.no_query()?;
     let summary = projects.show(&caller, &call.parameter)?;
-    let renames = projects.renames(&caller, &summary)?.into_iter();
+    let renames = renames_of(projects, &caller, &summary)?;
     let mut details = details(summary);
-    details.renames = renames
-        .map(|it| EnvironmentRename { at: rfc3339(it.at), from: it.from.to_string(), to: it.to.to_string() })
-        .collect();
+    details.renames = renames;
     Ok(respond::json(StatusCode::OK, &details))
+}
+
+pub(crate) async fn list_renames(projects: &Projects, call: &mut Call) -> HandlerResult {
+    let caller = call.principal()?;
+    call.no_query()?;
+    let summary = projects.show(&caller, &format!("/{}", call.parameter))?;
+    Ok(respond::json(StatusCode::OK, &renames_of(projects, &caller, &summary)?))
+}
+
+fn renames_of(
+    projects: &Projects,
+    caller: &Principal,
+    summary: &ProjectSummary,
+) -> Result<Vec<EnvironmentRename>, AppError> {
+    let renames = projects.renames(caller, summary)?.into_iter();
+    Ok(renames
+        .map(|it| EnvironmentRename { at: rfc3339(it.at), from: it.from.to_string(), to: it.to.to_string() })
+        .collect())
 }
 
 pub(crate) async fn put(projects: &Projects, call: &mut Call) -> HandlerResult {

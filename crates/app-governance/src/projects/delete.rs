@@ -11,9 +11,10 @@ use hyperion_vault_core::project::{Environment, EnvironmentName, Project};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::DeleteRole;
-use hyperion_vault_core::state::table::{role_tokens, secrets};
+use hyperion_vault_core::state::table::{deleted_roles, role_tokens, secrets};
 
 use super::plan::{Planner, parse_environment};
+use super::roles::role_name;
 use super::{NO_SUCH_ENVIRONMENT, folder};
 use crate::projects::credentials::revocation;
 
@@ -69,7 +70,9 @@ impl Planner<'_, '_> {
         let is_folder = match recorded {
             Some(recorded) => recorded.is_folder,
             None => {
-                !secrets::exists(rows, path)? && secrets::deleted_by_name(rows, path, None, 1)?.is_empty()
+                !secrets::exists(rows, path)?
+                    && secrets::deleted_by_name(rows, path, None, 1)?.is_empty()
+                    && !self.has_retired_role(path)?
             }
         };
         let mut found = folder::at_or_below(self.view, path)?;
@@ -77,6 +80,18 @@ impl Planner<'_, '_> {
             self.warn(format!("the secrets below {path}/ stay, because they are no part of the environment"));
         }
         Ok(found)
+    }
+
+    /// Whether a role that is named after `path` was deleted or emptied, as happens when an environment is deleted.
+    fn has_retired_role(&self, path: &SecretName) -> Result<bool, AppError> {
+        for name in ["", "-read"].into_iter().filter_map(|suffix| role_name(path, suffix).ok()) {
+            if deleted_roles::get(&**self.view, &name)?.is_some()
+                || self.projects.role(self.view, &name)?.is_some_and(|role| role.rules.is_empty())
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Ends the credentials and roles of the `removed` environments, and the further `roles`.

@@ -86,7 +86,8 @@ impl Projects {
             .then(|| format!("record what else it reads as a layer with `{command}`")))
     }
 
-    /// Returns the role that an adoption passed over because it reads what has since become a layer.
+    /// Returns the role that an adoption passed over because it reads what has since become a layer. It stays
+    /// the former role after losing the layer, for as long as its numbered substitute is recorded.
     pub(crate) fn former_role(
         &self,
         view: &View,
@@ -96,9 +97,16 @@ impl Projects {
     ) -> Result<Option<RoleName>, AppError> {
         let alone = Reach { own: reach.own.clone(), layers: Vec::new() };
         for name in ["-read", ""].into_iter().filter_map(|suffix| role_name(&reach.own.path, suffix).ok()) {
-            let is_layered = |role: Role| reach.fits(mount, &role, level) && !alone.confines(mount, &role);
-            if self.role(view, &name)?.is_some_and(is_layered)
-                && self.all(view)?.iter().flat_map(Project::roles).all(|claimed| *claimed != name)
+            let Some(role) = self.role(view, &name)?.filter(|role| reach.fits(mount, role, level)) else {
+                continue;
+            };
+            let all = self.all(view)?;
+            let environment = all.iter().find_map(|project| project.environment_at(&reach.own.path));
+            let is_replaced = environment.is_some_and(|it| {
+                is_substitute(&it.read_role, &name) || is_substitute(&it.write_role, &name)
+            });
+            if (is_replaced || !alone.confines(mount, &role))
+                && all.iter().flat_map(Project::roles).all(|claimed| *claimed != name)
             {
                 return Ok(Some(name));
             }
@@ -121,7 +129,13 @@ pub(crate) fn invalid_rule(error: &InvalidRulePath) -> AppError {
     AppError::Invalid(error.to_string())
 }
 
-fn role_name(path: &SecretName, suffix: &str) -> Result<RoleName, AppError> {
+fn is_substitute(role: &RoleName, usual: &RoleName) -> bool {
+    role.as_str()
+        .rsplit_once('-')
+        .is_some_and(|(stem, number)| stem == usual.as_str() && number.parse::<usize>().is_ok())
+}
+
+pub(super) fn role_name(path: &SecretName, suffix: &str) -> Result<RoleName, AppError> {
     let name = path.as_str().replace('/', "-") + suffix;
     RoleName::parse(&name).map_err(|rule| AppError::Invalid(format!("the name of the role {name:?} {rule}")))
 }

@@ -37,6 +37,8 @@ struct Probe<'a> {
     environment: &'a Environment,
     read: Question,
     write: Question,
+    /// Whether its folder has more than [`SECRETS_MAX`] secrets.
+    is_partial: bool,
 }
 
 struct Survey<'a> {
@@ -68,9 +70,16 @@ impl AccessReview {
                 }
             }
             found.extend(preview_logins(&project, &all));
-            Ok((found, directory.is_partial))
+            let has_large_folder = survey.probes.iter().any(|probe| probe.is_partial);
+            Ok((found, directory.is_partial, has_large_folder))
         });
-        let (found, is_partial) = search.await?;
+        let (found, is_partial, has_large_folder) = search.await?;
+        if has_large_folder {
+            let notice = format!(
+                "others may have access too, because only the first {SECRETS_MAX} secrets of a folder are examined"
+            );
+            request::notify(notice);
+        }
         if is_partial {
             request::notify("others may have access too, because there are too many logins to examine");
         }
@@ -86,11 +95,12 @@ impl AccessReview {
         let mount = self.questions.secret_mounts.as_served(permit.caller().mount.clone())?;
         let path = project.path_of(&environment.name).map_err(AppError::internal)?;
         let mut names = vec![path.clone()];
+        let mut is_partial = false;
         if environment.is_folder {
             let scope = secrets::Scope { mount: path.mount(), prefix: &format!("{path}/") };
-            names.extend(
-                secrets::page(&*self.replica.view(), scope, None, SECRETS_MAX)?.into_iter().map(|it| it.name),
-            );
+            let page = secrets::page(&*self.replica.view(), scope, None, SECRETS_MAX + 1)?;
+            is_partial = page.len() > SECRETS_MAX;
+            names.extend(page.into_iter().take(SECRETS_MAX).map(|it| it.name));
         }
         let ask = |operations: &[Operation]| {
             let pairs =
@@ -102,6 +112,7 @@ impl AccessReview {
         };
         Ok(Probe {
             environment,
+            is_partial,
             read: ask(&[Operation::Read])?,
             write: ask(&[Operation::Update, Operation::Patch])?,
         })

@@ -96,7 +96,7 @@ fn describe(Overview { details, access, temporary, previews }: &Overview) -> Str
 
 fn describe_layers(details: &ProjectDetails) -> Vec<String> {
     let name = |layer: &LayerInfo| {
-        format!("{}{}", layer.path, if layer.is_lost { " (no longer shared)" } else { "" })
+        format!("{}{}", layer.path, if layer.is_lost { " (missing or no longer shared)" } else { "" })
     };
     let layers = details.layers.iter().map(|(of, layers)| [of.clone(), joined(layers.iter().map(name))]);
     let shares = details.shares.iter().map(|(of, projects)| [of.clone(), projects.join(", ")]);

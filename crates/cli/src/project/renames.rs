@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hyperion_vault_api::client::Client;
+use hyperion_vault_api::projects::EnvironmentRename;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
 use hyperion_vault_core::project_rename::moved;
@@ -25,7 +26,7 @@ impl Project {
     /// `will_write` one, which an earlier rename must not take away later.
     pub(crate) async fn follow_renames(&self, client: &Client, will_write: bool) -> anyhow::Result<()> {
         if will_write || Personal::has_any() {
-            self.replay_renames(client).await?;
+            self.replay_renames(client, will_write).await?;
         }
         Ok(())
     }
@@ -36,20 +37,25 @@ impl Project {
             return Ok(());
         }
         // The command itself reports what is wrong with the connection.
-        let Ok(client) = self.apply_to(remote).and_then(|remote| remote.client()) else { return Ok(()) };
+        let Ok(client) = self.apply_to(remote).and_then(|remote| client_without_login(&remote)) else {
+            return Ok(());
+        };
         block_on(self.follow_renames(&client, false))
     }
 
     /// Returns whether there was a new rename. If the server can't tell, a later command asks again.
-    async fn replay_renames(&self, client: &Client) -> anyhow::Result<bool> {
+    async fn replay_renames(&self, client: &Client, needs_latest: bool) -> anyhow::Result<bool> {
         let Some(name) = self.name.as_ref().filter(|_| client.has_credentials()) else { return Ok(false) };
         let client = client.clone().reaching_within(Duration::ZERO);
-        let Ok(Ok(details)) = tokio::time::timeout(ASK_TIMEOUT, client.read_project_details(name)).await
-        else {
-            return Ok(false);
-        };
+        let project =
+            if FullPath::is_full(name) { name.clone() } else { format!("/{}/{name}", client.mount()) };
+        // This route spends no use of a token, and an older server refuses it before counting one.
+        let path = format!("admin/renames{project}");
+        let query = needs_latest.then_some(("consistency", "linearizable"));
+        let asking = client.read_path::<Vec<EnvironmentRename>>(&path, query.as_slice());
+        let Ok(Ok(renames)) = tokio::time::timeout(ASK_TIMEOUT, asking).await else { return Ok(false) };
         let mut is_new = false;
-        for rename in &details.renames {
+        for rename in &renames {
             is_new |= Personal::follow_once(self, rename)?;
         }
         Ok(is_new)
@@ -62,11 +68,18 @@ impl Project {
         to: &str,
     ) -> anyhow::Result<()> {
         // An older server records no renames.
-        if Personal::has_any() && !self.replay_renames(client).await? {
+        if Personal::has_any() && !self.replay_renames(client, true).await? {
             Personal::relocate(self, from, to)?;
         }
         Ok(())
     }
+}
+
+/// An automatic login besides the command's own would spend a use of a secret ID.
+fn client_without_login(remote: &MountRemote) -> anyhow::Result<Client> {
+    // Building the usual client first replaces an expired saved token.
+    let usual = remote.client()?;
+    Ok(remote.connection.client_with(remote.connection.token()?.as_ref())?.in_mount(usual.mount()))
 }
 
 /// Changes a project's or environment's path in the project file, if that uses the vault and mount of the rename. The rename

@@ -25,7 +25,8 @@ pub(super) struct ReadLayers {
     pub(super) merged: Vec<Layer>,
 }
 
-/// Recorded layers go directly below their environment, also those that the project file lists too.
+/// Recorded layers go directly below their environment, also those that the project file lists too. One that
+/// several environments inherit stays below the first of them.
 pub(super) async fn read(
     client: &Client,
     layers: &[Layer],
@@ -38,22 +39,32 @@ pub(super) async fn read(
         all.push(read_layer(client, layer).await?);
     }
     let inherited = inherited_names(client, &all, secrets)?;
+    let mut placed = BTreeSet::new();
     for ((layer, read), recorded) in layers.iter().zip(all).zip(inherited) {
         let collections = Vec::from_iter(read.into_iter().map(|(collection, _)| collection));
-        for name in recorded {
+        let mut slot = stack.len();
+        for name in recorded.into_iter().rev() {
             let path = secrets.full_path(&name);
             let has_it = |read: &[Collection]| read.iter().any(|it| secrets.full_path(it.name()) == path);
             if has_it(&collections) {
                 continue;
             }
+            let is_placed = !placed.insert(secrets.full_path(&name));
             // The user did not name it, so the restrictions on a project file apply.
             let inherited = match stack.iter().position(|(_, read)| has_it(read)) {
-                Some(position) => stack.remove(position),
+                Some(position) if is_placed => {
+                    slot = slot.min(position);
+                    continue;
+                }
+                Some(position) => {
+                    slot -= usize::from(position < slot);
+                    stack.remove(position)
+                }
                 None => {
                     (Layer::new(&name, Selector::ProjectFile), vec![Collection::read(client, &name).await?])
                 }
             };
-            stack.push(inherited);
+            stack.insert(slot, inherited);
         }
         let resolved = Layer { names: collections.iter().map(|it| it.name().to_owned()).collect(), ..*layer };
         named.push(resolved.clone());
@@ -125,7 +136,7 @@ fn names_of(
         .option("-e", &found.environment)
         .option("--remove", &lost.path);
     let message = format!(
-        "its layer {} is no longer shared with {}; to go on without those variables, an owner runs `{command}`",
+        "its layer {} is missing or no longer shared with {}; to go on without those variables, an owner runs `{command}`",
         lost.path, found.project
     );
     Err(ClientError::Refused { status: NOT_FOUND, message, request_id: None })

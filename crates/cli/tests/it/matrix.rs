@@ -36,7 +36,7 @@ enum Access {
 }
 
 /// The required authorization for every route.
-const TABLE: [(&str, Access); 110] = [
+const TABLE: [(&str, Access); 111] = [
     ("POST /v1/secrets", Access::Rule),
     ("GET /v1/secrets", Access::Token),
     ("GET /v1/secrets/{name}", Access::Reader),
@@ -120,6 +120,7 @@ const TABLE: [(&str, Access); 110] = [
     ("GET /v1/admin/projects", Access::Token),
     ("PUT /v1/admin/projects/{name}", Access::Admin),
     ("GET /v1/admin/projects/{name}", Access::Token),
+    ("GET /v1/admin/renames/{name}", Access::Token),
     ("PATCH /v1/admin/projects/{name}", Access::Admin),
     ("POST /v1/admin/projects/{name}/layers", Access::Admin),
     ("POST /v1/admin/projects/{name}/rename", Access::Admin),
@@ -163,6 +164,7 @@ fn granted(route: &Route) -> u16 {
         | Endpoint::RedeemLogin
         | Endpoint::TestDestination
         | Endpoint::RemoveDestination
+        | Endpoint::ListRenames
         | Endpoint::ReadProject
         | Endpoint::SetProjectOwners
         | Endpoint::ChangeLayers
@@ -445,6 +447,7 @@ impl Matrix {
             Endpoint::UnsilenceProblem => (path(""), json!({"code": "no_admin"})),
             Endpoint::RepairCredentials => (path(""), json!({})),
             Endpoint::FreeUsage => (path(""), json!({"resource": "tokens", "owner": "unknown"})),
+            Endpoint::ListRenames => (path(&format!("secret/{name}")), Value::Null),
             Endpoint::ListProjects | Endpoint::ReadProject => (path(&name), Value::Null),
             Endpoint::PutProject | Endpoint::SetProjectOwners | Endpoint::DeleteProject => {
                 (path(&name), json!({}))

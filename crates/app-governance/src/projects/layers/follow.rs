@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::project::{AccessLevel, Environment, Layer, Place, Project, Reach};
 
 use crate::projects::plan::{Planner, parse_environment};
@@ -149,6 +150,12 @@ impl Planner<'_, '_> {
         Ok(())
     }
 
+    /// Returns the roles that still give access to an environment beside their substitutes.
+    fn former_roles(&self, reach: &Reach) -> Result<Vec<RoleName>, AppError> {
+        let find = |level| self.projects.former_role(self.view, self.mount(), reach, level).transpose();
+        [AccessLevel::Write, AccessLevel::Read].into_iter().filter_map(find).collect()
+    }
+
     /// Takes the layers that are no longer in force from the roles that `old` had.
     fn end_layers(
         &mut self,
@@ -159,6 +166,9 @@ impl Planner<'_, '_> {
         let had = reach(before, old, change.all_before)?;
         let new = change.after.and_then(|after| Some((after, successor(old, before, after)?)));
         let has = new.map(|(after, new)| reach(after, new, change.all_after)).transpose()?;
+        let former = if had.layers.is_empty() { Vec::new() } else { self.former_roles(&had)? };
+        // A former role is found by the path of its environment.
+        let loses_former = has.as_ref().is_none_or(|has| has.own.path != had.own.path);
         for layer in &had.layers {
             let is_ended = has.as_ref().is_some_and(|has| !has.layers.contains(layer));
             for level in [AccessLevel::Write, AccessLevel::Read] {
@@ -167,6 +177,9 @@ impl Planner<'_, '_> {
                 if is_ended || (has_left && !before.contains(&layer.path)) {
                     self.take_layer(old.role(level), &had.own, layer)?;
                 }
+            }
+            if is_ended || (loses_former && !before.contains(&layer.path)) {
+                former.iter().try_for_each(|role| self.take_layer(role, &had.own, layer))?;
             }
             if is_ended && !change.is_rename {
                 self.warn_about_previews(before, old, "no longer inherits", layer);
@@ -191,6 +204,8 @@ impl Planner<'_, '_> {
         let has = reach(after, new, change.all_after)?;
         let old = change.before.and_then(|before| Some((before, successor(new, after, before)?)));
         let had = old.map(|(before, old)| reach(before, old, change.all_before)).transpose()?;
+        let kept = had.as_ref().filter(|had| had.own.path == has.own.path && !has.layers.is_empty());
+        let former = kept.map(|had| self.former_roles(had)).transpose()?.unwrap_or_default();
         let had: Vec<Place> = had.map(|had| had.layers).unwrap_or_default();
         let is_repaired = change.repaired.iter().any(|name| name == new.name.as_str());
         for layer in &has.layers {
@@ -200,6 +215,9 @@ impl Planner<'_, '_> {
                 if is_added || is_repaired || old.is_none_or(|(_, old)| old.role(level) != new.role(level)) {
                     is_given |= self.give_layer(new.role(level), &has.own, layer)?;
                 }
+            }
+            for role in former.iter().filter(|_| is_added || is_repaired) {
+                is_given |= self.give_layer(role, &has.own, layer)?;
             }
             if is_added && !change.is_rename {
                 self.warn_about_previews(after, new, "gains read access to", layer);

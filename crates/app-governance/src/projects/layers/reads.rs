@@ -53,9 +53,12 @@ impl Projects {
         let summarize = |layer: &Layer| -> Result<LayerSummary, AppError> {
             let found = in_force.iter().find(|place| place.path == layer.path);
             // The variables of an environment that has both a map and a folder are those of the map.
-            let is_folder =
-                found.is_some_and(|place| place.is_folder) && !secrets::exists(&**view, &layer.path)?;
-            Ok(LayerSummary { path: layer.path.to_string(), is_folder, is_lost: found.is_none() })
+            let has_map = found.is_some() && secrets::exists(&**view, &layer.path)?;
+            let is_folder = !has_map && found.is_some_and(|place| place.is_folder);
+            let scope = secrets::Scope { mount: layer.path.mount(), prefix: &format!("{}/", layer.path) };
+            let is_lost =
+                if is_folder { secrets::page(&**view, scope, None, 1)?.is_empty() } else { !has_map };
+            Ok(LayerSummary { path: layer.path.to_string(), is_folder, is_lost })
         };
         environment.layers().iter().map(summarize).collect()
     }

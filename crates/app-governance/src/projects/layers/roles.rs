@@ -94,12 +94,16 @@ impl Planner<'_, '_> {
         let writers = writers.filter(|role| self.holders.of(role).is_some());
         let named = writers.map(|role| format!(": {}", self.holders.describe(role))).unwrap_or_default();
         self.warn(format!("whoever can change {} also changes what inherits it{named}", layer.path));
+        let is_admin = self.permit.is_admin();
+        let describe = |kind: &str, name: String| {
+            if is_admin { format!("the {kind} {name}") } else { format!("an admin's {kind}") }
+        };
         let mut left_out = Vec::new();
         for role in roles::all(&**self.view)? {
             let reads = |place: &Place| place.is_covered(mount, &role.rules, Action::Read);
             let is_other = || all.iter().flat_map(Project::roles).all(|recorded| *recorded != role.name);
             if reads(own) && !reads(layer) && is_other() && self.holders.of(&role.name).is_some() {
-                left_out.push(format!("role {}", role.name));
+                left_out.push(describe("role", role.name.to_string()));
             }
         }
         let built_in = self.projects.mounts.as_served(Mount::default())?.version();
@@ -108,11 +112,13 @@ impl Planner<'_, '_> {
             let Ok(policy) = Policy::parse(&stored.text) else { continue };
             let acl = Acl::of_policy_alone(&policy, built_in);
             let reads = |place: &Place| acl.allows_in(mount, Operation::Read, &place.path);
-            left_out.extend((reads(own) && !reads(layer)).then(|| format!("policy {}", stored.name)));
+            left_out
+                .extend((reads(own) && !reads(layer)).then(|| describe("policy", stored.name.to_string())));
         }
+        left_out.dedup();
         for grant in left_out {
             self.warn(format!(
-                "the {grant} reads {} but not {}, so it is no longer enough to start a program",
+                "{grant} reads {} but not {}, so it is no longer enough to start a program",
                 own.path, layer.path
             ));
         }

@@ -154,7 +154,7 @@ pub(super) async fn set(client: &Client, project: &Project, args: &SetArgs) -> a
     let value = value.expose();
     ensure!(!value.contains('\0'), "a variable cannot contain a NUL byte");
     if *personal {
-        project.follow_renames(client, true).await?;
+        project.follow_renames(client, !options.dry_run).await?;
         let mut entries = keys::without(&project.personal()?, name);
         entries.insert(name, Zeroizing::new(value.to_owned()))?;
         return save_personal(project, &args.variable, entries, ["set", "set"]);

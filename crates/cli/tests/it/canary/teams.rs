@@ -51,6 +51,7 @@ pub(super) async fn projects(run: &mut Run) {
     }
     post(run, "projects/store/revoke", json!({"name": "web"}), 204).await;
     post(run, "projects/store/rename", json!({"to": "market"}), 200).await;
+    get(run, "renames/secret/market").await;
     post(run, "projects/market/delete", json!({}), 200).await;
 }
 

@@ -153,7 +153,7 @@ async fn owner_adds_a_shared_layer_and_loses_it() {
 
     let withdraw = link(&admin, "do=withdraw");
     confirm(&mut admin, &withdraw, &[]).await;
-    bob.open(DEV).await.shows("platform/common is no longer shared").lacks("DSN");
+    bob.open(DEV).await.shows("platform/common is missing or no longer shared").lacks("DSN");
     ada.open(&format!("{MANAGE}&show=layers")).await.shows("no longer shared");
     let remove = link(&ada, "name=platform/common");
     confirm(&mut ada, &remove, &[]).await;

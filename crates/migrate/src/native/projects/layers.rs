@@ -71,7 +71,7 @@ async fn copy_list(
     if wanted != found {
         run.check_unchanged(&item, found.map(Fingerprint::of).as_ref())?;
         if layers.into_iter().flatten().any(|layer| layer.is_lost) {
-            let problem = "These layers are not copied, because one of them is no longer shared.";
+            let problem = "These layers are not copied, because one of them is missing or no longer shared.";
             return Err(Category::Failed
                 .at(&item.path, problem, "Remove it at the source and run again.")
                 .into());

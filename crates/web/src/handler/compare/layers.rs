@@ -133,7 +133,7 @@ impl Inheritance {
         }
         if layer.is_lost {
             self.warnings.push(format!(
-                "The layer {path} is no longer shared with this project, so “hyperion-vault run” fails. An owner can remove the layer."
+                "The layer {path} is missing or no longer shared with this project, so “hyperion-vault run” fails. An owner can remove the layer."
             ));
         } else if !is_complete {
             self.warnings.push(format!(

@@ -80,7 +80,8 @@ pub(super) fn fill(request: &Request<'_>, page: &mut AdminPage) {
         };
         for layer in &environment.layers {
             let name = relative_name(&layer.path, &request.project.name).unwrap_or(&layer.path);
-            let badge = layer.is_lost.then(|| Link::plain("no longer shared").styled(LinkStyle::Warning));
+            let badge =
+                layer.is_lost.then(|| Link::plain("missing or no longer shared").styled(LinkStyle::Warning));
             inherited.push(row(name, "Remove", "remove-layer", badge));
         }
         shared.extend(environment.shared_with.iter().map(|name| row(name, "Stop sharing", "withdraw", None)));

@@ -49,7 +49,7 @@ fn sharing_needs_consent_is_not_transitive_and_can_be_withdrawn() {
     assert_eq!(cy.ok(withdraw), "already up to date\n");
     let remove = "project layer /secret/shop -e prod --remove platform/common";
     bob.expect(GET, 3, remove);
-    ada.expect("project show shop", 0, "platform/common (no longer shared)");
+    ada.expect("project show shop", 0, "platform/common (missing or no longer shared)");
     ada.ok(&format!("{remove} --yes"));
     assert_eq!(bob.ok("env get HOST --in shop -e prod"), "real");
 }
