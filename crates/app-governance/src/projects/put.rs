@@ -150,9 +150,14 @@ impl<'c> Planner<'_, 'c> {
             let original =
                 self.projects.find(self.view, &self.sibling(from)?)?.ok_or(AppError::NO_SUCH_PROJECT)?;
             let gone = self.gone(&original)?;
-            for Environment { name, .. } in original.environments.iter().filter(|it| !gone.contains(&it.name))
+            for Environment { name, previews, .. } in
+                original.environments.iter().filter(|it| !gone.contains(&it.name))
             {
-                requested.push((name.to_string(), copy(&original, name.as_str())?));
+                // An environment of previews outlives its own map.
+                let (_, path) = parse_environment(&original, name.as_str())?;
+                let is_empty = previews.is_some() && !secrets::exists(&**self.view, &path)?;
+                let source = if is_empty { Source::Unspecified } else { copy(&original, name.as_str())? };
+                requested.push((name.to_string(), source));
             }
         }
         if put.adopt {
@@ -186,10 +191,12 @@ impl<'c> Planner<'_, 'c> {
             (None, Source::Copied { is_folder, .. }) => *is_folder,
             (None, _) => false,
         };
+        // Such an environment keeps its variables in its map, whether or not a pull request is open.
+        let has_previews = recorded.as_ref().is_some_and(|it| it.previews.is_some());
         match source {
             Source::Adopted => {}
             Source::Unspecified if is_folder => {}
-            _ if has_folder && (is_folder || recorded.is_none()) => {
+            _ if has_folder && !has_previews && (is_folder || recorded.is_none()) => {
                 return Err(taken(format_args!("{path} is already a folder")));
             }
             Source::Unspecified => self.provide_secret(path.clone(), Content::Empty)?,

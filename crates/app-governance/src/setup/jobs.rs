@@ -6,6 +6,9 @@ use hyperion_vault_core::setup::{BRANCH, PULL_REQUESTS, TAG};
 use super::Answers;
 
 const DEFAULT_BRANCH: &str = "main";
+/// Leaves out `parent_pipeline`, because the child pipelines of a merge request and of its branch have the same claims.
+const GITLAB_BRANCH_SOURCES: [&str; 8] =
+    ["push", "schedule", "web", "api", "trigger", "pipeline", "chat", "webide"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Jobs<'a> {
@@ -61,6 +64,7 @@ impl Jobs<'_> {
     }
 
     /// The ref of a merge request is its source branch. The JWT method refuses it for a role with these four claims.
+    /// A login for one branch binds no more, because earlier releases set it up to admit that branch's child pipelines.
     pub(super) fn at_gitlab(self, project: &str) -> Claims {
         let project = claim("project_path", &[project]);
         let (kind, name) = match self {
@@ -68,7 +72,12 @@ impl Jobs<'_> {
             Jobs::Tag(name) => ("tag", name),
             Jobs::PullRequests => return vec![project, claim("pipeline_source", &["merge_request_event"])],
         };
-        vec![project, claim("ref", &[name]), claim("ref_type", &[kind]), claim("ref_protected", &["true"])]
+        let mut claims = vec![project, claim("ref", &[name]), claim("ref_type", &[kind])];
+        claims.push(claim("ref_protected", &["true"]));
+        if matches!(self, Jobs::Branch(_)) && self.is_pattern() {
+            claims.push(claim("pipeline_source", &GITLAB_BRANCH_SOURCES));
+        }
+        claims
     }
 }
 

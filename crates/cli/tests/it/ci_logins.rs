@@ -33,6 +33,9 @@ fn jobs(provider: &str) -> Vec<(Value, &'static str)> {
         (at_gitlab("push", "tag", "main", true), ""),
         (at_gitlab("merge_request_event", "branch", "main", true), "pulls"),
         (at_gitlab("external_pull_request_event", "branch", "main", true), ""),
+        (at_gitlab("parent_pipeline", "branch", "release/1", true), ""),
+        (at_gitlab("parent_pipeline", "branch", "main", true), "main"),
+        (at_gitlab("parent_pipeline", "tag", "v1", true), "tags"),
         (json!({"project_path": "fork/shop", "pipeline_source": "merge_request_event"}), ""),
     ]
 }

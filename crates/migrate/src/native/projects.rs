@@ -2,6 +2,8 @@
 
 mod layers;
 
+use std::collections::BTreeSet;
+
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::layers::ProjectDetails;
 use hyperion_vault_api::projects::{EnvironmentInfo, EnvironmentRequest, ProjectInfo, PutProjectRequest};
@@ -30,6 +32,26 @@ pub(crate) async fn copy(run: &Run<'_>) -> Step<()> {
     }
     report_removed(run, FOLDER, |path| find(&originals, path).is_none() && find(&copies, path).is_some());
     Ok(())
+}
+
+/// Reports the previews in a mount of the source, and returns the names of their maps. A copy would never expire, and
+/// would keep its environment from having previews again.
+pub(crate) async fn leave_previews(run: &Run<'_>, mount: &str) -> Step<BTreeSet<String>> {
+    let problem = "Previews are not copied, and their CI logins give no access at the destination.";
+    let next_step = "Repeat `hyperion-vault setup` with --previews there, and run their jobs again.";
+    let mut names = BTreeSet::new();
+    for project in run.source.list_native(FOLDER, Client::list_projects).await? {
+        if project.mount != mount || !environments(&project).any(|it| it.is_folder) {
+            continue;
+        }
+        let name = format!("/{}", path(&project));
+        let previews = async |client: &Client| client.list_previews(&name).await;
+        for preview in run.source.list_native(FOLDER, previews).await? {
+            run.report(Category::Manual.at(&format!("{mount}/{}", preview.path), problem, next_step));
+            names.insert(preview.path);
+        }
+    }
+    Ok(names)
 }
 
 async fn list(client: &Client) -> Result<Vec<ProjectDetails>, ClientError> {
@@ -136,7 +158,7 @@ fn missing_environments(
 }
 
 fn compare_roles(run: &Run<'_>, project: &ProjectInfo, copy: &ProjectInfo) {
-    let access = |it: &EnvironmentInfo| (it.is_folder, it.read_role.clone(), it.write_role.clone());
+    let access = |it: &EnvironmentInfo| (it.read_role.clone(), it.write_role.clone());
     for old in environments(project) {
         if environment(copy, &old.name).is_some_and(|new| access(new) != access(old)) {
             let problem =

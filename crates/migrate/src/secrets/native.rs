@@ -13,6 +13,7 @@ use super::{plain, vanished, versioned};
 use crate::error::Step;
 use crate::journal::Item;
 use crate::mounts::SourceMount;
+use crate::native::projects::leave_previews;
 use crate::report::Category;
 use crate::run::Run;
 
@@ -21,9 +22,11 @@ const SET_AGAIN: &str = "Set them again at the destination.";
 pub(super) async fn copy(
     run: &Run<'_>,
     mount: &SourceMount,
-    names: Vec<String>,
+    mut names: Vec<String>,
     has_limit: bool,
 ) -> Step<()> {
+    let previews = run.recover(leave_previews(run, &mount.source).await)?.unwrap_or_default();
+    names.retain(|name| !previews.contains(name));
     let describe =
         async |client: &Client| client.clone().in_mount(&mount.source).describe_secrets("", "").await;
     let secrets = run.source.list_native(&mount.source, describe).await?;

@@ -110,7 +110,10 @@ pub(super) fn compose(
     }
     let text = pack(key, layout, draft)?.to_text(&instructions(draft))?;
     draft.notes.retain(|note| !note.starts_with(WRITE_NOTE));
-    draft.notes.push(format!("{WRITE_NOTE} {path}."));
+    let earlier = draft.memo.get(PATH).map(SecretText::expose);
+    let left = earlier.filter(|earlier| *earlier != path && Path::new(earlier).exists());
+    let warning = left.map(|left| format!(" Delete {left} yourself, because it has the same recovery key."));
+    draft.notes.push(format!("{WRITE_NOTE} {path}.{}", warning.unwrap_or_default()));
     draft.memo.insert(TEXT.to_owned(), SecretText::new(text));
     draft.memo.insert(PATH.to_owned(), SecretText::new(Zeroizing::new(path)));
     Ok(())

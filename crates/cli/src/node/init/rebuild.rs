@@ -169,7 +169,8 @@ pub(super) async fn restore(client: &Client, layout: &Layout, draft: &Draft) -> 
         "Restored {backup}. The kit also opens future backups: remove it from this machine, and keep it."
     ))?;
     // With --yes, nobody has read the plan.
-    draft.memo.get(WARNING).map_or(Ok(()), |warning| line(warning.expose()))
+    let Some(warning) = draft.memo.get(WARNING) else { return Ok(()) };
+    line(&format!("{}\n--change restores no data. {}.", warning.expose(), layout.how_to_start_over()))
 }
 
 fn is_rehearsal(draft: &Draft) -> bool {

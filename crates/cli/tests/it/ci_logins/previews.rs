@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::team::{SHOP, Team, at_github, at_gitlab, login_request};
 use crate::agreement::caller::Caller;
-use crate::terminal::{expect_code, run};
-use crate::vault::{ADMIN, expect};
+use crate::terminal::{command, expect_code, run};
+use crate::vault::{ADMIN, Vault, expect};
 
 const GRANT: [&str; 3] = ["jobs", "preview", "previews"];
 
@@ -50,6 +50,7 @@ async fn job_reaches_only_its_own_preview() {
     job.expect(&write("shop/preview/pr-12"), 403).await;
     job.json(&create("pr-12")).await;
     job.json(&write("shop/preview/pr-12")).await;
+    expect_code(&run(&team.vault, &["env", "create", "preview", "--in", "shop"]), 0, "");
     assert!(job.expect(&create("pr-12"), 200).await.contains("extended preview"));
     assert_eq!(job.json("GET /v1/secrets/shop/preview/pr-12").await["data"], json!({"KEY": "kept"}));
     for (name, status) in [("preview", 200), ("preview/pr-13", 403), ("base", 403), ("prod", 403)] {
@@ -183,6 +184,22 @@ async fn only_abandoned_previews_expire() {
         admin.expect(&format!("GET /v1/secrets/shop/{name}"), status).await;
     }
     assert!(admin.expect(&format!("GET {SHOP}/audit"), 200).await.contains("expired preview"));
+}
+
+#[tokio::test]
+async fn migrate_leaves_previews_behind() {
+    let old = Team::start().await;
+    let login = old.add_login(SHOP, "github", GRANT, json!({})).await;
+    old.job(&login, pull_request(12)).await.json(&create("pr-12")).await;
+    let new = Vault::start(&[("VAULT_READ_AUTH", "token")]);
+    let from = format!("http://{}", old.vault.address());
+    let mut migrate = command(&new, &["migrate", "--json", "--without-logins", "--from", &from]);
+    let output = migrate.env("VAULT_SOURCE_TOKEN", ADMIN).output().unwrap();
+    expect_code(&output, 0, "secret/shop/preview/pr-12");
+    assert!(!String::from_utf8_lossy(&output.stdout).contains("other roles"));
+    for (name, status) in [("preview", 200), ("preview/pr-12", 404)] {
+        expect(new.admin(Method::GET, &format!("/v1/secrets/shop/{name}")), status).await;
+    }
 }
 
 #[tokio::test]

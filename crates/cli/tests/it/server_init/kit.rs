@@ -85,6 +85,7 @@ fn a_resumed_setup_puts_the_corrected_settings_in_the_kit() {
     outcome(&mut machine.init(""), 1, "the setup is unfinished");
     let early = read_kit(&kit_of(&machine));
     fs::remove_dir(machine.file("data/vault.kit")).unwrap();
+    outcome(&mut machine.init("--save-kit=other --dry-run"), 0, "hyperion-vault-kit.txt yourself");
     append(&machine, "VAULT_BACKUP_KEEP=30\n");
     outcome(&mut machine.init(""), 0, "discard any earlier copy");
     let kit = read_kit(&kit_of(&machine));

@@ -116,6 +116,15 @@ async fn removals_and_renames_consider_references() {
 }
 
 #[tokio::test]
+async fn writer_of_a_layer_learns_that_hidden_environments_were_not_checked() {
+    let Team { vault: _vault, admin, mut bob, .. } = start().await;
+    let grant = r#"{"kind":"person","name":"bob","access":{"base":"write","dev":"write"}}"#;
+    admin.api.json(&format!("POST /v1/admin/projects/shop/access {grant}")).await;
+    press_like(bob.open(EDITOR).await.press("open=0::REGION", &[]).await, "stage", "0::REGION,remove").await;
+    bob.press("review", &[]).await.shows("that you cannot see were not checked").lacks("shop/prod");
+}
+
+#[tokio::test]
 async fn settings_leave_the_variables_alone() {
     let Team { vault, mut bob, .. } = start().await;
     let settings = link(bob.open(DEV).await, "?settings");
@@ -175,6 +184,15 @@ async fn only_members_learn_whom_to_ask() {
     let mut reader =
         Tab::new(&vault, &token_with_permissions(&vault, "dev", &[("read", "shop/dev")]).await).await;
     reader.open(EDITOR).await.shows("shop/base could not be read").shows("ask an owner: ada").lacks("REGION");
+}
+
+#[tokio::test]
+async fn folder_environment_links_to_its_list() {
+    let vault = Vault::start(&[]);
+    store(&vault, "dev/app", json!({"A": "a"})).await;
+    let mut tab = Tab::admin(&vault).await;
+    tab.api.json(r#"PUT /v1/admin/projects/shop {"adopt":true}"#).await;
+    tab.open(MANAGE).await.shows("/ui/secrets/shop/dev/");
 }
 
 #[tokio::test]

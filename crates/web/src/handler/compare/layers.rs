@@ -33,7 +33,7 @@ impl Recorded {
         let parent = environments.iter().find(|it| it.is_folder && relative_name(path, &it.path).is_some());
         let Some(parent) = parent else { return Vec::new() };
         let mut layers = parent.layers.clone();
-        if self.previews.iter().any(|preview| preview.path == path) {
+        if parent.has_previews {
             layers.push(LayerSummary { path: parent.path.clone(), is_folder: false, is_lost: false });
         }
         layers

@@ -130,6 +130,10 @@ pub(super) async fn warnings(
             let mut unchecked = open_others(ui, project, &stacks, &mut maps, call).await?;
             let own = project.summary.environments.iter().filter(|it| it.path == outcome.name());
             unchecked.extend(own.flat_map(|it| it.shared_with.clone()));
+            // Only owners see every environment that inherits a layer.
+            if stacks.len() > 1 && !project.summary.can_manage {
+                unchecked.push("any environments that you cannot see".to_owned());
+            }
             warnings.extend(
                 (!unchecked.is_empty())
                     .then(|| format!("References in {} were not checked", unchecked.join(", "))),

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use hyperion_vault_server::config::expand_spellings;
 use hyperion_vault_server::config::settings_table::{
-    BACKUP_DIR, DATA_DIR, RECOVERY_RECIPIENTS, TLS_NAMES, is_library_variable, setting_of, shown,
+    BACKUP_DIR, DATA_DIR, PEERS, RECOVERY_RECIPIENTS, TLS_NAMES, is_library_variable, setting_of, shown,
 };
 use hyperion_vault_server::kit::KitRecord;
 use rustix::fs::{Access, access};
@@ -99,9 +99,15 @@ fn take_vault_name(args: &InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
         draft.name = shared.clone().unwrap_or_default();
     }
     if let Some(name) = args.name.clone().or(shared).filter(|name| *name != draft.name) {
-        if let Some(names) = draft.settings.get_mut(TLS_NAMES.name) {
-            names.clone_from(&name);
+        let peers = draft.get(PEERS.name).unwrap_or_default();
+        let has_own_name = peers.contains(',') || peers.contains(&format!("={}:", draft.name));
+        let mut names = draft.list(TLS_NAMES.name);
+        if names.first().is_some_and(|first| *first != name) {
+            names = vec![name.clone()];
+        } else if has_own_name {
+            names.retain(|other| *other != draft.name);
         }
+        draft.set_list(TLS_NAMES.name, names);
         draft.name = name;
     }
     ensure!(
@@ -109,4 +115,21 @@ fn take_vault_name(args: &InitArgs, draft: &mut Draft) -> anyhow::Result<()> {
         "the settings do not say at which name clients reach the vault; add --name"
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kit_omits_only_the_name_of_the_node() {
+        for (peers, expected) in [("1=10.0.0.1:8300", "vault,b,alias"), ("1=a:1,2=b:1", "vault,alias")] {
+            let mut draft = Draft { name: "b".to_owned(), ..Draft::default() };
+            draft.set(PEERS.name, peers);
+            draft.set(TLS_NAMES.name, "vault,b,alias");
+            take_vault_name(&InitArgs::default(), &mut draft).unwrap();
+            assert_eq!(draft.name, "vault");
+            assert_eq!(draft.get(TLS_NAMES.name), Some(expected));
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use hyperion_vault_app_governance::projects::EnvironmentSummary;
 
 use super::{Request, environment_address};
+use crate::response::secret_url;
 use crate::view::{AdminPage, Alert, Block, Link, LinkStyle, Row, Table};
 
 /// Returns tasks with their labels. Copying counts as reading.
@@ -35,7 +36,14 @@ pub(super) async fn fill(request: &Request<'_>, page: &mut AdminPage, may_copy: 
 }
 
 fn row(request: &Request<'_>, environment: &EnvironmentSummary, may_copy: bool) -> Row {
-    let address = environment.can_read.then(|| environment_address(&request.project, &environment.path));
+    let address = environment.can_read.then(|| {
+        // A folder can be empty, or hold secrets that the editor cannot change.
+        if environment.is_folder && !environment.has_previews {
+            secret_url(&request.project.mount, &environment.path) + "/"
+        } else {
+            environment_address(&request.project, &environment.path)
+        }
+    });
     let access = match (environment.can_read, environment.can_write) {
         (true, true) => "read and write",
         (true, false) => "read",
