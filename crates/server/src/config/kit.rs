@@ -25,6 +25,7 @@ use super::settings_table::{self as table, Setting, Sharing, Values, is_library_
 pub const NOT_IN_KIT: [&str; 3] = ["VAULT_LOCAL_", "VAULT_CLUSTER_", "VAULT_RAFT_TLS_"];
 /// They are changed for a while to find a fault, and a rebuild does not depend on them.
 const NOT_COMPARED: [Setting; 2] = [table::LOG, table::LOG_FORMAT];
+const NETWORKS: [Setting; 3] = [table::ALLOWED_IPS, table::METRICS_ALLOWED_IPS, table::TRUSTED_PROXIES];
 /// Files that every renewal of a certificate replaces.
 const RENEWED: [&str; 3] =
     [table::TLS_KEY.name, table::TRANSIT_CLIENT_CERT.name, table::TRANSIT_CLIENT_KEY.name];
@@ -188,11 +189,19 @@ fn portable(env: &Environment, setting: &Setting, text: &str) -> String {
         _ if *setting == table::BACKUP_DIR => backup_directory(env, text).unwrap_or_else(|_| text.to_owned()),
         _ if Sharing::of(setting.name) == Sharing::Port => listener(text),
         _ if [table::TLS_NAMES, table::TLS_CA_NAMES].contains(setting) => vault_names(env, text),
+        _ if NETWORKS.contains(setting) => normalized(
+            setting,
+            &Vec::from_iter(text.split(',').map(str::trim).map(without_host_prefix)).join(","),
+        ),
         Values::Path => text.to_owned(),
         Values::Number { .. } | Values::Words(_) | Values::Text(_) | Values::List(_) | Values::Secret => {
             normalized(setting, text)
         }
     }
+}
+
+fn without_host_prefix(network: &str) -> &str {
+    network.strip_suffix(if network.contains(':') { "/128" } else { "/32" }).unwrap_or(network)
 }
 
 fn backup_directory(env: &Environment, text: &str) -> io::Result<String> {

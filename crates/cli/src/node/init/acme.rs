@@ -94,6 +94,16 @@ pub(crate) fn draft(args: &AcmeArgs, layout: &Layout, draft: &mut Draft) -> anyh
     Ok(())
 }
 
+/// If the options or `assignments` name another service, drops what applied only to the former one.
+pub(super) fn leave_former_service(args: &AcmeArgs, assignments: &[String], draft: &mut Draft) {
+    let assigned =
+        assignments.iter().find_map(|text| text.strip_prefix(ACME_DIRECTORY.name)?.strip_prefix('='));
+    let directories = draft.get(ACME_DIRECTORY.name).zip(args.acme_directory.as_deref().or(assigned));
+    if directories.is_some_and(|(old, new)| parse_url(old).ok() != parse_url(new).ok()) {
+        draft.remove(&[ACME_ACCEPT_TERMS.name, ACME_CA_FILE.name, ACME_EAB_KEY.name, ACME_EAB_KEY_ID.name]);
+    }
+}
+
 /// The port for challenges, if ACME is used.
 pub(crate) fn port(draft: &Draft) -> Option<u16> {
     draft.get(ACME_DIRECTORY.name)?;
@@ -154,6 +164,24 @@ fn conditions(service: &Service) -> anyhow::Result<(Option<String>, bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_service_inherits_no_binding_trust_or_consent() {
+        let option = |url: &str| AcmeArgs { acme_directory: Some(url.to_owned()), ..AcmeArgs::default() };
+        for (args, assignments, remaining) in [
+            (option("https://old.example/dir"), vec![], 5),
+            (option("https://new.example/dir"), vec![], 1),
+            (AcmeArgs::default(), vec!["VAULT_ACME_DIRECTORY=https://new.example/dir".to_owned()], 1),
+        ] {
+            let mut draft = Draft::default();
+            draft.set(ACME_DIRECTORY.name, "https://old.example/dir");
+            for name in ["ACCEPT_TERMS", "CA_FILE", "EAB_KEY_FILE", "EAB_KEY_ID"] {
+                draft.set(&format!("VAULT_ACME_{name}"), "value");
+            }
+            leave_former_service(&args, &assignments, &mut draft);
+            assert_eq!(draft.settings.len(), remaining);
+        }
+    }
 
     #[test]
     fn only_a_private_service_gets_private_names() {

@@ -156,15 +156,18 @@ fn revise(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Resu
         before.get(name) != after.get(name) || before.has_secret(name) != after.has_secret(name)
     };
     args.named_settings().filter(is_changed).try_for_each(|name| refuse_fixed(name, layout))?;
-    let is_opened = is_changed(&ALLOWED_IPS.name)
-        && after.list(ALLOWED_IPS.name).iter().any(|network| network.ends_with("/0"));
+    // Any restart also applies an allowlist that was edited by hand.
     ensure!(
-        !is_opened
-            || after.get(READ_AUTH.name) == Some("token")
-            || args.named_settings().any(|name| name == READ_AUTH.name),
-        "this node allows reads without a token, so allowing every address would publish its secrets; add --set VAULT_READ_AUTH=token"
+        !is_public(after) || args.named_settings().any(|name| name == READ_AUTH.name),
+        "this node allows reads without a token, so allowing every address would publish its secrets; add --set \
+         VAULT_READ_AUTH=token, or --set VAULT_READ_AUTH=none if that is intended"
     );
     Ok(())
+}
+
+fn is_public(node: &Draft) -> bool {
+    node.get(READ_AUTH.name) != Some("token")
+        && node.list(ALLOWED_IPS.name).iter().any(|network| network.ends_with("/0"))
 }
 
 impl<'a> Change<'a> {
@@ -180,12 +183,19 @@ impl<'a> Change<'a> {
         let installed = systemd::read_drop_in(layout)?;
         let drop_in = drop_in.filter(|lines| *lines != installed);
         // The server may not be running with what the files say.
-        let is_unapplied = args.given()?.is_empty() || drop_in.is_some() || Journal::read(layout)?.is_some();
+        let is_unapplied = args.given()?.is_empty()
+            || is_public(&record.draft)
+            || drop_in.is_some()
+            || Journal::read(layout)?.is_some();
         if rewrite.is_empty()
             && !is_unapplied
             && before.name == record.draft.name
             && !readiness::lacks_certificate(&settings)?
         {
+            // Otherwise a plain rerun with these options would keep asking for --change.
+            if !args.dry_run && !record.differing(args)?.is_empty() {
+                save_options(args, layout, &mut record)?;
+            }
             return Ok(None);
         }
         let was_running = match layout.is_systemd {
@@ -313,10 +323,7 @@ impl<'a> Change<'a> {
         let layout = self.layout;
         let after = self.record.draft.outline();
         let other_nodes = notes::other_nodes(layout, &self.record.draft, &self.rewrite);
-        if !self.record.is_by_hand {
-            self.record.remember(args)?;
-            self.record.save(layout, Stage::Finished)?;
-        }
+        save_options(args, layout, &mut self.record)?;
         journal.commit(layout)?;
         let restart = if self.needs_restart() { " Restart the server to apply it." } else { "" };
         let mut paragraphs = vec![format!("The change is made.{restart}")];
@@ -326,6 +333,14 @@ impl<'a> Change<'a> {
         line(&format!("\n{}", paragraphs.join("\n\n")))?;
         kit::after_change(layout, &after)?.map_or(Ok(()), |advice| line(&format!("\n{advice}")))
     }
+}
+
+fn save_options(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Result<()> {
+    if record.is_by_hand {
+        return Ok(());
+    }
+    record.remember(args)?;
+    record.save(layout, Stage::Finished)
 }
 
 async fn go_back(layout: &Layout, journal: &Journal) -> anyhow::Result<()> {

@@ -1,7 +1,9 @@
 //! Lets an unfinished setup continue with other answers than those of its first run.
 
 use anyhow::ensure;
-use hyperion_vault_server::config::settings_table::{KMS_KEY_ID, NODE_ID, PEERS, READ_AUTH};
+use hyperion_vault_server::config::settings_table::{
+    DATA_DIR, DB_PATH, KMS_KEY_ID, KMS_MODE, NODE_ID, PEERS, READ_AUTH,
+};
 use hyperion_vault_server::preflight;
 
 use super::args::{InitArgs, MasterKey};
@@ -14,6 +16,7 @@ use super::{kit, master_key, rebuild};
 
 /// A repeated option is not applied again, because the operator may have corrected its setting in `vault.env`.
 pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Result<()> {
+    ensure!(!args.new_ca, "the setup is unfinished; finish it without --new-ca, and then replace the CA");
     let differing = record.differing(args)?;
     if differing.is_empty() {
         return Ok(());
@@ -39,7 +42,9 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
         record.draft.notes.clear();
     }
     let default_address = format!("{}:8300", record.draft.host());
+    let before = record.draft.outline();
     revision::apply(&new, layout, record)?;
+    check_settings(&before, layout, record, has_data)?;
     let allows_tokenless = record.draft.get(READ_AUTH.name) != Some("token");
     ensure!(!(allows_tokenless && record.options.is_new_vault()), "a new vault needs VAULT_READ_AUTH=token");
     if new.name.is_some()
@@ -55,6 +60,34 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
         master_key::draft(&mut new, layout, &mut record.draft)?;
     }
     apply_rest(&new, layout, record)
+}
+
+/// Refuses a --set or --unset that would part the node from its data, its master key or its cluster.
+fn check_settings(before: &Draft, layout: &Layout, record: &Record, has_data: bool) -> anyhow::Result<()> {
+    let after = &record.draft;
+    for name in before.settings.keys().chain(after.settings.keys()) {
+        ensure!(
+            before.get(name) == after.get(name) || !is_fixed(name, has_data, record.options.join.is_some()),
+            "this setup can no longer change {name}. Omit it. {}",
+            layout.how_to_start_over()
+        );
+    }
+    Ok(())
+}
+
+/// The way to reach a master key, such as an address or a PIN, can always be corrected.
+fn is_fixed(setting: &str, has_data: bool, has_cluster: bool) -> bool {
+    let identity = [
+        NODE_ID.name,
+        KMS_MODE.name,
+        KMS_KEY_ID.name,
+        "VAULT_LOCAL_",
+        "VAULT_PKCS11_KEY",
+        "VAULT_TRANSIT_KEY",
+    ];
+    ((has_data || has_cluster) && is_among(setting, &identity))
+        || (has_data && [DATA_DIR.name, DB_PATH.name].contains(&setting))
+        || (has_cluster && setting == PEERS.name)
 }
 
 /// The chosen provider keeps what `vault.env` and --set gave it.
@@ -102,6 +135,23 @@ fn apply_rest(new: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::R
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_fixes_its_place_and_key_but_not_the_way_to_the_key() {
+        let directory = tempfile::tempdir().unwrap();
+        let layout = Layout::find(Some(directory.path())).unwrap();
+        let record = Record::new(InitArgs::default(), Draft::default());
+        for (name, is_allowed) in [
+            ("VAULT_DATA_DIR", false),
+            ("VAULT_LOCAL_MASTER_KEY_FILE", false),
+            ("VAULT_TRANSIT_CA_FILE", true),
+        ] {
+            let mut before = Draft::default();
+            before.set(name, "value");
+            check_settings(&before, &layout, &record, false).unwrap();
+            assert_eq!(check_settings(&before, &layout, &record, true).is_ok(), is_allowed, "{name}");
+        }
+    }
 
     #[test]
     fn corrected_provider_keeps_its_settings() {

@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use hyperion_vault_server::config::settings_table::{
-    ACME_ACCOUNT_KEY, READ_AUTH, TABLE, TLS_CA_CERT, TLS_CA_KEY, TLS_CA_NAMES, TLS_NAMES,
+    ACME_ACCOUNT_KEY, API_LISTEN, READ_AUTH, TABLE, TLS_CA_CERT, TLS_CA_KEY, TLS_CA_NAMES, TLS_NAMES,
 };
 
 use super::args::{InitArgs, Tls};
@@ -11,7 +11,7 @@ use super::draft::Draft;
 use super::files::read_if_present;
 use super::layout::Layout;
 use super::record::{Record, Stage};
-use super::{answers, https, private_ca};
+use super::{acme, answers, https, private_ca};
 
 /// The prefixes of the options that choose the certificate.
 pub(super) const TLS_OPTIONS: [&str; 3] = ["tls", "acme-", "ca-"];
@@ -27,12 +27,14 @@ pub(super) fn covers(option: &str) -> bool {
 pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> anyhow::Result<()> {
     let before = record.draft.outline();
     for name in &args.unset {
-        let is_known = TABLE.iter().any(|known| name.starts_with(known.name)) || !name.starts_with("VAULT_");
+        let is_known = TABLE.iter().any(|known| matches!(name.strip_prefix(known.name), Some("" | "_FILE")))
+            || !name.starts_with("VAULT_");
         ensure!(!name.contains('='), "--unset takes only the name of a setting");
         ensure!(name != READ_AUTH.name, "{name} must have a value; use --set");
         record.draft.settings.remove(&format!("{name}_FILE"));
         ensure!(record.draft.settings.remove(name).is_some() || is_known, "--unset: {name} is not a setting");
     }
+    acme::leave_former_service(&args.acme, &args.set, &mut record.draft);
     args.set.iter().try_for_each(|assignment| answers::assign(assignment, &mut record.draft))?;
     record.follow_rename();
     let has_new_names =
@@ -41,8 +43,8 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
     if has_new_names || has_option || args.new_ca {
         certificate(args.clone(), layout, &before, record)?;
     }
+    listen(args, record);
     let draft = &mut record.draft;
-    answers::listen(args, draft);
     if args.allow.is_some() {
         answers::allowlist(&mut args.clone(), draft)?;
     }
@@ -50,6 +52,17 @@ pub(super) fn apply(args: &InitArgs, layout: &Layout, record: &mut Record) -> an
         answers::backups(&mut args.clone(), draft)?;
     }
     answers::conclude(args, layout, draft)
+}
+
+/// Another port alone must not expose a node that listens on one interface.
+fn listen(args: &InitArgs, record: &mut Record) {
+    let port = args.listen.as_deref().filter(|text| !text.contains(':') && record.stage == Stage::Finished);
+    let present = record.draft.get(API_LISTEN.name).and_then(|address| address.rsplit_once(':'));
+    let address = present.zip(port).map(|((host, _), port)| format!("{host}:{port}"));
+    match address {
+        Some(address) => record.draft.set(API_LISTEN.name, address),
+        None => answers::listen(args, &mut record.draft),
+    }
 }
 
 fn certificate(

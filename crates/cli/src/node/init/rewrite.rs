@@ -5,7 +5,7 @@ use std::fs::{self, File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use hyperion_vault_platform::private;
 use hyperion_vault_server::config::settings_table::{
     API_LISTEN, API_PORT, BACKUP_DIR, BACKUP_S3_URL, DATA_DIR, READ_AUTH, shown,
@@ -63,6 +63,11 @@ impl Rewrite {
         for (name, content) in &draft.files {
             let found = read_if_present(&layout.config.join(name))?;
             if found.as_ref().is_none_or(|found| found.as_str() != content.expose()) {
+                ensure!(
+                    !layout.config.join(name).is_symlink(),
+                    "{} is a link to a file that other programs may use; replace the link with a copy first",
+                    layout.file(name)
+                );
                 files.insert(name.clone(), found);
             }
         }

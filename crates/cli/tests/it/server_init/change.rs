@@ -32,6 +32,10 @@ async fn changes_a_running_node_and_undoes_it() {
         "{plan}"
     );
     assert!(plan.contains("- OUR_PIN") && !plan.contains("1234-5678"), "{plan}");
+    assert!(plan.contains("What OUR_PIN held stays in") && plan.contains("vault.env.previous"), "{plan}");
+    let port = free_port();
+    let listener = format!("+ VAULT_API_LISTEN=127.0.0.1:{port}");
+    outcome(&mut machine.change(&format!("--listen={port} --dry-run")), 0, &listener);
     for (option, text) in [
         ("--master-key=aws", "kms rewrap"),
         ("--kms-secret-file=pin", "does not apply to this kind of master key"),
@@ -40,6 +44,7 @@ async fn changes_a_running_node_and_undoes_it() {
         ("--name=vault.example", "--new-ca"),
         ("--backup-to=/dev/null/backups", "not a directory"),
         ("--unset=VAULT_READ_AUTH", "must have a value"),
+        ("--unset=VAULT_BACKUP_DIRR", "is not a setting"),
     ] {
         outcome(&mut machine.change(&format!("--allow=10.0.0.0/8 {option}")), 1, text);
     }
@@ -49,6 +54,9 @@ async fn changes_a_running_node_and_undoes_it() {
     outcome(&mut machine.change(options), 0, "Restart the server");
     outcome(&mut machine.change(options), 0, "already has these settings");
     outcome(&mut machine.init(options), 0, "already set up");
+    let respelled = format!("{options}/");
+    outcome(&mut machine.change(&respelled), 0, "already has these settings");
+    outcome(&mut machine.init(&respelled), 0, "already set up");
     drop(server);
     let server = machine.start(&printed, "ca.crt").await;
     outcome(&mut ada.cli("secret get absent"), 4, "");
@@ -113,6 +121,21 @@ fn node_that_was_set_up_by_hand_keeps_its_lines_and_its_read_rule() {
     assert_eq!(settings(&machine), text + "VAULT_READ_AUTH=none\n");
     outcome(&mut machine.change("--tls=private-ca --name=localhost"), 0, "stops serving plain HTTP");
     assert!(!machine.file("init.json").exists());
+    machine.write("vault.env", &settings(&machine).replace("IPS=127.0.0.1", "IPS=any"));
+    outcome(&mut machine.change(""), 1, "would publish its secrets");
+    outcome(&mut machine.change("--set=VAULT_READ_AUTH=none --dry-run"), 0, "for a trial");
+}
+
+#[test]
+fn respelled_network_keeps_the_kit_current_and_a_linked_key_is_not_replaced() {
+    let machine = Machine::new();
+    outcome(&mut machine.init("--allow=127.0.0.1,::1"), 0, "");
+    let printed = outcome(&mut machine.change("--allow=::1/128,127.0.0.1/32"), 0, "The change is made");
+    assert!(!printed.contains("outdated"), "{printed}");
+    let target = machine.home.path().join("shared.key");
+    fs::rename(machine.file("ca.key"), &target).unwrap();
+    std::os::unix::fs::symlink(&target, machine.file("ca.key")).unwrap();
+    outcome(&mut machine.change("--new-ca"), 1, "is a link");
 }
 
 #[tokio::test]
@@ -126,6 +149,7 @@ async fn unfinished_setup_takes_corrected_answers() {
         free_port()
     );
     outcome(machine.init(&wrong).arg(audit), 1, "unfinished");
+    outcome(&mut machine.change("--new-ca"), 1, "without --new-ca");
     let master_key = fs::read(machine.file("master.key")).unwrap();
     fs::remove_dir_all(machine.file("blocked/audit")).unwrap();
 

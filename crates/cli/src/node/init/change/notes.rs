@@ -2,7 +2,9 @@
 
 use hyperion_vault_core::server_ca::{CaFingerprint, FINGERPRINT_VARIABLE};
 use hyperion_vault_core::shell::ShellCommand;
-use hyperion_vault_server::config::settings_table::{PEERS, READ_AUTH, TLS_CA_NAMES, TLS_NAMES, shown};
+use hyperion_vault_server::config::settings_table::{
+    PEERS, READ_AUTH, TABLE, TLS_CA_NAMES, TLS_NAMES, shown,
+};
 
 use crate::node::init::args::Tls;
 use crate::node::init::bundle::BACKUP_PLACES;
@@ -18,6 +20,7 @@ pub(super) fn consequences(layout: &Layout, before: &Draft, after: &Draft) -> an
     let mut notes = Vec::from_iter(address(before, after));
     notes.extend(node_address(before, after));
     notes.extend(trust(layout, before, after)?);
+    notes.extend(leftovers(layout, before, after));
     for setting in BACKUP_PLACES {
         if let Some(place) = before.get(setting).filter(|place| after.get(setting) != Some(*place)) {
             notes.push(format!(
@@ -30,6 +33,26 @@ pub(super) fn consequences(layout: &Layout, before: &Draft, after: &Draft) -> an
         notes.push("Warning: the allowed addresses can read secrets without a token. To require one, add --set VAULT_READ_AUTH=token.".to_owned());
     }
     Ok(notes)
+}
+
+/// Where the secrets that this change removes or replaces remain on disk.
+fn leftovers(layout: &Layout, before: &Draft, after: &Draft) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (name, value) in &before.settings {
+        if after.settings.get(name) == Some(value) {
+            continue;
+        }
+        let setting = name.strip_suffix("_FILE");
+        let file = if shown(name, value) != *value {
+            layout.file("vault.env.previous")
+        } else if TABLE.iter().any(|known| known.is_secret() && Some(known.name) == setting) {
+            value.clone()
+        } else {
+            continue;
+        };
+        notes.push(format!("What {name} held stays in {file}. Delete that file once you no longer need it."));
+    }
+    notes
 }
 
 /// The node as clients of the whole vault see it.
