@@ -74,7 +74,9 @@ impl Projects {
         match renamed.next_back() {
             Some(change) => {
                 let otherwise = advice.map(|text| format!("; if you meant another environment, {text}"));
-                Some(format!("{path} was renamed to {}{}", change.to, otherwise.unwrap_or_default()))
+                let later = renames.iter().filter(|next| next.position > change.position);
+                let current = later.fold(&change.to, |at, next| if next.from == *at { &next.to } else { at });
+                Some(format!("{path} was renamed to {current}{}", otherwise.unwrap_or_default()))
             }
             None => advice,
         }

@@ -49,6 +49,14 @@ impl Planner<'_, '_> {
         };
         if keep_secrets {
             self.note("remove", format_args!("the record of the {kind} {path}; its secrets and roles stay"));
+            for environment in &removed {
+                for layer in environment.layers() {
+                    self.warn(format!(
+                        "programs in {}/{} will start without the variables of {}",
+                        project.folder, environment.name, layer.path
+                    ));
+                }
+            }
         } else {
             self.note("delete", format_args!("{kind} {path}"));
             for secret in secrets {
