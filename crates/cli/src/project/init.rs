@@ -212,6 +212,8 @@ async fn import(
     }
     if !args.format.json {
         line(&lines(&report.steps))?;
+    } else if result.is_err() {
+        report.steps.iter().for_each(|step| report_error(&printable(step)));
     }
     result.context("the project is incomplete; rerun the command to resume")?;
     report.advice = next_steps(client, input.project, &plan, conflict);

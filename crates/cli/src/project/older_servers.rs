@@ -128,13 +128,13 @@ impl Sequence {
         lines
     }
 
-    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<Vec<String>> {
-        let mut lines = Vec::new();
+    /// Adds a line for each step as it completes, because a later one may fail.
+    pub(super) async fn apply(&self, client: &Client, lines: &mut Vec<String>) -> anyhow::Result<()> {
         for step in &self.steps {
             lines.push(step.create_map(client).await?);
             lines.extend(step.create_role(client).await?);
         }
-        Ok(lines)
+        Ok(())
     }
 }
 

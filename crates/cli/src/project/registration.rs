@@ -108,8 +108,8 @@ impl Registration {
         }
     }
 
-    /// Returns the lines to print.
-    pub(super) async fn apply(&self, client: &Client) -> anyhow::Result<Vec<String>> {
+    /// Adds the lines to print to `steps`, even if it fails halfway.
+    pub(super) async fn apply(&self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
         let project = &self.project;
         match &self.method {
             Method::OneCall(request) => {
@@ -117,15 +117,17 @@ impl Registration {
                 report_new_warnings(&change, &self.warnings);
                 let existing =
                     request.environments.iter().map(|each| format!("{project}/{} already exists", each.name));
-                Ok(if change.steps.is_empty() { existing.collect() } else { change.steps })
+                steps.extend(existing.filter(|_| change.steps.is_empty()));
+                steps.extend(change.steps);
+                Ok(())
             }
-            Method::Unregistered(sequence) => sequence.apply(client).await,
+            Method::Unregistered(sequence) => sequence.apply(client, steps).await,
             Method::MapsOnly(sequence) => {
-                let steps = sequence.apply(client).await?;
+                sequence.apply(client, steps).await?;
                 let command =
                     ShellCommand::new("project create").arg(format_args!("/{}/{project}", client.mount()));
                 report_error(&format!("warning: only an admin or an owner can create the roles: {command}"));
-                Ok(steps)
+                Ok(())
             }
         }
     }

@@ -53,7 +53,8 @@ impl Levels {
         let mut access = self.by_environment(&[])?;
         let only = access.pop_first().filter(|_| access.is_empty());
         only.ok_or_else(|| {
-            UsageError("a project's token or CI login is for one environment; create one for each".to_owned())
+            UsageError("a project's token or CI login is for one environment and its layers; create one for each, or let \
+                 one environment inherit the others with `project layer`".to_owned())
         })
     }
 

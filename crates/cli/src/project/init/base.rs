@@ -1,6 +1,8 @@
-//! Makes the environment `base` a layer of those that are imported with it.
+//! Makes the environment `base` a layer of the others that the files define.
 
-use hyperion_vault_api::client::Client;
+use std::collections::BTreeSet;
+
+use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::layers::LayersRequest;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::shell::ShellCommand;
@@ -15,18 +17,68 @@ pub(super) struct Inheritance {
 }
 
 impl Inheritance {
-    /// Only environments that get their first values take part, so that nobody gains access to stored ones.
-    pub(super) fn among(project: &str, imported: &[String], files: &Files) -> Option<Inheritance> {
-        let heirs: Vec<_> = imported.iter().filter(|name| files.inherits_base(name)).cloned().collect();
-        let applies = imported.iter().any(|name| name == BASE) && !heirs.is_empty();
-        applies.then(|| Inheritance { project: project.to_owned(), heirs })
+    /// Finds the environments that still lack the layer, and adds what will happen to `remarks`.
+    pub(super) async fn plan(
+        client: &Client,
+        project: &str,
+        files: &Files,
+        skipped: &[String],
+        remarks: &mut BTreeSet<String>,
+    ) -> Option<Inheritance> {
+        if !files.is_base(BASE) {
+            return None;
+        }
+        // The project may not exist yet.
+        let details = client.read_project_details(project).await.ok();
+        let path = format!("{project}/{BASE}");
+        let mut heirs: Vec<String> = files.environments.keys().cloned().collect();
+        heirs.retain(|name| {
+            let layers = details.as_ref().and_then(|details| details.layers.get(name));
+            let has_layer = layers.into_iter().flatten().any(|layer| layer.path == path && !layer.is_lost);
+            files.inherits_base(name) && !skipped.contains(name) && !has_layer
+        });
+        if heirs.is_empty() {
+            remarks.insert("note: --with-base adds no new layer".to_owned());
+            return None;
+        }
+        let names = heirs.join(", ");
+        let inheritance = Inheritance { project: project.to_owned(), heirs };
+        if !files.environments.contains_key(BASE) || skipped.iter().any(|name| name == BASE) {
+            remarks.insert(inheritance.warning(client, "it is not part of this import"));
+            return None;
+        }
+        remarks
+            .insert(format!("note: {BASE} becomes a layer of {names}, whose readers can then read it too"));
+        if details.is_some_and(|details| details.project.can_manage) {
+            remarks.extend(match inheritance.holders(client).await {
+                Ok(holders) if holders.is_empty() => None,
+                Ok(holders) => Some(format!("warning: these will be able to read {path}: {holders}")),
+                Err(error) => Some(format!("warning: cannot show who will be able to read {path}: {error}")),
+            });
+        }
+        Some(inheritance)
     }
 
-    pub(super) fn remark(&self) -> String {
-        format!(
-            "note: {BASE} becomes a layer of {}, whose readers can then read it too",
-            self.heirs.join(", ")
-        )
+    /// Lists who holds the roles of the heirs. The server cannot preview a layer that does not exist yet.
+    async fn holders(&self, client: &Client) -> Result<String, ClientError> {
+        let access = client.project_access(&self.project).await?;
+        let temporary = client.temporary_access(&self.project).await?;
+        let members = access.members.into_iter().map(|it| (it.environment, it.kind, it.name));
+        let holders: BTreeSet<String> = members
+            .chain(access.credentials.into_iter().map(|it| (it.environment, it.kind, it.name)))
+            .chain(temporary.into_iter().filter(|it| it.active).map(|it| (it.environment, it.kind, it.name)))
+            .filter(|(environment, ..)| self.heirs.contains(environment))
+            .map(|(_, kind, name)| format!("{kind} {name}"))
+            .collect();
+        Ok(Vec::from_iter(holders).join(", "))
+    }
+
+    fn warning(&self, client: &Client, reason: &str) -> String {
+        let command = ShellCommand::new("project layer")
+            .arg(FullPath::of(client.mount(), &self.project))
+            .option("-e", self.heirs.join(","))
+            .option("--add", BASE);
+        format!("warning: {BASE} is not a layer yet: {reason}; an owner can add it with `{command}`")
     }
 
     /// A failure is only a warning, because older vaults and callers who are no owners can import all the same.
@@ -42,13 +94,7 @@ impl Inheritance {
                 change.steps
             }
             Err(error) => {
-                let command = ShellCommand::new("project layer")
-                    .arg(FullPath::of(client.mount(), &self.project))
-                    .option("-e", self.heirs.join(","))
-                    .option("--add", BASE);
-                report_error(&printable(&format!(
-                    "warning: {BASE} is not a layer yet: {error}; an owner can add it with `{command}`"
-                )));
+                report_error(&printable(&self.warning(client, &error.to_string())));
                 Vec::new()
             }
         }

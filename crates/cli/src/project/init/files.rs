@@ -20,8 +20,6 @@ const TESTING: [&str; 4] = ["local", "staging", "stage", "test"];
 /// Words in the names of templates, backups and the files of other tools.
 const NOT_ENVIRONMENTS: &str = "age backup bak cjs copy default defaults dist enc encrypted example gpg js json keys me mjs \
     old orig sample save schema swp template tmpl toml tpl ts vault yaml yml";
-/// Words in the names of personal files that no framework loads.
-const PERSONAL_WORDS: [&str; 4] = ["mine", "override", "overrides", "personal"];
 const ENVIRONMENTS_MAX: usize = 64;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -266,7 +264,7 @@ impl Files {
     /// A layer gives people access, so the name of a file is not enough to make one.
     pub(super) fn choose_base(&mut self, is_layer: bool) {
         self.shares_base = is_layer;
-        if self.environments.contains_key(BASE) && !self.is_base(BASE) {
+        if (is_layer || self.environments.contains_key(BASE)) && !self.is_base(BASE) {
             let option = if self.framework.is_none() { "pass --with-base now, or " } else { "" };
             self.remarks.push(format!(
                 "note: this does not make {BASE} a layer; for that, {option}use `project layer` later"
@@ -351,22 +349,15 @@ fn classify(file: &str) -> Option<Kind> {
         Some(rest) => rest.strip_prefix(['.', '-', '_'])?,
         None => file.strip_suffix(".env")?.trim_start_matches('.'),
     };
-    let is_other = |word| NOT_ENVIRONMENTS.split(' ').chain(PERSONAL_WORDS).any(|other| other == word);
+    let is_other = |word| NOT_ENVIRONMENTS.split(' ').any(|other| other == word);
     let personal = label.strip_suffix(".local");
     Some(match parse_environment(personal.unwrap_or(label)) {
         _ if label.split(['.', '-', '_']).any(is_other) => Kind::Skipped,
         Err(_) => Kind::Skipped,
         Ok(name) if name == "local" => Kind::Personal(None),
         Ok(name) if personal.is_some() => Kind::Personal(Some(name)),
-        Ok(name) if is_local_variant(&name) => Kind::Skipped,
         Ok(name) => Kind::Environment(name),
     })
-}
-
-/// Recognizes names such as `dev-local` and `local_test`.
-fn is_local_variant(name: &str) -> bool {
-    let Some(("local", mode) | (mode, "local")) = name.split_once(['-', '_']) else { return false };
-    DEVELOPMENT.contains(&mode) || PRODUCTION.contains(&mode) || TESTING.contains(&mode)
 }
 
 #[cfg(test)]
@@ -402,7 +393,11 @@ mod tests {
             (".env.txt .env_QA prod.env", "{dev: [.env.txt], prod: [prod.env], qa: [.env_QA]} {}"),
             (".env .env.dev .env.prod", "{dev: [.env, .env.dev], prod: [.env, .env.prod]} {}"),
             (".env .env.dev.local .env.local", "{dev: [.env]} {dev: [.env.local, .env.dev.local]}"),
-            (".env .env.override .env.dev-local personal.env", "{dev: [.env]} {}"),
+            (".env.override personal.env", "{override: [.env.override], personal: [personal.env]} {}"),
+            (
+                ".env.dev-local .env.local_test",
+                "{dev-local: [.env.dev-local], local_test: [.env.local_test]} {}",
+            ),
             (".env.local", "{dev: [.env.local]} {}"),
             (".env.local .env.prod", "{prod: [.env.prod]} {}"),
             (".env .env.dev", ".env could hold production"),

@@ -11,6 +11,7 @@ use super::draft::Draft;
 use super::files::{Files, Layer};
 use super::framework::Framework;
 use super::placement::{Contents, place};
+use super::testing::hidden_by_runner;
 use crate::failure::with_hint;
 use crate::http_status::{DENIED, NOT_FOUND};
 use crate::output::report_error;
@@ -73,11 +74,11 @@ impl Plan {
             ));
         }
         let registration = Registration::plan(client, project, std::mem::take(&mut changes.wanted)).await?;
-        let inheritance = Inheritance::among(project, &changes.imported, files);
+        let inheritance =
+            Inheritance::plan(client, project, files, &changes.skipped, &mut draft.remarks).await;
         let framework = files.framework.or_else(Framework::detect);
         let cleanup = Cleanup::new(files, &draft.remaining, &changes.skipped, framework);
         draft.remarks.extend(changes.access_remark());
-        draft.remarks.extend(inheritance.as_ref().map(Inheritance::remark));
         draft.remarks.extend(registration.warnings().iter().cloned());
         draft.remarks.extend(differences::find(files, contents));
         draft.remarks.extend(cleanup.warnings);
@@ -137,7 +138,7 @@ impl Plan {
     /// Adds a line to `steps` for each change that it has made.
     pub(super) async fn apply(&self, client: &Client, steps: &mut Vec<String>) -> anyhow::Result<()> {
         if self.changes.filled.is_empty() || !self.registration.steps().is_empty() {
-            steps.extend(self.registration.apply(client).await?);
+            self.registration.apply(client, steps).await?;
         }
         if let Some(ownership) = &self.changes.ownership {
             steps.extend(ownership.take(client, &self.changes.unwritable).await?);
@@ -170,7 +171,8 @@ impl Changes {
         if self.skipped.contains(name) {
             return Ok(());
         }
-        let definitions = place(layers, input.files, input.contents);
+        let mut definitions = place(layers, input.files, input.contents);
+        definitions.extend(hidden_by_runner(layers, input.files, input.contents));
         draft.describe(name, &definitions);
         let entries = draft.shared(input, &environment, &definitions, stored.as_ref())?;
         let none = Entries::default();

@@ -12,7 +12,7 @@ use hyperion_vault_formats::test_runners::{read_phpunit, read_pytest};
 use hyperion_vault_formats::{Entries, keys};
 
 use super::files::{Files, Layer, Place};
-use super::placement::{Contents, place};
+use super::placement::{Contents, Definition, Outcome, place};
 use super::repository::text_of;
 
 pub(super) const TEST: &str = "test";
@@ -108,6 +108,22 @@ impl Conflict {
             None => format!("Run your tests:      {run}"),
         }
     }
+}
+
+/// Returns the values that no environment gets because the runner replaces them. Other commands still need them.
+pub(super) fn hidden_by_runner<'a>(
+    layers: &'a [Layer],
+    files: &Files,
+    contents: &'a Contents,
+) -> Vec<Definition<'a>> {
+    let [below @ .., Layer { place: Place::TestRunner, .. }] = layers else { return Vec::new() };
+    let placed: Vec<_> = files.environments.values().flat_map(|each| place(each, files, contents)).collect();
+    place(below, files, contents)
+        .into_iter()
+        .filter(|own| own.outcome != Outcome::Committed)
+        .filter(|own| !placed.iter().any(|other| other.key == own.key && other.path == own.path))
+        .map(|own| Definition { outcome: Outcome::Stays("it would override the test runner's value"), ..own })
+        .collect()
 }
 
 /// Lists the variables that `run` would set to other values than the tests' own, and the files that hold those.

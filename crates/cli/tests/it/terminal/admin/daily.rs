@@ -43,6 +43,16 @@ fn an_owner_imports_into_her_empty_project() {
 }
 
 #[test]
+fn a_later_init_adds_the_base_layer_and_names_its_readers() {
+    replay("later_base");
+}
+
+#[test]
+fn a_partial_import_reports_what_it_created_and_what_stays() {
+    replay("partial_import");
+}
+
+#[test]
 fn personal_files_reach_the_team_only_on_request() {
     replay("personal_files");
 }
