@@ -198,11 +198,38 @@ impl WebUi {
             }
         }
         names.extend(changed.iter().map(|place| place.name.clone()));
-        match self.compare_names(user, &sides, &names, !compare.project.is_empty(), &unstored, call).await {
-            Ok(rows) => compare.comparison = Some(comparison(rows, &sides, &inheritance, compare)),
+        let layers = (!compare.project.is_empty()).then_some(&inheritance);
+        match self.compare_names(user, &sides, &names, layers, &unstored, call).await {
+            Ok(mut rows) => {
+                if !names.contains("") {
+                    self.add_inherited_rows(&sides, &inheritance, &mut rows, call)?;
+                }
+                compare.comparison = Some(comparison(rows, &sides, &inheritance, compare));
+            }
             Err(failure) => compare.problem = Some(failure.into_form_message()?),
         }
         Ok(project.map(|project| (project, inheritance)))
+    }
+
+    /// In folders, an inherited variable gets the row of the secret that would override it.
+    fn add_inherited_rows(
+        &self,
+        sides: &[Location],
+        inheritance: &Inheritance,
+        rows: &mut Vec<ComparisonRow>,
+        call: &Call,
+    ) -> Result<(), AppError> {
+        for name in inheritance.further_variables(rows) {
+            let mut row = self.pending_row(sides, name, false, call)?.row;
+            let is_free = row.linked_side.is_none() && sides.iter().all(|side| side.secret(name).is_ok());
+            // A secret's variable is in upper case, so only a key can override the others.
+            if !is_free || name.contains(char::is_lowercase) {
+                row.key = std::mem::take(&mut row.name);
+                row.cells.fill(Cell::Missing { copy_from: None, may_set: false });
+            }
+            rows.push(row);
+        }
+        Ok(())
     }
 
     /// Suggests folders. Until something is selected, it also lists the projects and searches their keys.
@@ -296,12 +323,13 @@ impl WebUi {
         }
     }
 
+    /// Only a project has an `inheritance`, and lists the keys of all its maps.
     async fn compare_names(
         &self,
         user: &User,
         sides: &[Location],
         names: &BTreeSet<String>,
-        lists_all_keys: bool,
+        inheritance: Option<&Inheritance>,
         changed: &[Place],
         call: &mut Call,
     ) -> Result<Vec<ComparisonRow>, HandlerError> {
@@ -313,8 +341,13 @@ impl WebUi {
         if names.len() > NAMES_MAX {
             return Err(too_many().into());
         }
-        let pending = names.iter().map(|name| self.pending_row(sides, name, lists_all_keys, call));
-        let pending: Vec<PendingRow<'_>> = pending.collect::<Result<_, _>>()?;
+        let pending = names.iter().map(|name| self.pending_row(sides, name, inheritance.is_some(), call));
+        let mut pending: Vec<PendingRow<'_>> = pending.collect::<Result<_, _>>()?;
+        if let Some(inheritance) = inheritance {
+            for map in pending.iter_mut().filter(|row| row.lists_keys && !row.to_open.is_empty()) {
+                inheritance.mark_inherited_map(&mut map.row);
+            }
+        }
         if pending.iter().map(|row| row.to_open.len()).sum::<usize>() > DECRYPTED_SECRETS_MAX {
             return Err(too_many().into());
         }

@@ -118,10 +118,55 @@ async fn removals_and_renames_consider_references() {
 #[tokio::test]
 async fn writer_of_a_layer_learns_that_hidden_environments_were_not_checked() {
     let Team { vault: _vault, admin, mut bob, .. } = start().await;
-    let grant = r#"{"kind":"person","name":"bob","access":{"base":"write","dev":"write"}}"#;
+    for level in ["write", "none"] {
+        let grant = json!({"kind": "person", "name": "bob", "access": {"base": "write", "dev": level}});
+        admin.api.json(&format!("POST /v1/admin/projects/shop/access {grant}")).await;
+        press_like(bob.open(EDITOR).await.press("open=0::REGION", &[]).await, "stage", "0::REGION,remove")
+            .await;
+        bob.press("review", &[]).await.shows("that you cannot see were not checked").lacks("shop/prod");
+    }
+}
+
+#[tokio::test]
+async fn key_takes_the_name_of_one_that_is_being_removed() {
+    let Team { vault, mut admin, mut ada, .. } = start().await;
+    store(&vault, "dev", json!({"NEXT": "new", "REGION": "old"})).await;
+    let settings = "/ui/edit/shop/dev?settings";
+    admin.open(settings).await.press("save", &[("expires", "REGION=2099-01-01")]).await;
+    press_like(ada.open(DEV).await.press("open=0::REGION", &[]).await, "stage", "0::REGION,remove").await;
+    ada.press("details=0::NEXT", &[]).await;
+    ada.press("rename", &[("new_name", "REGION")]).await.lacks("will inherit").press("save", &[]).await;
+    assert_eq!(stored(&vault, "dev").await["data"], json!({"REGION": "new"}));
+    admin.open(settings).await.lacks("2099-01-01");
+}
+
+#[tokio::test]
+async fn access_note_lists_the_heirs_of_a_layer_together() {
+    let Team { vault: _vault, admin, mut ada, .. } = start().await;
+    let grant = r#"{"kind":"person","name":"bob","access":{"dev":"write","prod":"read"}}"#;
     admin.api.json(&format!("POST /v1/admin/projects/shop/access {grant}")).await;
-    press_like(bob.open(EDITOR).await.press("open=0::REGION", &[]).await, "stage", "0::REGION,remove").await;
-    bob.press("review", &[]).await.shows("that you cannot see were not checked").lacks("shop/prod");
+    ada.open(&format!("{MANAGE}&show=access")).await.shows("layer of shop/dev, shop/prod");
+}
+
+#[tokio::test]
+async fn folder_environment_inherits_what_none_of_its_maps_sets() {
+    let vault = Vault::start(&[]);
+    store(&vault, "base/common", json!({"HOST": "default", "REGION": "eu-west"})).await;
+    store(&vault, "dev/app", json!({"PORT": "1"})).await;
+    store(&vault, "dev/db", json!({"HOST": "local"})).await;
+    let mut tab = Tab::admin(&vault).await;
+    tab.api.json(r#"PUT /v1/admin/projects/shop {"adopt":true}"#).await;
+    tab.api.json(r#"POST /v1/admin/projects/shop/layers {"environments":["dev"],"add":["base"]}"#).await;
+
+    tab.open(&format!("{EDITOR}&left=shop/base&right=shop/dev")).await.lacks("Copy from");
+    assert_eq!(["common#REGION", "common#HOST"].map(|key| row(&tab, key)), ["||from base", "||–"]);
+    tab.open("/ui/edit/shop/dev/app").await.shows("shop/dev/db overrides the inherited HOST");
+    assert_eq!(["REGION", "HOST"].map(|key| row(&tab, key)), ["|from base", "|–"]);
+
+    tab.open(DEV).await.shows("inherited from base").lacks("0:HOST:").lacks("eu-west");
+    tab.press("open=0:REGION:", &[]).await.shows("eu-west");
+    save(&mut tab, &[("value:0:REGION:", "local")]).await.lacks("inherited from base");
+    assert_eq!(stored(&vault, "dev/REGION").await["version"], 1);
 }
 
 #[tokio::test]

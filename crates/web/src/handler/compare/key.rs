@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::secret::VersionNumber;
+use hyperion_vault_formats::Entries;
 
 use super::draft::Drafts;
 use super::outcome;
@@ -42,7 +43,14 @@ pub(super) fn rename(
             )));
         }
         let secret = stored.get(cell)?;
-        outcome::rename(secret, &secret.entries()?, &cell.key, to)?;
+        let mut kept = Entries::default();
+        for (key, entry) in secret.entries()?.iter() {
+            let staged = drafts.changes.get(&Place::new(cell.side, &cell.name, key));
+            if staged.is_none_or(|draft| draft.intent != Intent::Remove) {
+                kept.insert_copy(key, entry).map_err(AppError::internal)?;
+            }
+        }
+        outcome::rename(secret, &kept, &cell.key, to)?;
         added.push((cell.clone(), Draft::new(Intent::Rename, &secret.seen(&cell.key), to.to_owned().into())));
     }
     if added.is_empty() {

@@ -90,7 +90,7 @@ impl<'a> Outcome<'a> {
             warnings.extend(Stack { mount, layers }.rename_warnings(map, &renamed));
         }
         if let Some((_, below)) = layers.split_last().filter(|(top, _)| top.0 == map) {
-            for key in &self.removed {
+            for key in self.removed.iter().filter(|key| keys::key_of(&self.entries, key).is_none()) {
                 let source = below.iter().rev().find(|(_, entries)| keys::key_of(entries, key).is_some());
                 warnings.extend(source.map(|(layer, _)| format!("{map} will inherit {key} from {layer}")));
             }
@@ -128,12 +128,7 @@ pub(super) async fn warnings(
         if let Some(project) = project.filter(|project| project.root.mount() == mount) {
             stacks = stacks_with(project, outcome.name());
             let mut unchecked = open_others(ui, project, &stacks, &mut maps, call).await?;
-            let own = project.summary.environments.iter().filter(|it| it.path == outcome.name());
-            unchecked.extend(own.flat_map(|it| it.shared_with.clone()));
-            // Only owners see every environment that inherits a layer.
-            if stacks.len() > 1 && !project.summary.can_manage {
-                unchecked.push("any environments that you cannot see".to_owned());
-            }
+            unchecked.extend(unchecked_heirs(project, outcome.name()));
             warnings.extend(
                 (!unchecked.is_empty())
                     .then(|| format!("References in {} were not checked", unchecked.join(", "))),
@@ -146,6 +141,23 @@ pub(super) async fn warnings(
         }
     }
     Ok(warnings)
+}
+
+/// Names what may inherit `map`, but is in none of its stacks.
+fn unchecked_heirs(project: &Recorded, map: &str) -> Vec<String> {
+    let environments = &project.summary.environments;
+    let own = environments.iter().find(|it| it.path == map).or_else(|| project.folder_of(map));
+    let Some(own) = own else { return Vec::new() };
+    let mut unchecked = own.shared_with.clone();
+    if own.path != map {
+        let heirs = environments.iter().filter(|it| it.layers.iter().any(|layer| layer.path == own.path));
+        unchecked.extend(heirs.map(|heir| heir.path.clone()));
+    }
+    // Only owners can tell whether an environment is a layer at all.
+    if !project.summary.can_manage {
+        unchecked.push("any environments that you cannot see".to_owned());
+    }
+    unchecked
 }
 
 /// Returns the layers and own path of each environment that contains `map`.

@@ -239,10 +239,15 @@ fn moved_dates(
     renames: &[(String, String)],
 ) -> Result<Option<ExpiryChange>, AppError> {
     let dates = expiry_dates(ui, secret)?;
-    let moves = renames.iter().filter_map(|(from, to)| {
-        Some([(from.as_str(), None), (to.as_str(), Some(dates.get(from)?.as_str()))])
-    });
-    let moves = Vec::from_iter(moves.flatten());
+    let mut moves = Vec::new();
+    for (from, to) in renames {
+        match dates.get(from) {
+            Some(date) => moves.extend([(from.as_str(), None), (to.as_str(), Some(date.as_str()))]),
+            // The date belongs to the removed key that had the name.
+            None if dates.contains_key(to) => moves.push((to.as_str(), None)),
+            None => {}
+        }
+    }
     if moves.is_empty() || !secret.user.may(Operation::UpdateMetadata, &secret.name) {
         return Ok(None);
     }

@@ -85,6 +85,19 @@ async fn existing_grants_tokens_and_jobs_follow_a_layer() {
 }
 
 #[test]
+fn heirs_are_listed_together_and_hidden_ones_are_reported_as_unchecked() {
+    let vault = start();
+    let [_, ada, bob] = shop(&vault);
+    ada.ok(ADD);
+    ada.ok("project layer shop -e dev --add base --yes");
+    ada.ok("project grant shop bob --read dev");
+    ada.expect("project show shop", 0, "layer of shop/dev, shop/prod");
+    ada.ok("project grant shop bob --none dev");
+    ada.ok("project grant shop bob --none prod --write base");
+    bob.expect("env unset KEY --in shop -e base", 0, "that you cannot see were not checked");
+}
+
+#[test]
 fn temporary_access_includes_a_layer_through_its_rename() {
     let vault = start();
     let [_, ada, bob] = shop(&vault);
