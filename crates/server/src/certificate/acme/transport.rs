@@ -16,6 +16,7 @@ use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient, Problem};
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{AccountKey, IssueError, is_problem, other};
 
@@ -40,7 +41,8 @@ pub struct Service {
 #[derive(Clone)]
 pub(super) struct Session {
     pub(super) service: Service,
-    now: Timestamp,
+    started_at: Timestamp,
+    started: Instant,
     /// The library's errors lack the `Retry-After` header.
     wait: Arc<OnceLock<Seconds>>,
     signer: Option<Signer>,
@@ -88,11 +90,21 @@ impl Service {
     }
 
     pub(super) fn session(&self, now: Timestamp) -> Session {
-        Session { service: self.clone(), now, wait: Arc::default(), signer: None }
+        Session {
+            service: self.clone(),
+            started_at: now,
+            started: Instant::now(),
+            wait: Arc::default(),
+            signer: None,
+        }
     }
 }
 
 impl Session {
+    fn now(&self) -> Timestamp {
+        self.started_at.plus(Seconds::new(self.started.elapsed().as_secs()))
+    }
+
     pub(super) async fn directory(&self) -> Result<Directory, Error> {
         let reply = self.get(&self.service.url).await?;
         let directory = serde_json::from_slice::<Directory>(&reply.body).ok();
@@ -147,7 +159,7 @@ impl Session {
         let backoff = RETRY_BACKOFF.pause(retry);
         // A CA that has not even served its directory is reported at once.
         let Ok(reply) = result else { return self.signer.is_some().then_some(backoff) };
-        match (reply.status, retry_after(reply, self.now)) {
+        match (reply.status, retry_after(reply, self.now())) {
             (429 | 502..=504, Some(wait)) => (wait <= PAUSE_MAX).then(|| Duration::from_secs(wait.get())),
             (502..=504, None) => Some(backoff),
             _ => None,
@@ -181,7 +193,7 @@ impl Session {
         if reply.status < 300 {
             return Ok(reply);
         }
-        if let Some(wait) = retry_after(&reply, self.now) {
+        if let Some(wait) = retry_after(&reply, self.now()) {
             self.wait.get_or_init(|| wait);
         }
         match serde_json::from_slice::<Problem>(&reply.body) {
@@ -213,7 +225,7 @@ impl Session {
         let body = body.collect().await.map_err(other)?.to_bytes();
         let mut reply = self.send(head.method, &head.uri.to_string(), body).await?;
         // The library would abandon the order, or overflow.
-        if retry_after(&reply, self.now).is_none_or(|pause| pause > PAUSE_MAX) {
+        if retry_after(&reply, self.now()).is_none_or(|pause| pause > PAUSE_MAX) {
             reply.headers.remove(RETRY_AFTER);
         }
         let body = Full::new(Bytes::copy_from_slice(&reply.body));
@@ -252,4 +264,21 @@ pub(super) fn retry_after(reply: &Reply, now: Timestamp) -> Option<Seconds> {
         Some(date.as_secs().saturating_sub(now.as_unix_ms() / 1_000))
     };
     text.parse().ok().or_else(until_date).map(Seconds::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_date_is_measured_from_the_reply() {
+        let session =
+            Service::new("http://127.0.0.1/unused".to_owned(), None).unwrap().session(Timestamp::EPOCH);
+        let mut headers = http::HeaderMap::new();
+        headers.insert(RETRY_AFTER, http::HeaderValue::from_static("Thu, 01 Jan 1970 00:01:35 GMT"));
+        let result = Ok(Reply { status: 429, headers, body: zeroize::Zeroizing::new(Vec::new()) });
+        assert_eq!(session.pause(&result, 1), None);
+        tokio::time::advance(Duration::from_secs(90)).await;
+        assert_eq!(session.pause(&result, 1), Some(Duration::from_secs(5)));
+    }
 }
