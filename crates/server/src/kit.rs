@@ -16,7 +16,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use zeroize::Zeroizing;
 
 pub(crate) use self::problems::KitProblems;
-pub use self::record::KitRecord;
+pub use self::record::{KitNames, KitRecord};
 
 /// No larger file fits into a kit.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;

@@ -72,6 +72,8 @@ pub struct KitSettings {
     cluster_secret: Option<Zeroizing<Vec<u8>>>,
     /// Whether the settings are like those that `server init` writes, so that there should be a kit.
     pub expects_kit: bool,
+    /// All of `VAULT_TLS_NAMES`. Only a comparison with the peers tells which are this node's own.
+    pub(crate) names: Vec<String>,
 }
 
 impl KitSettings {
@@ -89,6 +91,7 @@ impl KitSettings {
         let mut kit = KitSettings {
             at_start: Summary::new(),
             files: BTreeMap::new(),
+            names: host_names(text_of(env, &table::TLS_NAMES).unwrap_or_default()).collect(),
             cluster_secret: env.bytes(&table::CLUSTER_SECRET).map(|secret| Zeroizing::new(secret.to_vec())),
             expects_kit: matches!(text_of(env, &table::FORM_CLUSTER), Some("false" | "0"))
                 && text_of(env, &table::RECOVERY_RECIPIENTS).is_some_and(|list| !list.is_empty()),
@@ -160,7 +163,9 @@ impl KitSettings {
 
 /// Whether every node must match the kit. Other settings can differ from node to node, so one match is enough.
 pub(crate) fn must_agree(name: &str) -> bool {
-    name != table::TLS_CERT.name && SHARED.iter().any(|setting| setting.name == name)
+    // The nodes agree only on whether these are set.
+    let may_differ = [table::TLS_CERT.name, table::BACKUP_DIR.name, table::AUDIT_DEVICE_DIR.name];
+    !may_differ.contains(&name) && SHARED.iter().any(|setting| setting.name == name)
 }
 
 pub(super) fn library_variables(vars: &[(OsString, OsString)]) -> LibraryVariables {
@@ -227,11 +232,14 @@ fn listener(address: &str) -> String {
 /// The first name is the vault's. On a node with peers, the others are its own.
 fn vault_names(env: &Environment, text: &str) -> String {
     let peers = text_of(env, &table::PEERS).unwrap_or_default().to_ascii_lowercase();
-    let mut names =
-        text.split(',').map(|name| name.trim().to_ascii_lowercase()).filter(|name| !name.is_empty());
+    let mut names = host_names(text);
     let first = names.next();
     let others = names.filter(|name| !peers.contains(',') && !peers.contains(&format!("={name}:")));
     Vec::from_iter(first.into_iter().chain(BTreeSet::from_iter(others))).join(",")
+}
+
+fn host_names(list: &str) -> impl Iterator<Item = String> {
+    list.split(',').map(|name| name.trim().to_ascii_lowercase()).filter(|name| !name.is_empty())
 }
 
 /// What a renewal leaves unchanged.

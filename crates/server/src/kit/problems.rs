@@ -13,10 +13,13 @@ use parking_lot::Mutex;
 use super::record::{KitRecord, Verdict};
 use super::{read_file, renewal_command};
 use crate::config::kit::{KitSettings, Summary, Value, must_agree};
+use crate::config::settings_table::TLS_NAMES;
 
 /// The names of the facts. Both are JSON, and `null` on a node that knows of no kit.
 const KIT: &str = "kit";
 const SETTINGS: &str = "settings";
+/// The fact with all of a node's `VAULT_TLS_NAMES`, separated by commas.
+const NAMES: &str = "names";
 const SHOWN_CHARS_MAX: usize = 200;
 const FIX: &str = "Once all nodes run with the intended settings, bring the kit or the current recovery key to one \
                    of them, and write a new kit there, as root for a service. Keep it in place of the old one.";
@@ -26,12 +29,14 @@ pub(crate) struct KitProblems {
     /// Locked while they are read, so that a disk that hangs takes only one thread.
     files: Arc<tokio::sync::Mutex<Files>>,
     command: String,
+    names: Vec<String>,
     facts: Mutex<Facts>,
     peers: Mutex<BTreeMap<u64, Option<Facts>>>,
 }
 
 struct Files {
     state_file: PathBuf,
+    settings_file: Option<PathBuf>,
     settings: KitSettings,
 }
 
@@ -55,7 +60,12 @@ impl Files {
             stored = Ok(Some(newer));
         }
         match stored {
-            Ok(Some(record)) => Found::Kit(record, self.settings.summary(read_file)),
+            Ok(Some(record)) => {
+                let file = self.settings_file.as_deref().and_then(|path| read_file(path).ok()).unwrap_or_default();
+                let mut own = self.settings.summary(read_file);
+                record.omit_inherited(&mut own, &String::from_utf8_lossy(&file));
+                Found::Kit(record, own)
+            }
             Ok(None) if self.settings.expects_kit => Found::Unknown(
                 "no node has a record of the settings in the recovery kit, as when an earlier release wrote it".to_owned(),
             ),
@@ -72,9 +82,15 @@ impl KitProblems {
             .ancestors()
             .nth(2)
             .filter(|path| path.is_absolute() && path.join("vault.env").exists());
+        let settings_file = directory.map(|path| path.join("vault.env"));
         KitProblems {
             node,
-            files: Arc::new(tokio::sync::Mutex::new(Files { state_file: state_file.to_owned(), settings })),
+            names: settings.names.clone(),
+            files: Arc::new(tokio::sync::Mutex::new(Files {
+                state_file: state_file.to_owned(),
+                settings_file,
+                settings,
+            })),
             command: renewal_command(directory).to_string(),
             facts: Mutex::default(),
             peers: Mutex::default(),
@@ -84,12 +100,28 @@ impl KitProblems {
     fn publish(&self, kit: Option<&KitRecord>, settings: Option<&Summary>) -> serde_json::Result<()> {
         let kit = (KIT.to_owned(), serde_json::to_string(&kit)?);
         let settings = (SETTINGS.to_owned(), serde_json::to_string(&settings)?);
-        *self.facts.lock() = Facts::from([kit, settings]);
+        *self.facts.lock() = Facts::from([kit, settings, (NAMES.to_owned(), self.names.join(","))]);
         Ok(())
     }
 
     fn problem(&self, code: Code, subject: Subject, now: Timestamp, cause: String) -> Problem {
         Problem { command: Some(self.command.clone()), ..Problem::new(code, subject, now, cause, FIX) }
+    }
+
+    /// Describes a name that the summaries do not show. An alias is the vault's once all nodes have it.
+    fn missing_name(&self, kit: &KitRecord, peers: &BTreeMap<u64, Option<Facts>>) -> Option<String> {
+        if let Some(name) = &kit.renamed_to {
+            return Some(format!(
+                "the vault's name is {} in the kit, but was changed to {name}",
+                kit.names.vault
+            ));
+        }
+        let lists: Option<Vec<&String>> = peers.values().map(|facts| facts.as_ref()?.get(NAMES)).collect();
+        let lists = lists.filter(|lists| !lists.is_empty())?;
+        let mut added = self.names.iter().skip(1).filter(|name| !kit.names.certified.contains(*name));
+        let alias = added
+            .find(|name| lists.iter().all(|list| list.split(',').any(|other| other == name.as_str())))?;
+        Some(format!("all nodes have {alias} in {}, but the kit does not", TLS_NAMES.name))
     }
 
     fn compare(&self, kit: &KitRecord, own: Summary, now: Timestamp, findings: &mut Findings) {
@@ -102,6 +134,12 @@ impl KitProblems {
         // A silent node may still differ. What was found about an earlier kit says nothing about this one.
         let memo = vec![kit.serial.to_string()];
         findings.unchecked(|open| !has_all && open.memo == memo);
+        if let Some(cause) = self.missing_name(kit, &peers) {
+            findings.add(Problem {
+                memo: memo.clone(),
+                ..self.problem(Code::KitOutdated, Subject::Cluster, now, cause)
+            });
+        }
         for name in kit.names(nodes.values()).into_iter().filter(|name| has_all || must_agree(name)) {
             if let Some((code, cause)) = judge(kit, name, &nodes) {
                 let problem = self.problem(code, Subject::Setting(name.clone()), now, cause);

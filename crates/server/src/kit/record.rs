@@ -22,6 +22,19 @@ pub struct KitRecord {
     pub(super) settings: Summary,
     /// The variables that the machine gives to every process. They are not settings of the node, so no kit has them.
     inherited: BTreeSet<String>,
+    #[serde(default)]
+    pub(super) names: KitNames,
+    /// The vault's name, if it has changed and no setting holds it, as with the operator's own certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) renamed_to: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KitNames {
+    /// The name that a rebuild gives the vault.
+    pub vault: String,
+    /// All of `VAULT_TLS_NAMES` on the node that wrote the kit.
+    pub certified: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,11 +50,42 @@ impl KitRecord {
         state_file: &Path,
         settings: Summary,
         inherited: BTreeSet<String>,
+        names: KitNames,
         now: Timestamp,
     ) -> io::Result<()> {
         let former = KitRecord::read(state_file).ok().flatten();
         let serial = former.map_or(0, |former| former.serial.saturating_add(1)).max(now.as_unix_ms());
-        KitRecord { format: FORMAT, serial, settings, inherited }.write(state_file)
+        KitRecord { format: FORMAT, serial, settings, inherited, names, renamed_to: None }.write(state_file)
+    }
+
+    /// Notes a node's new name, unless the former one was only that node's. `from` is empty if it is unknown.
+    pub fn rename(mut self, state_file: &Path, from: &str, to: &str) -> io::Result<()> {
+        let current = self.renamed_to.as_deref().unwrap_or(&self.names.vault);
+        if from == to || !(from.is_empty() || from == current) {
+            return Ok(());
+        }
+        self.renamed_to = (to != self.names.vault).then(|| to.to_owned());
+        // Enough to reach the peers, but not to displace a later kit that this node has not heard of.
+        self.serial = self.serial.saturating_add(1);
+        self.write(state_file)
+    }
+
+    #[must_use]
+    pub fn is_renamed(&self) -> bool {
+        self.renamed_to.is_some()
+    }
+
+    /// Removes the variables that a server has only from its machine, and not from this text of `vault.env`.
+    pub(super) fn omit_inherited(&self, node: &mut Summary, settings_file: &str) {
+        let assigned: BTreeSet<&str> = settings_file
+            .lines()
+            .filter_map(|line| Some(line.split_once('=')?.0.trim().trim_start_matches("export ").trim()))
+            .collect();
+        node.retain(|name, _| {
+            !self.inherited.contains(name)
+                || self.settings.contains_key(name)
+                || assigned.contains(name.as_str())
+        });
     }
 
     #[must_use]
@@ -80,11 +124,12 @@ impl KitRecord {
     #[must_use]
     pub fn differences(&self, node: &Summary) -> Vec<String> {
         let names = self.names([node]).into_iter();
-        names.filter(|name| self.compare(name, node) != Verdict::Same).cloned().collect()
+        let renamed = self.is_renamed().then(|| "the vault's name".to_owned());
+        names.filter(|name| self.compare(name, node) != Verdict::Same).cloned().chain(renamed).collect()
     }
 
     pub(super) fn names<'a>(&'a self, nodes: impl IntoIterator<Item = &'a Summary>) -> BTreeSet<&'a String> {
-        let set = nodes.into_iter().flat_map(BTreeMap::keys).filter(|name| !self.inherited.contains(*name));
+        let set = nodes.into_iter().flat_map(BTreeMap::keys);
         self.settings.keys().chain(set).collect()
     }
 

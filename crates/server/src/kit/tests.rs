@@ -8,7 +8,7 @@ use hyperion_vault_app::problem::{Findings, Problem, Source};
 use hyperion_vault_core::time::Timestamp;
 use tempfile::TempDir;
 
-use super::{KitProblems, KitRecord, read_file};
+use super::{KitNames, KitProblems, KitRecord, read_file};
 use crate::config::kit::KitSettings;
 
 const USUAL: &str = "VAULT_FORM_CLUSTER=false VAULT_RECOVERY_RECIPIENTS=age1a VAULT_CLUSTER_SECRET=first \
@@ -32,12 +32,13 @@ struct Node {
 impl Node {
     fn start(id: u64, changes: &str) -> Node {
         let home = TempDir::new().unwrap();
-        let source = KitProblems::new(id, &home.path().join("vault.redb"), settings(changes));
+        fs::create_dir(home.path().join("data")).unwrap();
+        let source = KitProblems::new(id, &home.path().join("data/vault.redb"), settings(changes));
         Node { id, home, source, open: Vec::new() }
     }
 
     fn state_file(&self) -> PathBuf {
-        self.home.path().join("vault.redb")
+        self.home.path().join("data/vault.redb")
     }
 
     fn restart(&mut self, changes: &str) {
@@ -51,6 +52,7 @@ impl Node {
             &self.state_file(),
             settings(changes).summary(read_file),
             inherited,
+            KitNames { vault: "vault".to_owned(), certified: settings(changes).names },
             Timestamp::EPOCH,
         )
         .unwrap();
@@ -181,8 +183,66 @@ fn format_1_is_stable() {
         r#""VAULT_PKCS11_PIN":{"credential":{"key_id":"5GcO5FkVDkWLfs2uHL2mopNOXQs4cYtK3P7KkjKSq7Q","#,
         r#""mac":"KB045V1SmvrjoFT+zKimWezz6z7/eR1eOG7+0lhb7UY"}},"#,
         r#""VAULT_RECOVERY_RECIPIENTS":{"text":"age1a"},"VAULT_TLS_KEY":"present"},"#,
-        r#""inherited":["NO_PROXY"]}"#,
+        r#""inherited":["NO_PROXY"],"names":{"vault":"vault","certified":[]}}"#,
     );
     assert_eq!(fs::read_to_string(KitRecord::path(&node.state_file())).unwrap(), expected);
     assert!(KitRecord::parse(expected.as_bytes()).is_some());
+}
+
+#[tokio::test]
+async fn an_alias_counts_once_all_nodes_have_it() {
+    let names = |others: &str| format!("VAULT_PEERS=1=a:1,2=b:1 VAULT_TLS_NAMES=vault,{others}");
+    let mut first = Node::start(1, &names("one"));
+    let mut second = Node::start(2, &names("two,alias"));
+    first.write_kit(&names("one"));
+    first.check(&[&second]).await;
+    assert_eq!(second.check(&[&first]).await, "");
+    first.restart(&names("one,alias"));
+    assert_eq!(first.check(&[&second]).await, "kit_outdated:cluster:cluster");
+    first.write_kit(&names("one,alias"));
+    assert_eq!(first.check(&[&second]).await, "");
+}
+
+#[tokio::test]
+async fn a_name_that_no_setting_holds_reaches_every_node() {
+    let mut first = Node::start(1, "");
+    let mut second = Node::start(2, "");
+    first.write_kit("");
+    let outdated = "kit_outdated:cluster:cluster";
+    for (from, to, expected) in
+        [("node", "other", ""), ("vault", "new", outdated), ("new", "vault", ""), ("", "new", outdated)]
+    {
+        KitRecord::read(&first.state_file()).unwrap().unwrap().rename(&first.state_file(), from, to).unwrap();
+        assert_eq!(first.check(&[&second]).await, expected);
+        assert_eq!(second.check(&[&first]).await, expected);
+    }
+    second.write_kit("");
+    assert_eq!(second.check(&[&first]).await, "");
+}
+
+#[tokio::test]
+async fn directories_need_to_match_on_only_one_node() {
+    let own = |id: u64| format!("VAULT_BACKUP_DIR=/backups-{id} VAULT_AUDIT_DEVICE_DIR=/audit-{id}");
+    let mut first = Node::start(1, &own(1));
+    let mut second = Node::start(2, &own(2));
+    first.write_kit(&own(1));
+    first.check(&[&second]).await;
+    assert_eq!(second.check(&[&first]).await, "");
+    first.restart(&own(3));
+    assert!(first.check(&[&second]).await.contains("kit_outdated:setting:VAULT_BACKUP_DIR"));
+}
+
+#[tokio::test]
+async fn an_inherited_variable_counts_once_it_is_in_the_settings_file() {
+    let mut node = Node::start(1, "");
+    node.write_kit("");
+    for (text, expected) in [("# NO_PROXY=a", ""), ("NO_PROXY=a", "kit_outdated:setting:NO_PROXY")] {
+        fs::write(node.home.path().join("vault.env"), text).unwrap();
+        node.restart("NO_PROXY=a");
+        assert_eq!(node.check(&[]).await, expected);
+    }
+    let kit = KitRecord::read(&node.state_file()).unwrap().unwrap();
+    assert_eq!(kit.differences(&settings("NO_PROXY=a").summary(read_file)), ["NO_PROXY"]);
+    node.write_kit("NO_PROXY=a");
+    assert_eq!(node.check(&[]).await, "");
 }

@@ -331,6 +331,7 @@ impl<'a> Change<'a> {
         paragraphs.extend(notes::login(layout, &self.before, &after)?);
         paragraphs.push(other_nodes);
         line(&format!("\n{}", paragraphs.join("\n\n")))?;
+        kit::note_name(layout, &self.before.name, &after)?;
         kit::after_change(layout, &after)?.map_or(Ok(()), |advice| line(&format!("\n{advice}")))
     }
 }

@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
 pub(super) use self::renewal::{is_update, update};
-pub(super) use self::summary::after_change;
+pub(super) use self::summary::{after_change, note_name};
 use super::args::InitArgs;
 use super::bundle;
 use super::draft::Draft;
@@ -205,7 +205,9 @@ pub(super) fn settle(layout: &Layout, draft: &Draft) -> anyhow::Result<()> {
         return summary::record(layout, draft, &kit);
     }
     let Some(used) = draft.memo.get(USED) else { return Ok(()) };
-    summary::record(layout, draft, &Bundle::parse(used.expose())?)?;
+    let used = Bundle::parse(used.expose())?;
+    summary::record(layout, draft, &used)?;
+    note_name(layout, &used.name, draft)?;
     after_change(layout, draft)?.map_or(Ok(()), |advice| line(&advice))
 }
 

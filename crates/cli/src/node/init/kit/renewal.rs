@@ -35,6 +35,7 @@ pub(in crate::node::init) fn update(args: &InitArgs, layout: &Layout) -> anyhow:
     let mut draft = this_node(args, layout)?;
     let key = read_identity(args.identity.as_deref().context("--identity is required")?)?;
     check_key(&key, &draft)?;
+    let node = draft.outline();
     take_vault_name(args, &mut draft)?;
     let record = KitRecord::path(&layout.state_file(&draft.settings));
     access(record.with_file_name("."), Access::WRITE_OK).with_context(|| {
@@ -51,7 +52,7 @@ pub(in crate::node::init) fn update(args: &InitArgs, layout: &Layout) -> anyhow:
         return line("The key is this vault's. This was a dry run, so no kit was written.");
     }
     save(layout, &draft)?;
-    summary::record(layout, &draft, &kit).context("the kit was written, but the node will not know of it")?;
+    summary::record(layout, &node, &kit).context("the kit was written, but the node will not know of it")?;
     line(&format!("\n{}", advice(&draft)))
 }
 

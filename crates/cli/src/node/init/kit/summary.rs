@@ -12,9 +12,9 @@ use hyperion_vault_core::ports::Clock;
 use hyperion_vault_platform::SystemClock;
 use hyperion_vault_server::config::kit::{KitSettings, Summary};
 use hyperion_vault_server::config::settings_table::{
-    BACKUP_DIR, CLUSTER_SECRET, DATA_DIR, PEERS, is_library_variable,
+    BACKUP_DIR, CLUSTER_SECRET, DATA_DIR, PEERS, TLS_NAMES, is_library_variable,
 };
-use hyperion_vault_server::kit::{KitRecord, renewal_command};
+use hyperion_vault_server::kit::{KitNames, KitRecord, renewal_command};
 use zeroize::Zeroizing;
 
 use crate::input::environment;
@@ -29,8 +29,21 @@ const OF_NODE: [&str; 3] = [CLUSTER_SECRET.name, DATA_DIR.name, PEERS.name];
 /// Records that `kit` is the newest kit of this node's vault.
 pub(super) fn record(layout: &Layout, node: &Draft, kit: &Bundle) -> anyhow::Result<()> {
     let state_file = layout.state_file(&node.settings);
-    KitRecord::renew(&state_file, of_kit(layout, node, kit), inherited(layout)?, SystemClock.now())
+    let names = KitNames { vault: kit.name.clone(), certified: node.list(TLS_NAMES.name) };
+    KitRecord::renew(&state_file, of_kit(layout, node, kit), inherited(layout)?, names, SystemClock.now())
         .with_context(|| KitRecord::path(&state_file).display().to_string())
+}
+
+/// With the operator's own certificate, no setting holds the name, so the server cannot see it change.
+pub(in crate::node::init) fn note_name(layout: &Layout, former: &str, node: &Draft) -> anyhow::Result<()> {
+    let state_file = layout.state_file(&node.settings);
+    // `after_change` reports a missing or damaged record.
+    let kit = KitRecord::read(&state_file).ok().flatten();
+    let Some(kit) = kit.filter(|kit| kit.is_renamed() || node.get(TLS_NAMES.name).is_none()) else {
+        return Ok(());
+    };
+    kit.rename(&state_file, former, &node.name)
+        .context("cannot record that the recovery kit lacks the new name")
 }
 
 /// Says what the newest kit lacks of these settings, and how to renew it.
