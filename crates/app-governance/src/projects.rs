@@ -43,6 +43,7 @@ use hyperion_vault_core::state::{Bearer, Command, find_bearer};
 use hyperion_vault_core::time::Timestamp;
 
 pub use advice::{Advice, project_argument};
+pub(crate) use folder::{Child, unadopted};
 pub use model::{
     Change, ChangeReport, EnvironmentSummary, Inherited, LayerSummary, LayersChange, NewEnvironment,
     OwnerSummary, OwnersChange, ProjectSummary, PutProject,

@@ -18,7 +18,7 @@ pub(super) const SECRETS_MAX: usize = COMMAND_ITEMS_MAX / 2;
 const ENTRIES_MAX: usize = 1_000;
 
 /// A map or subfolder that could be an environment.
-pub(super) struct Child {
+pub(crate) struct Child {
     pub name: EnvironmentName,
     pub is_folder: bool,
 }
@@ -46,6 +46,13 @@ pub(super) fn children(view: &View, folder: &SecretName) -> Result<Vec<Child>, A
         }
     }
     Ok(children)
+}
+
+/// Returns the children that the project's record lacks.
+pub(crate) fn unadopted(view: &View, project: &Project) -> Result<Vec<Child>, AppError> {
+    let mut found = children(view, &project.folder)?;
+    found.retain(|child| project.environment(child.name.as_str()).is_none());
+    Ok(found)
 }
 
 /// Whether a recorded environment exists. Any command on secrets can change that, so it is never stored. An empty folder

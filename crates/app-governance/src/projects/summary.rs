@@ -54,8 +54,7 @@ impl Projects {
         project: &Project,
     ) -> Result<Option<ProjectSummary>, AppError> {
         let can_manage = caller.authorize_project(&project.folder, Some(project), identities).is_ok();
-        let mut unadopted = folder::children(view, &project.folder)?;
-        unadopted.retain(|child| project.environment(child.name.as_str()).is_none());
+        let unadopted = folder::unadopted(view, project)?;
         let mut summary = self.summarize(view, caller, project, &unadopted, can_manage)?;
         for environment in &project.environments {
             if !folder::exists(view, project, environment)? {

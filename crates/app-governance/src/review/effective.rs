@@ -15,6 +15,7 @@ use hyperion_vault_core::state::table::secrets;
 use super::reasons::alone;
 use super::subject::Rights;
 use super::{AccessReview, Grant, Question, Scope, Subject, SubjectKind};
+use crate::projects::{Child, unadopted};
 
 /// The most secrets of a folder environment for which access is examined.
 const SECRETS_MAX: usize = 128;
@@ -34,7 +35,9 @@ pub struct Effective {
 
 /// The requests that count as reading and changing an environment.
 struct Probe<'a> {
-    environment: &'a Environment,
+    name: String,
+    /// `None` for a map or folder that the project has not adopted.
+    environment: Option<&'a Environment>,
     read: Question,
     write: Question,
     /// Whether its folder has more than [`SECRETS_MAX`] secrets.
@@ -89,8 +92,8 @@ impl AccessReview {
     fn probe<'a>(
         &self,
         permit: &ProjectPermit,
-        project: &Project,
-        environment: &'a Environment,
+        project: &'a Project,
+        environment: &Child,
     ) -> Result<Probe<'a>, AppError> {
         let mount = self.questions.secret_mounts.as_served(permit.caller().mount.clone())?;
         let path = project.path_of(&environment.name).map_err(AppError::internal)?;
@@ -111,7 +114,8 @@ impl AccessReview {
             Ok::<_, AppError>(Question { attempts: attempts.collect(), ..question })
         };
         Ok(Probe {
-            environment,
+            name: environment.name.to_string(),
+            environment: project.environment(environment.name.as_str()),
             is_partial,
             read: ask(&[Operation::Read])?,
             write: ask(&[Operation::Update, Operation::Patch])?,
@@ -140,8 +144,10 @@ impl<'a> Survey<'a> {
         project: &'a Project,
         all: &'a [Project],
     ) -> Result<Survey<'a>, AppError> {
-        let probes =
-            project.environments.iter().map(|environment| review.probe(permit, project, environment));
+        let recorded =
+            project.environments.iter().map(|it| Child { name: it.name.clone(), is_folder: it.is_folder });
+        let others = unadopted(&review.replica.view(), project)?;
+        let probes = recorded.chain(others).map(|environment| review.probe(permit, project, &environment));
         let mut layered = BTreeMap::new();
         for other in all {
             for heir in other.environments.iter().filter(|heir| heir.layers.is_some()) {
@@ -174,7 +180,7 @@ impl<'a> Survey<'a> {
                 kind: subject.kind.as_str(),
                 name: subject.name.clone(),
                 known_as: subject.known_as.clone(),
-                environment: environment.name.to_string(),
+                environment: probe.name.clone(),
                 level,
                 through: reasons.into_iter().flatten().collect(),
             }));
@@ -205,12 +211,12 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns `None` for a lasting grant of the environment. Only admins see the names of other roles and policies.
-    fn reason(&self, environment: &Environment, grant: &Grant, how: Option<&str>) -> Option<String> {
+    fn reason(&self, environment: Option<&Environment>, grant: &Grant, how: Option<&str>) -> Option<String> {
         if is_role_of(environment, grant) {
             return how.map(str::to_owned);
         }
         let layered = if let Grant::Role(role) = grant { self.layered.get(role) } else { None };
-        Some(match layered.filter(|(_, layers)| layers.contains(&environment)) {
+        Some(match layered.filter(|(_, layers)| environment.is_some_and(|it| layers.contains(&it))) {
             Some((heir, _)) => format!("layer of {heir}"),
             None if self.is_admin => format!("{} {}", grant.kind().as_str(), grant.name()),
             None => format!("an admin's {}", grant.kind().as_str()),
@@ -245,8 +251,8 @@ fn preview_logins(project: &Project, all: &[Project]) -> Vec<Effective> {
     found
 }
 
-fn is_role_of(environment: &Environment, grant: &Grant) -> bool {
-    matches!(grant, Grant::Role(role) if [&environment.read_role, &environment.write_role].contains(&role))
+fn is_role_of(environment: Option<&Environment>, grant: &Grant) -> bool {
+    matches!((environment, grant), (Some(it), Grant::Role(role)) if [&it.read_role, &it.write_role].contains(&role))
 }
 
 /// Returns what the subject holds itself, with how it holds it unless that is a lasting grant. A login role or group

@@ -19,7 +19,7 @@ const SOAK_STEPS: usize = 100;
 const ENVIRONMENTS: [&str; 5] = ["base", "dev", "prod", "qa", "preview"];
 
 /// Each step is a caller and a command. These begin every run, and must succeed.
-const OPENING: [&str; 11] = [
+const OPENING: [&str; 13] = [
     "ada: env create base --in shop",
     "ada: env create preview --in shop",
     "ada: project layer shop -e prod,preview --add base --yes",
@@ -31,9 +31,11 @@ const OPENING: [&str; 11] = [
     "ada: project layer shop -e prod --add shop-eu/dev --yes",
     "admin: secret delete shop/prod --yes",
     "admin: secret undelete shop/prod",
+    "admin: role edit shop-prod --allow read:shop/qa",
+    "admin: secret mv shop/dev shop/qa",
 ];
 
-/// These may be refused.
+/// These may be refused. `{one}` is an environment that exists, and `{two}` is any.
 const RANDOM: [&str; 31] = [
     "{owner}: project grant {project} {person} --{level} {one}",
     "{owner}: project grant {project} {person} --none {one}",
@@ -47,8 +49,8 @@ const RANDOM: [&str; 31] = [
     "{owner}: project layer {project} -e {one} --remove base --yes",
     "{owner}: project share {project} -e dev --with {other} --yes",
     "{owner}: project share {project} -e dev --withdraw {other} --yes",
-    "{owner}: env create {one} --in {project}",
-    "{owner}: env create {one} --in {project} --from {two} --yes",
+    "{owner}: env create {two} --in {project}",
+    "{owner}: env create {two} --in {project} --from {one} --yes",
     "{owner}: env rename {one} {two} --in {project} --yes",
     "{owner}: env delete {one} --in {project} --yes",
     "job: env create preview/{preview} --in shop",
@@ -57,9 +59,9 @@ const RANDOM: [&str; 31] = [
     "admin: secret delete shop/preview/{preview} --yes",
     "admin: secret delete {project}/{one} --yes",
     "admin: secret delete {project}/{one} --forever --yes",
-    "admin: secret undelete {project}/{one}",
+    "admin: secret undelete {project}/{two}",
     "admin: secret mv {project}/{one} {project}/{two}",
-    "admin: secret import {file} --into {project}/{one} --merge",
+    "admin: secret import {file} --into {project}/{two} --merge --yes",
     "admin: role create {project}-{one}-read --allow read:{project}/{one}",
     "admin: role edit {project}-{one} --allow read:{project}/{two}",
     "admin: role set {project}-{one}-read --allow read:{other}/*",
@@ -130,7 +132,7 @@ impl Game {
     /// Runs a step with random arguments, checks both projects, and returns whether the step succeeded.
     async fn play(&mut self, template: &str) -> bool {
         let name = format!("n{}", self.readers.len());
-        let step = self.fill(template, &name);
+        let step = self.fill(template, &name).await;
         let (caller, line) = step.split_once(": ").unwrap();
         let (is_done, text) = self.run(caller, line);
         println!("{step}: {}", if is_done { "done" } else { &text });
@@ -143,8 +145,13 @@ impl Game {
         is_done
     }
 
-    fn fill(&mut self, template: &str, name: &str) -> String {
+    async fn fill(&mut self, template: &str, name: &str) -> String {
         let side = self.rng.usize(..2);
+        let mut existing = Vec::new();
+        for environment in ENVIRONMENTS {
+            let status = self.company.read(ADMIN, &format!("{}/{environment}", TEAMS[side][0])).await;
+            existing.extend((status == 200).then_some(environment));
+        }
         let job = format!("--repository org/shop --vault-url {AUDIENCE} --login-role {name}");
         let preview = self.latest_job().and_then(|job| job.preview.clone()).unwrap_or_default();
         let file = self.file.path().display().to_string();
@@ -154,7 +161,7 @@ impl Game {
             ("other", TEAMS[1 - side][0]),
             ("person", self.pick(&["ada", "alan", "bea", "bob"])),
             ("level", self.pick(&["read", "write"])),
-            ("one", self.pick(&ENVIRONMENTS)),
+            ("one", self.rng.choice(existing).unwrap_or("dev")),
             ("two", self.pick(&ENVIRONMENTS)),
             ("name", name),
             ("job", &job),
