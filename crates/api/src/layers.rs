@@ -42,6 +42,9 @@ pub struct ProjectDetails {
     /// The environments that other projects share with this one. Only for owners and admins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub offered: Vec<String>,
+    /// The listed environments that are layers or are shared, even if the caller cannot see what inherits them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inherited: Vec<String>,
     /// How the environments came to their paths, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renames: Vec<EnvironmentRename>,
@@ -54,6 +57,7 @@ impl From<ProjectInfo> for ProjectDetails {
             layers: BTreeMap::new(),
             shares: BTreeMap::new(),
             offered: Vec::new(),
+            inherited: Vec::new(),
             renames: Vec::new(),
         }
     }
@@ -65,7 +69,7 @@ pub struct LayerInfo {
     /// The name of its map or folder in the project's mount.
     pub path: String,
     pub is_folder: bool,
-    /// Whether its project has deleted it or stopped sharing it.
+    /// Whether its secrets are missing, or its project has stopped sharing it.
     pub is_lost: bool,
 }
 

@@ -154,6 +154,7 @@ fn details(project: ProjectSummary) -> ProjectDetails {
     let mut details = ProjectDetails::from(info(project.clone()));
     details.offered = project.offered;
     for environment in project.environments {
+        details.inherited.extend(environment.is_inherited.then(|| environment.name.clone()));
         if !environment.layers.is_empty() {
             details
                 .layers

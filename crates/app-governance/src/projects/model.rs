@@ -30,6 +30,8 @@ pub struct EnvironmentSummary {
     pub can_read: bool,
     pub can_write: bool,
     pub has_previews: bool,
+    /// Whether it is a layer or is shared, even if the caller cannot see what inherits it.
+    pub is_inherited: bool,
     /// In order of increasing precedence.
     pub layers: Vec<LayerSummary>,
     /// The projects that may use it as a layer. Listed like [`ProjectSummary::offered`].

@@ -95,6 +95,7 @@ impl Projects {
                     can_read,
                     can_write,
                     has_previews: recorded.is_some_and(|it| it.previews.is_some()),
+                    is_inherited: recorded.is_some_and(|it| project.is_layer(it)),
                     layers: layers.unwrap_or_default(),
                     shared_with: Vec::new(),
                 });

@@ -17,9 +17,6 @@ use crate::project::Project;
 use crate::project::environment::list_names;
 use crate::sources::{Naming, Sources};
 
-/// Only owners can tell whether an environment is a layer. Everyone else always gets this, so it needs no confirmation.
-const HIDDEN_HEIRS: &str = "references in any environments that you cannot see were not checked";
-
 /// A change to the map `map` of a project.
 pub(super) struct Impact<'a> {
     pub(super) client: &'a Client,
@@ -99,8 +96,10 @@ impl Impact<'_> {
             Err(error) if matches!(error.status(), Some(INVALID | DENIED | NOT_FOUND)) => return Ok(heirs),
             Err(error) => return Err(with_hint(error)),
         };
-        if !details.project.can_manage {
-            warnings.insert(HIDDEN_HEIRS.to_owned());
+        let is_inherited =
+            self.project.environment.as_ref().is_some_and(|own| details.inherited.contains(own));
+        if is_inherited && !details.project.can_manage {
+            warnings.insert("references in any environments that you cannot see were not checked".to_owned());
         }
         if let Some(projects) = self.project.environment.as_ref().and_then(|own| details.shares.get(own)) {
             warnings.insert(format!(
@@ -147,7 +146,7 @@ pub(super) fn report(warnings: &[String]) {
 pub(super) fn report_and_confirm(warnings: &[String], assume_yes: bool) -> anyhow::Result<()> {
     report(warnings);
     confirm(
-        assume_yes || warnings.iter().all(|warning| warning == HIDDEN_HEIRS) || !io::stdin().is_terminal(),
+        assume_yes || warnings.is_empty() || !io::stdin().is_terminal(),
         "Programs may get other values, or fail to start.",
         "yes",
     )

@@ -153,8 +153,7 @@ fn unchecked_heirs(project: &Recorded, map: &str) -> Vec<String> {
         let heirs = environments.iter().filter(|it| it.layers.iter().any(|layer| layer.path == own.path));
         unchecked.extend(heirs.map(|heir| heir.path.clone()));
     }
-    // Only owners can tell whether an environment is a layer at all.
-    if !project.summary.can_manage {
+    if own.is_inherited && !project.summary.can_manage {
         unchecked.push("any environments that you cannot see".to_owned());
     }
     unchecked
