@@ -22,7 +22,7 @@ distribute() {
 }
 
 login_command() {
-    echo "hyperion-vault login --address https://$name:8200 --ca-file /root/$authority --method userpass --username admin"
+    echo "hyperion-vault login --address https://$name:8200 --ca-file ~/$authority --method userpass --username admin"
 }
 
 set_up_release() {
@@ -181,9 +181,9 @@ fail_to_move_to_acme() {
 
 move_to_acme() {
     # Unlike the first login, this one uses the name that gets the new certificate.
-    on laptop log_in admin "export XDG_CONFIG_HOME=/root/second; $(login_command)"
+    on laptop log_in admin "export XDG_CONFIG_HOME=~/second; $(login_command)"
     change "$acme"
-    on laptop enter 'XDG_CONFIG_HOME=/root/second hyperion-vault secret get step'
+    on laptop enter 'XDG_CONFIG_HOME=~/second hyperion-vault secret get step'
     authority=acme.crt
     distribute "$home/ca/root/issuer.crt" "$authority"
     renew_kit VAULT_ACME_DIRECTORY

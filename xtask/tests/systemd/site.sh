@@ -34,7 +34,7 @@ new_machine() {
 }
 
 install_package() {
-    rm -f "$home/$machine"/root/*.deb
+    rm -f "$home/$machine/root"/*.deb
     cp "${package:?}" "$home/$machine/root"
     enter "$(block_of docs/getting-started/install-the-server.md 'apt install')"
 }

@@ -48,7 +48,7 @@ async fn moved_backups_outdate_the_kit_until_it_is_renewed() {
     // Without `init.json`, it is a node that was set up by hand.
     fs::remove_file(first.file("init.json")).unwrap();
     let (_, arguments) = line_with(&status, "--save-kit").split_once("hyperion-vault ").unwrap();
-    let mut shell = Command::new("/bin/sh");
+    let mut shell = Command::new("sh");
     shell.args(["-c", &format!("\"$0\" {arguments}"), env!("CARGO_BIN_EXE_hyperion-vault")]);
     let renewed = outcome(shell.env_clear().current_dir(&first.home), 0, "VAULT_ALLOWED_IPS=127.0.0.1");
     assert!(!renewed.contains("kit alone"), "{renewed}");
