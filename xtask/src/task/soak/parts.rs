@@ -2,7 +2,6 @@
 
 use crate::step::Step;
 use crate::task::needs::{self, NEEDS, Need};
-use crate::task::previous;
 use crate::task::release_build::LATEST_RELEASE;
 
 pub(super) struct Soak {
@@ -58,7 +57,7 @@ cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 
 pub(super) const UPGRADE: &str = "upgrade";
 pub(super) const PROBLEMS: &str = "problems";
 pub(super) const SYSTEMD: &str = "systemd";
-/// The test whose step only builds the binary for [`previous::run`].
+/// The test whose step only builds the binary for [`crate::task::previous::run`].
 pub(super) const PREVIOUS: &str = "previous";
 
 pub(super) const SOAKS: &[Soak] = &[
