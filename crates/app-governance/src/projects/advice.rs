@@ -8,6 +8,7 @@ use hyperion_vault_core::policy::{Denied, Operation, Principal, ProjectPermit};
 use hyperion_vault_core::project::{EnvironmentName, Project};
 use hyperion_vault_core::shell::ShellCommand;
 
+use super::previews::NOT_GRANTED;
 use super::{ProjectSummary, Projects};
 
 const OWNERS_NAMED_MAX: usize = 8;
@@ -36,6 +37,7 @@ impl Projects {
                 let (inside, name) = self.locate(caller, &format!("{path}/{}", named?)).ok()??;
                 return self.advice(caller, &Denied::on_secret(Operation::Read, &inside.mount, &name), None);
             }
+            _ if *denied == NOT_GRANTED => return self.advice_for_job(&self.replica.view(), caller),
             _ if *denied == ProjectPermit::DENIED => {
                 let project = self.show(caller, named?).ok()?;
                 let text = ask_owners(&project)?;

@@ -13,7 +13,7 @@ use hyperion_vault_audit::{AuditContext, Outcome};
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::mount::Mount;
 use hyperion_vault_core::name::SecretName;
-use hyperion_vault_core::policy::{Operation, Principal};
+use hyperion_vault_core::policy::{Denied, Operation, Principal};
 use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::{Bearer, Command, Refusal, find_bearer};
 use hyperion_vault_core::time::Timestamp;
@@ -21,11 +21,13 @@ use hyperion_vault_core::time::Timestamp;
 pub(super) use self::environment::follow_previews;
 pub use self::expiry::PreviewExpiry;
 use self::plan::{PreviewPlan, Target};
+use super::advice::Advice;
 use super::{ChangeReport, Projects};
 
 /// Maximum attempts while other jobs of the pull request create or delete its preview.
 const TRIES_MAX: usize = 4;
-const NO_GRANT: AppError = AppError::denied(
+const NO_GRANT: AppError = AppError::Denied(NOT_GRANTED);
+pub(super) const NOT_GRANTED: Denied = Denied::Because(
     "permission denied: this needs the job of a pull request, with a CI login that an owner has set up for the \
      previews of this environment",
 );
@@ -99,6 +101,19 @@ impl Projects {
             steps: Vec::from_iter(plan.describe(change.is_dry_run)),
             warnings: Vec::new(),
             project: Some(self.summarize(&view, &caller, &plan.project, &[], can_manage)?),
+        })
+    }
+
+    /// Tells a job where its previews are. Its workflow may still have a name from before a rename.
+    pub(super) fn advice_for_job(&self, view: &View, caller: &Principal) -> Option<Advice> {
+        let Some(Bearer::Service(token)) = find_bearer(&**view, &caller.fingerprint).ok()? else {
+            return None;
+        };
+        let job = PreviewJob::of(view, &token.grant).ok()??;
+        self.all(view).ok()?.iter().find_map(|project| {
+            let (environment, _) = job.grant_in(project)?;
+            let text = format!("this job's previews are in the environment {}", environment.name);
+            Some(Advice { project: project.folder.to_string(), text })
         })
     }
 

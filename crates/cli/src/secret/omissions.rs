@@ -28,11 +28,20 @@ pub(crate) async fn hidden_folders(client: &Client, collections: &[Collection], 
     {
         let folder = format!("{name}/");
         // A user who also selects something in the folder knows about it.
-        if !collections.iter().any(|other| other.name().starts_with(&folder)) {
-            warnings.extend(hidden_folder(client, name, done).await);
+        if !collections.iter().any(|other| other.name().starts_with(&folder))
+            && let Some(warning) = hidden_folder(client, name, done).await
+            && !has_previews(client, name).await
+        {
+            warnings.push(warning);
         }
     }
     warnings
+}
+
+/// Selecting the folder of such an environment would mix the values of all pull requests.
+async fn has_previews(client: &Client, name: &str) -> bool {
+    let Some((project, environment)) = name.rsplit_once('/') else { return false };
+    client.list_previews(project).await.unwrap_or_default().iter().any(|it| it.environment == environment)
 }
 
 /// Returns a warning if the secret `name` was `done` instead of a folder with the same name.

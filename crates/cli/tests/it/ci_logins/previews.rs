@@ -125,6 +125,9 @@ async fn rights_follow_the_project_and_show_in_reviews() {
         .await;
     team.admin.json(&format!("POST {SHOP}/rename {}", json!({"to": "store"}))).await;
     job.json(&write("store/review/pr-12")).await;
+    let export = run(&team.vault, &["env", "export", "--in", "store", "-e", "review"]);
+    expect_code(&export, 0, "");
+    assert!(!String::from_utf8_lossy(&export.stderr).contains("selects the folder"));
     job.json("GET /v1/secrets/store/base").await;
     expect_code(&run(&team.vault, &["secret", "undelete", "store/review/pr-13"]), 0, "");
     assert_eq!(listed(&team.owner, "/v1/admin/projects/store").await, ["pr-12", "pr-13"]);
@@ -222,6 +225,21 @@ async fn deleted_previews_make_room_at_the_limit() {
         .json(&format!("POST {SHOP}/rename {}", json!({"environment": "preview", "to": "review"})))
         .await;
     assert_eq!(listed(&team.owner, SHOP).await.len(), PROJECT_PREVIEWS_MAX);
+}
+
+#[tokio::test]
+async fn job_with_a_former_name_learns_where_its_previews_are() {
+    let team = Team::start().await;
+    let login = team.add_login(SHOP, "github", GRANT, json!({})).await;
+    let token = team.log_in(&login, pull_request(12)).await.unwrap();
+    for (rename, project) in
+        [(json!({"environment": "preview", "to": "review"}), "shop"), (json!({"to": "store"}), "store")]
+    {
+        team.admin.json(&format!("POST {SHOP}/rename {rename}")).await;
+        let mut job = command(&team.vault, &["env", "create", "preview/pr-12", "--in", "shop"]);
+        let advice = format!("{project}, this job's previews are in the environment review");
+        expect_code(&job.env("VAULT_TOKEN", &token).output().unwrap(), 4, &advice);
+    }
 }
 
 #[tokio::test]
