@@ -8,6 +8,7 @@ mod export;
 mod fields;
 mod find;
 mod get;
+mod heirs;
 mod history;
 mod import;
 pub(crate) mod omissions;
@@ -341,6 +342,7 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
     omissions::warn_of_dependents(&client, name).await;
+    heirs::warn(&client, name).await;
     if *dry_run {
         if !is_folder && find_secret(&client, name).await?.is_none() {
             bail!("{name} does not exist, or your token cannot list it");

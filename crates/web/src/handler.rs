@@ -9,6 +9,7 @@ pub(crate) mod downloads;
 pub(crate) mod edit;
 pub(crate) mod folder;
 pub(crate) mod health;
+mod heirs;
 pub(crate) mod invitation;
 mod locate;
 pub(crate) mod outage;

@@ -9,8 +9,8 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::history::PutOptions;
 use hyperion_vault_core::full_path::FullPath;
 
-use super::omissions;
 use super::precondition::Precondition;
+use super::{heirs, omissions};
 use crate::failure::with_hint;
 use crate::output::{line, printable, report_error};
 
@@ -105,6 +105,9 @@ async fn relocate(
         if skip_existing && exists {
             return line(&format!("{to} already exists"));
         }
+        if operation == Operation::Move {
+            heirs::warn(client, from).await;
+        }
         if *dry_run {
             ensure!(listed.contains(from), "{from} does not exist, or your token cannot list it");
             ensure!(!exists, "{to} already exists; nothing was changed");
@@ -130,7 +133,9 @@ async fn relocate(
         None => {}
     }
     if operation == Operation::Move {
-        omissions::warn_of_dependents(client, &format!("{}/", from.trim_end_matches('/'))).await;
+        let folder = format!("{}/", from.trim_end_matches('/'));
+        omissions::warn_of_dependents(client, &folder).await;
+        heirs::warn(client, &folder).await;
     }
     if *dry_run {
         return preview(operation, &pairs);

@@ -33,6 +33,7 @@ struct Folder {
     path: String,
     secrets: Vec<Secret>,
     dependents: Vec<String>,
+    layer_warning: Option<String>,
 }
 
 pub(crate) async fn move_form(ui: &WebUi, call: &mut Call) -> HandlerResult {
@@ -142,7 +143,8 @@ impl Folder {
         if secrets.is_empty() {
             return Err(AppError::NotFound("no such folder").into());
         }
-        Ok(Folder { path, secrets, dependents })
+        let layer_warning = super::heirs::warning(ui, user, &format!("{path}/"))?;
+        Ok(Folder { path, secrets, dependents, layer_warning })
     }
 
     /// The form has already named the rotations that lose their login.
@@ -166,6 +168,7 @@ impl Folder {
             names: names.map(|secret| self.relative_name(secret).to_owned()).collect(),
             total: self.secrets.len() as u64,
             dependents: self.dependents.clone(),
+            layer_warning: self.layer_warning.clone(),
         }
     }
 
@@ -235,7 +238,12 @@ impl Folder {
         let verb = if to.is_some() { "Moved" } else { "Deleted" };
         let total = pluralize(self.secrets.len() as u64, "secret");
         let message = format!("{verb} {done} of {total}, then stopped at {failed}. {reason}");
-        let remainder = Folder { path: self.path.clone(), secrets, dependents: self.dependents.clone() };
+        let remainder = Folder {
+            path: self.path.clone(),
+            secrets,
+            dependents: self.dependents.clone(),
+            layer_warning: self.layer_warning.clone(),
+        };
         show_problem(remainder.page(ui, user, to, call), Problem { status, message }, call)
     }
 }

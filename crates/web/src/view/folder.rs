@@ -30,6 +30,8 @@ pub struct FolderChange {
     pub total: u64,
     /// Secrets whose rotation target logs in with one of the affected secrets.
     pub dependents: Vec<String>,
+    /// Set if the change would take a layer from the environments that inherit it.
+    pub layer_warning: Option<String>,
 }
 
 impl FolderChange {

@@ -21,6 +21,8 @@ pub struct Relocate {
     pub to: Field,
     /// Autocomplete suggestions.
     pub folders: Vec<String>,
+    /// Set if the change would take a layer from the environments that inherit it.
+    pub layer_warning: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -41,6 +41,8 @@ pub struct Secret {
     pub destroying: Option<u64>,
     /// The secrets whose rotation logs in with this one, while its deletion awaits confirmation.
     pub dependents: Vec<String>,
+    /// Set if the change would take a layer from the environments that inherit it.
+    pub layer_warning: Option<String>,
     pub description: String,
     /// Keys with the dates on which their vendors expire them. The empty key stands for the whole secret.
     pub expiry_dates: Vec<(String, String)>,

@@ -54,6 +54,7 @@ pub(super) fn samples(text: Text) -> Vec<Sample> {
             text("A secret with this name already exists."),
         ),
         folders: strings(text, &["orders-api/dev", "orders-api/staging"]),
+        layer_warning: None,
     };
     vec![
         sample("03-secret", signing_key(text)),
@@ -123,6 +124,7 @@ fn signing_key(text: Text) -> Secret {
         is_readable: true,
         destroying: None,
         dependents: Vec::new(),
+        layer_warning: None,
         description: text("Signs the callbacks that shops get about their orders."),
         value_format: ValueFormat::One,
         content: Content::One(DisplayValue::Masked),

@@ -133,6 +133,7 @@ fn folder_change(text: Text, to: Option<Field>) -> FolderChange {
         names: strings(text, &["env", "rotator", "tls/orders.internal.pem", LONG]),
         total: 54,
         dependents: strings(text, &["reporting/db"]),
+        layer_warning: Some(text("Programs that inherit orders-api/prod/ will fail to start.")),
     }
 }
 

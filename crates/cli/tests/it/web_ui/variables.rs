@@ -170,6 +170,26 @@ async fn folder_environment_inherits_what_none_of_its_maps_sets() {
 }
 
 #[tokio::test]
+async fn plain_deletion_or_move_of_a_layer_warns_first() {
+    const WARNING: &str = "Programs that inherit shop/base will fail to start";
+    let Team { vault, mut admin, .. } = start().await;
+    for page in ["/ui/move/shop/base", "/ui/move-folder/shop/", "/ui/delete-folder/shop/"] {
+        admin.open(page).await.shows(WARNING);
+    }
+    for page in ["/ui/copy/shop/base", "/ui/move/shop/dev"] {
+        admin.open(page).await.lacks("fail to start");
+    }
+    admin
+        .open("/ui/secrets/shop/base")
+        .await
+        .press("do=delete", &[])
+        .await
+        .expect(409, WARNING)
+        .shows("Delete anyway");
+    assert_eq!(stored(&vault, "base").await["version"], 1);
+}
+
+#[tokio::test]
 async fn settings_leave_the_variables_alone() {
     let Team { vault, mut bob, .. } = start().await;
     let settings = link(bob.open(DEV).await, "?settings");

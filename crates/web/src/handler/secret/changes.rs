@@ -13,6 +13,7 @@ use super::{DisplayedValues, parse_id};
 use crate::failure::HandlerResult;
 use crate::form::Form;
 use crate::frontend::WebUi;
+use crate::handler::heirs;
 use crate::notice::{Notice, NoticeKind};
 use crate::payload::masked;
 use crate::response::{render_mode, render_view, secret_url};
@@ -22,12 +23,13 @@ use crate::{display, view};
 const SEE_OTHER: u16 = 303;
 const DEPENDENTS_SHOWN_MAX: usize = 20;
 
-/// Shows the secret's page with the rotations that log in with it.
+/// Shows the secret's page with what its deletion would break.
 fn confirm_deletion(
     ui: &WebUi,
     user: &User,
     secret: &Secret,
     rotated: &[SecretName],
+    layer_warning: Option<String>,
     call: &Call,
 ) -> HandlerResult {
     let visible = rotated.iter().filter(|name| user.may(Operation::Describe, name));
@@ -35,7 +37,7 @@ fn confirm_deletion(
     let others = rotated.len() - names.len();
     names.extend((others > 0).then(|| display::pluralize(others as u64, "other secret")));
     let seen = DisplayedValues { content: masked(secret.format), difference: None };
-    let page = view::Secret { dependents: names, ..ui.secret_view(user, secret, seen, call)? };
+    let page = view::Secret { dependents: names, layer_warning, ..ui.secret_view(user, secret, seen, call)? };
     render_view(StatusCode::CONFLICT, &page, render_mode(&call.headers))
 }
 
@@ -53,8 +55,9 @@ pub(super) async fn delete(
     let is_confirmed = !form.text("confirmed").is_empty();
     if !is_confirmed && user.may(Operation::Describe, name) {
         let rotated = ui.secrets.rotated_with(&secret).await?;
-        if !rotated.is_empty() {
-            return confirm_deletion(ui, user, &secret, &rotated, call);
+        let layer_warning = heirs::warning(ui, user, name.as_str())?;
+        if !rotated.is_empty() || layer_warning.is_some() {
+            return confirm_deletion(ui, user, &secret, &rotated, layer_warning, call);
         }
     }
     let id = secret.id;

@@ -63,6 +63,11 @@ fn tests_are_offered_their_own_environment() {
 }
 
 #[test]
+fn plain_deletion_or_move_of_a_layer_names_its_heirs() {
+    replay("lost_layer");
+}
+
+#[test]
 fn renames_and_removals_name_the_references() {
     replay("references");
 }
