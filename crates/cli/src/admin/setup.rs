@@ -15,17 +15,21 @@ use hyperion_vault_api::text::SecretText;
 use hyperion_vault_core::server_ca::{FINGERPRINT_OPTION, FINGERPRINT_VARIABLE};
 use hyperion_vault_core::setup::{MAX_TTL, PULL_REQUESTS, Provider, Question, Style, TAG};
 use hyperion_vault_core::shell::ShellCommand;
+use hyperion_vault_trust::{PRIVATE_CA_NAME, parse_certificates};
 use zeroize::Zeroizing;
 
 use self::project::{PreviewFlags, ProjectFlags};
 use crate::failure::with_hint;
-use crate::input::read_text;
+use crate::input::{read_pem, read_text};
 use crate::output::{self, Format, printable, report_error};
 use crate::project::Scope;
 use crate::remote::{Remote, block_on};
 use crate::value_input::{self, InputMode};
 
 const PEM_BYTES_MAX: u64 = 256 * 1024;
+/// A vault prints no fingerprint once it has another issuer. A new client of its own CA would fail when that is retired.
+const FORMER_CA_NOTE: &str = " You still verify the vault with its former private CA. Don't give that to new clients: they \
+    must trust the present issuer, at a name that it certifies.";
 
 /// Set up a login or a certificate authority, and print the snippet to paste
 #[derive(Args)]
@@ -178,11 +182,12 @@ fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
     let mut report = add_login(flags, remote)?;
     // The server knows only a CA of its own, and not that of a certificate that it was given.
     let printed = [report.instructions.as_str(), &report.snippet].concat();
-    if remote.ca_file().is_some()
+    if let Some(file) = remote.ca_file()
         && !printed.contains(FINGERPRINT_VARIABLE)
         && !printed.contains(FINGERPRINT_OPTION)
     {
-        report.instructions.push_str(private_ca_note(flags.provider));
+        let note = if is_vault_ca(&file) { FORMER_CA_NOTE } else { private_ca_note(flags.provider) };
+        report.instructions.push_str(note);
     }
     if !flags.format.json {
         report.created.iter().for_each(|created| report_error(&printable(&format!("created {created}"))));
@@ -191,6 +196,13 @@ fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
     output::print(&flags.format, &report, |report| {
         report.snippet.lines().map(printable).collect::<Vec<_>>().join("\n")
     })
+}
+
+/// Whether the file holds only CAs that `server init` created.
+fn is_vault_ca(file: &Path) -> bool {
+    let name = PRIVATE_CA_NAME.as_bytes();
+    let certificates = read_pem(file, PEM_BYTES_MAX).ok().and_then(|pem| parse_certificates(&pem).ok());
+    certificates.is_some_and(|all| all.iter().all(|der| der.windows(name.len()).any(|part| part == name)))
 }
 
 fn private_ca_note(provider: Provider) -> &'static str {

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::log_in;
 use super::machine::{Machine, line_with, outcome};
+use crate::jwt_issuer::JwtIssuer;
 
 fn trusting(pem: &[u8]) -> Client {
     Client::builder().no_proxy().tls_certs_only([Certificate::from_pem(pem).unwrap()]).build().unwrap()
@@ -38,6 +39,10 @@ async fn pinned_clients_outlast_a_move_to_acme_and_back() {
     outcome(&mut acme(&pebble.challenge_address), 0, "already has");
     let server = machine.start(&printed, "public.crt").await;
     outcome(&mut ada.cli("role list"), 0, "");
+    let setup =
+        format!("setup github --repository org/shop --role shop --issuer {}", JwtIssuer::generate().serve());
+    outcome(&mut ada.cli(&setup), 0, "its former private CA");
+    outcome(ada.cli(&setup).arg("--ca-file").arg(machine.file("public.crt")), 0, "set VAULT_CACERT");
     // A CI job has only the fingerprint.
     log_in(&printed, &token);
     drop(server);
