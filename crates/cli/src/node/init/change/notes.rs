@@ -1,5 +1,7 @@
 //! What a change means for clients, backups and the other nodes.
 
+use std::path::Path;
+
 use hyperion_vault_core::server_ca::{CaFingerprint, FINGERPRINT_VARIABLE};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_server::config::settings_table::{
@@ -21,18 +23,20 @@ pub(super) fn consequences(layout: &Layout, before: &Draft, after: &Draft) -> an
     notes.extend(node_address(before, after));
     notes.extend(trust(layout, before, after)?);
     notes.extend(leftovers(layout, before, after));
-    for setting in BACKUP_PLACES {
-        if let Some(place) = before.get(setting).filter(|place| after.get(setting) != Some(*place)) {
-            notes.push(format!(
-                "The backups in {} stay there, and no more are added or deleted.",
-                shown(setting, place)
-            ));
-        }
-    }
+    notes.extend(BACKUP_PLACES.into_iter().filter_map(|setting| former_backups(setting, before, after)));
     if after.get(READ_AUTH.name) != Some("token") {
         notes.push("Warning: the allowed addresses can read secrets without a token. To require one, add --set VAULT_READ_AUTH=token.".to_owned());
     }
     Ok(notes)
+}
+
+/// Places are compared as paths, because retention continues if only a trailing slash differs.
+fn former_backups(setting: &str, before: &Draft, after: &Draft) -> Option<String> {
+    let place = before.get(setting)?;
+    let has_moved = after.get(setting).map(Path::new) != Some(Path::new(place));
+    has_moved.then(|| {
+        format!("The backups in {} stay there, and no more are added or deleted.", shown(setting, place))
+    })
 }
 
 /// Where the secrets that this change removes or replaces remain on disk.
@@ -105,7 +109,7 @@ fn trust(layout: &Layout, before: &Draft, after: &Draft) -> anyhow::Result<Optio
         Some(_) if was_source && !is_source => Some(format!(
             "The private CA keeps serving the saved logins and CI jobs that are pinned to it, if they use this release's \
              client or a former name. Upgrade older clients first. Other programs that trust only this CA need the new \
-             issuer. Once nothing is pinned to it, retire it with `{}`.",
+             issuer, as do the scripts of `setup ssh`. Once nothing is pinned to it, retire it with `{}`.",
             super::command(layout).option("--unset", TLS_CA_NAMES.name)
         )),
         Some(ca) if is_source && !was_source => Some(to_private_ca(layout, after, old.filter(|old| *old == ca))),
@@ -165,6 +169,20 @@ pub(super) fn other_nodes(layout: &Layout, draft: &Draft, rewrite: &Rewrite) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn respelled_backup_place_is_not_called_former() {
+        for (setting, place) in BACKUP_PLACES.into_iter().zip(["/mnt/vault", "s3://bucket/vault"]) {
+            let [before, respelled, moved] = ["", "/", "/new"].map(|suffix| {
+                let mut draft = Draft::default();
+                draft.set(setting, format!("{place}{suffix}"));
+                draft
+            });
+            assert_eq!(former_backups(setting, &before, &respelled), None);
+            assert!(former_backups(setting, &before, &moved).unwrap().contains(place));
+            assert!(former_backups(setting, &before, &Draft::default()).is_some());
+        }
+    }
 
     #[test]
     fn rename_says_that_peers_keep_the_former_name() {
