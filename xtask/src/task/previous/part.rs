@@ -2,6 +2,10 @@
 
 use anyhow::Context;
 
+/// The exception runs `cluster recover` outside its nodes' network namespaces. The command now connects to the peers, so it
+/// would try their addresses on the machine's real network. The current suite has the same test inside a namespace.
+const ALL_TESTS: &str = "all() - test(=cluster::recovery::recovered_cluster_rejects_old_members)";
+
 /// The main tests of the CLI against a server. This leaves out those that need no server, or that are about other
 /// programs, signals and the terminal. [`Part::Binary`] runs them all.
 const CLI_TESTS: &str = "\
@@ -47,7 +51,7 @@ impl Part {
     /// Returns nextest's expression for the part's tests.
     pub(super) fn filterset(self) -> &'static str {
         match self {
-            Part::Binary => "all()",
+            Part::Binary => ALL_TESTS,
             Part::OldCli | Part::OldServer => CLI_TESTS,
         }
     }
