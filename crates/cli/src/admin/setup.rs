@@ -186,7 +186,8 @@ fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
         && !printed.contains(FINGERPRINT_VARIABLE)
         && !printed.contains(FINGERPRINT_OPTION)
     {
-        let note = if is_vault_ca(&file) { FORMER_CA_NOTE } else { private_ca_note(flags.provider) };
+        let is_former = read_pem(&file, PEM_BYTES_MAX).is_ok_and(|pem| is_vault_ca(&pem));
+        let note = if is_former { FORMER_CA_NOTE } else { private_ca_note(flags.provider) };
         report.instructions.push_str(note);
     }
     if !flags.format.json {
@@ -199,10 +200,10 @@ fn set_up_login(flags: &Flags, remote: &Remote) -> anyhow::Result<()> {
 }
 
 /// Whether the file holds only CAs that `server init` created.
-fn is_vault_ca(file: &Path) -> bool {
+fn is_vault_ca(pem: &[u8]) -> bool {
     let name = PRIVATE_CA_NAME.as_bytes();
-    let certificates = read_pem(file, PEM_BYTES_MAX).ok().and_then(|pem| parse_certificates(&pem).ok());
-    certificates.is_some_and(|all| all.iter().all(|der| der.windows(name.len()).any(|part| part == name)))
+    parse_certificates(pem)
+        .is_ok_and(|all| all.iter().all(|der| der.windows(name.len()).any(|part| part == name)))
 }
 
 fn private_ca_note(provider: Provider) -> &'static str {

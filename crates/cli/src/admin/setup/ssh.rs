@@ -1,6 +1,7 @@
 //! `hyperion-vault setup ssh`: creates a CA, a role and a policy, and prints the files for a server.
 
 mod files;
+mod trust;
 
 use clap::Args;
 use hyperion_vault_admin::SshSetup;
@@ -10,7 +11,7 @@ use self::files::{LOGIN_PATH, Server, certificates_in};
 use crate::admin::administer;
 use crate::duration::parse_secs;
 use crate::output::{self, Format, printable, report_error};
-use crate::remote::Remote;
+use crate::remote::{Remote, block_on};
 
 /// Set up SSH certificates for `hyperion-vault ssh`, and print the configuration for servers
 #[derive(Args)]
@@ -64,6 +65,7 @@ pub(super) fn run(args: &SshSetupArgs, remote: &Remote) -> anyhow::Result<()> {
         }
     })?;
     let authorities = from_file.or_else(|| Some(pin?.certificate()?.pem().to_owned())).unwrap_or_default();
+    let authorities = block_on(trust::for_servers(authorities, &remote.addresses()))?;
     let addresses = if args.vault_url.is_empty() { remote.addresses() } else { args.vault_url.clone() };
     let files =
         Server { addresses: &addresses, mount, authorities: &authorities, host: host.as_ref() }.files();

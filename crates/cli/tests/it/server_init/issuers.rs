@@ -25,6 +25,8 @@ async fn pinned_clients_outlast_a_move_to_acme_and_back() {
     let server = machine.start(&printed, "ca.crt").await;
     let token = server.accept("ada", &printed).await;
     let ada = log_in(&printed, &token);
+    let ssh = || ada.cli("setup ssh --users deploy");
+    outcome(&mut ssh(), 0, "BEGIN CERTIFICATE");
     drop(server);
 
     let acme = |listen: &str| {
@@ -43,6 +45,8 @@ async fn pinned_clients_outlast_a_move_to_acme_and_back() {
         format!("setup github --repository org/shop --role shop --issuer {}", JwtIssuer::generate().serve());
     outcome(&mut ada.cli(&setup), 0, "its former private CA");
     outcome(ada.cli(&setup).arg("--ca-file").arg(machine.file("public.crt")), 0, "set VAULT_CACERT");
+    assert!(!outcome(&mut ssh(), 0, "its former private CA").contains("BEGIN CERTIFICATE"));
+    outcome(ssh().arg("--ca-file").arg(machine.file("public.crt")), 0, "BEGIN CERTIFICATE");
     // A CI job has only the fingerprint.
     log_in(&printed, &token);
     drop(server);
