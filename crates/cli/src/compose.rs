@@ -94,7 +94,7 @@ fn messages(remote: &MountRemote, from: &[String]) -> anyhow::Result<Zeroizing<S
         for name in from {
             collections.push(Collection::read(&client, name).await.map_err(ReadError::hinted)?);
         }
-        for warning in omissions::hidden_folders(&client, &collections, "provided").await {
+        for warning in omissions::hidden_folders(&client, &collections, "provided", false).await {
             line(&json!({"type": "info", "message": warning}).to_string())?;
         }
         let mut environment = Environment::default();

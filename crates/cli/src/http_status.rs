@@ -1,6 +1,7 @@
 //! The HTTP status codes that commands act on.
 
 pub(crate) const INVALID: u16 = 400;
+pub(crate) const UNAUTHENTICATED: u16 = 401;
 pub(crate) const DENIED: u16 = 403;
 pub(crate) const NOT_FOUND: u16 = 404;
 pub(crate) const CONFLICT: u16 = 409;

@@ -341,8 +341,12 @@ async fn delete(client: &Client, args: &DeleteArgs) -> anyhow::Result<()> {
         true => format!("{message} will be permanently deleted, including all versions."),
         false => format!("{message} will be deleted. You can restore it with `secret undelete`."),
     };
-    omissions::warn_of_dependents(&client, name).await;
-    heirs::warn(&client, name).await;
+    // A script's token may have just enough uses for the change itself, whose response also has these warnings.
+    let is_undecided = *dry_run || !yes;
+    omissions::warn_of_dependents(&client, name, is_undecided).await;
+    if is_undecided {
+        heirs::warn(&client, name).await;
+    }
     if *dry_run {
         if !is_folder && find_secret(&client, name).await?.is_none() {
             bail!("{name} does not exist, or your token cannot list it");

@@ -165,7 +165,7 @@ endpoints! {
             .secret_name().in_mount().if_match().idempotency_key().request_as(MERGE_PATCH_MEDIA_TYPE, Object)
             .response::<MetadataAnswer>();
 
-    DeleteSecret DELETE "/v1/secrets/{name}" 204 Applied Token SecretDelete deletion::delete(secrets):
+    DeleteSecret DELETE "/v1/secrets/{name}" 204 Applied Token SecretDelete deletion::delete(secrets, projects):
         Spec::new("Delete a secret or one of its versions", Token)
             .secret_name().in_mount().if_match().idempotency_key()
             .query(&[
@@ -211,7 +211,7 @@ endpoints! {
                 ("after", Text, "Cursor from X-Next-After"),
             ]);
 
-    MoveSecret POST "/v1/secrets/{name}/move" 200 Applied Token SecretMove move_copy::relocate(secrets, secret_mounts):
+    MoveSecret POST "/v1/secrets/{name}/move" 200 Applied Token SecretMove move_copy::relocate(secrets, secret_mounts, projects):
         Spec::new("Move a secret with its history", Token)
             .secret_name().in_mount().if_match().idempotency_key().request::<RelocateRequest>()
             .response::<MetadataAnswer>();

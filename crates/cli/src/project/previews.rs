@@ -4,8 +4,7 @@ use hyperion_vault_api::client::Client;
 use hyperion_vault_api::previews::PreviewInfo;
 use hyperion_vault_api::projects::ProjectInfo;
 
-use super::temporary::lacks_route;
-use crate::failure::with_hint;
+use super::temporary::optional_section;
 use crate::output::{table, whole_secs};
 
 pub(super) async fn list(
@@ -16,10 +15,7 @@ pub(super) async fn list(
     if !project.environments.iter().any(|environment| environment.is_folder) {
         return Ok(Vec::new());
     }
-    match client.list_previews(name).await {
-        Err(error) if lacks_route(&error) => Ok(Vec::new()),
-        listed => listed.map_err(with_hint),
-    }
+    optional_section("previews", client.list_previews(name).await)
 }
 
 pub(super) fn describe(previews: &[PreviewInfo]) -> String {

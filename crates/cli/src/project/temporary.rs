@@ -7,7 +7,8 @@ use hyperion_vault_api::temporary::{TemporaryAccess, TemporaryAccessRequest};
 use hyperion_vault_core::shell::ShellCommand;
 
 use crate::failure::with_hint;
-use crate::output::{self, Format, or_dash, printable, table, whole_secs};
+use crate::http_status::{DENIED, UNAUTHENTICATED};
+use crate::output::{self, Format, or_dash, printable, report_error, table, whole_secs};
 
 /// `project show` has more with --json.
 const ENDED_SHOWN_MAX: usize = 10;
@@ -33,10 +34,21 @@ pub(super) async fn set(
     })
 }
 
-/// An older server has no temporary access.
 pub(super) async fn list(client: &Client, project: &str) -> anyhow::Result<Vec<TemporaryAccess>> {
-    match client.temporary_access(project).await {
+    optional_section("temporary grants", client.temporary_access(project).await)
+}
+
+/// `project show` goes on without a list that an older server lacks, or for which the token has no use left.
+pub(super) fn optional_section<T>(
+    items: &str,
+    listed: Result<Vec<T>, ClientError>,
+) -> anyhow::Result<Vec<T>> {
+    match listed {
         Err(error) if lacks_route(&error) => Ok(Vec::new()),
+        Err(error) if matches!(error.status(), Some(UNAUTHENTICATED | DENIED)) => {
+            report_error(&printable(&format!("warning: {items} are not shown: {error}")));
+            Ok(Vec::new())
+        }
         listed => listed.map_err(with_hint),
     }
 }

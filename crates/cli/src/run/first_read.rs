@@ -23,7 +23,8 @@ pub(super) async fn from_vault(
     client: &Client,
 ) -> Result<Snapshot, ReadError> {
     let snapshot = sources.clone().read(client.clone(), Naming::Variables).await?;
-    for warning in omissions::hidden_folders(client, snapshot.collections(), "passed").await {
+    let needs_token = !sources.leases.is_empty() || !sources.certificates.is_empty();
+    for warning in omissions::hidden_folders(client, snapshot.collections(), "passed", needs_token).await {
         report_error(&warning);
     }
     // If an override is inaccessible, the program silently gets the value of an earlier layer.

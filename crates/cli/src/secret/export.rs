@@ -111,7 +111,7 @@ pub(crate) async fn export_sources(
         _ => Naming::Keys,
     };
     let snapshot = sources.read(client.clone(), naming).await.map_err(ReadError::hinted)?;
-    for warning in omissions::hidden_folders(client, snapshot.collections(), "exported").await {
+    for warning in omissions::hidden_folders(client, snapshot.collections(), "exported", false).await {
         report_error(&warning);
     }
     for collection in snapshot.collections() {

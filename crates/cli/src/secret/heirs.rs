@@ -1,4 +1,4 @@
-//! Warns before a plain command deletes or moves a layer.
+//! Warns in a dry run or at a prompt that a layer would be deleted or moved. The server warns after the change.
 
 use hyperion_vault_api::client::Client;
 use hyperion_vault_api::layers::ProjectDetails;

@@ -22,7 +22,13 @@ pub(crate) async fn warn(client: &Client, collection: &Collection, done: &str) -
 }
 
 /// Returns a warning for each collection that is a secret, and was `done` instead of a folder with the same name.
-pub(crate) async fn hidden_folders(client: &Client, collections: &[Collection], done: &str) -> Vec<String> {
+/// If the command still `needs_token`, none of its uses is spent to ask for previews.
+pub(crate) async fn hidden_folders(
+    client: &Client,
+    collections: &[Collection],
+    done: &str,
+    needs_token: bool,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     for name in collections.iter().filter(|collection| collection.poll_within.is_none()).map(Collection::name)
     {
@@ -30,7 +36,7 @@ pub(crate) async fn hidden_folders(client: &Client, collections: &[Collection], 
         // A user who also selects something in the folder knows about it.
         if !collections.iter().any(|other| other.name().starts_with(&folder))
             && let Some(warning) = hidden_folder(client, name, done).await
-            && !has_previews(client, name).await
+            && (needs_token || !has_previews(client, name).await)
         {
             warnings.push(warning);
         }
@@ -60,13 +66,19 @@ pub(super) async fn hidden_folder(client: &Client, name: &str, done: &str) -> Op
 /// Warns about the secrets whose rotation logs in with `name`, which is about to go. A folder ends with a slash.
 ///
 /// This is best effort. The server also warns afterwards, and counts the secrets that the token cannot list.
-pub(super) async fn warn_of_dependents(client: &Client, name: &str) {
-    let Ok(at) = client.locate(name).await else { return };
-    let goes =
-        |other: &str| if name.ends_with('/') { other.starts_with(at.name()) } else { other == at.name() };
-    let going = at.client().list_secrets(at.name()).await.unwrap_or_default();
-    if !going.iter().any(|secret| goes(&secret.name) && secret.format == Format::UserPass) {
+pub(super) async fn warn_of_dependents(client: &Client, name: &str, is_undecided: bool) {
+    let is_folder = name.ends_with('/');
+    // A script's token may have only the uses that earlier releases needed: one listing, for a folder without a mount.
+    if !is_undecided && (!is_folder || name.starts_with('/')) {
         return;
+    }
+    let Ok(at) = client.locate(name).await else { return };
+    let goes = |other: &str| if is_folder { other.starts_with(at.name()) } else { other == at.name() };
+    if !is_folder {
+        let going = at.client().list_secrets(at.name()).await.unwrap_or_default();
+        if !going.iter().any(|secret| goes(&secret.name) && secret.format == Format::UserPass) {
+            return;
+        }
     }
     let root = at.root();
     for secret in at.client().list_secrets("").await.unwrap_or_default() {

@@ -105,7 +105,7 @@ async fn relocate(
         if skip_existing && exists {
             return line(&format!("{to} already exists"));
         }
-        if operation == Operation::Move {
+        if *dry_run && operation == Operation::Move {
             heirs::warn(client, from).await;
         }
         if *dry_run {
@@ -134,8 +134,10 @@ async fn relocate(
     }
     if operation == Operation::Move {
         let folder = format!("{}/", from.trim_end_matches('/'));
-        omissions::warn_of_dependents(client, &folder).await;
-        heirs::warn(client, &folder).await;
+        omissions::warn_of_dependents(client, &folder, *dry_run).await;
+        if *dry_run {
+            heirs::warn(client, &folder).await;
+        }
     }
     if *dry_run {
         return preview(operation, &pairs);

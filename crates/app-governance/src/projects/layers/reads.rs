@@ -1,9 +1,11 @@
-//! Tells clients which layers to merge.
+//! Tells clients which layers to merge, and when they have taken one away.
 
 use hyperion_vault_app::access::layers::{project_row, reach};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_core::auth::ClusterSetting;
+use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Operation, SecretPermit};
 use hyperion_vault_core::project::{Environment, Layer, Project, Reach};
 use hyperion_vault_core::state::table::secrets;
@@ -43,6 +45,17 @@ impl Projects {
         Ok(self.grants.verified(Some(row))?.map(|_| inherited))
     }
 
+    /// Tells the caller who has just deleted or moved `name` if a layer went with it.
+    pub fn notify_of_lost_layer(&self, name: &SecretName) {
+        // The change has been made, so a failed check must not fail the request.
+        if let Ok(Some(layer)) = lost_layer(&self.replica.view(), name) {
+            request::notify(format!(
+                "{layer} was a layer; programs that inherit it will fail to start until it is back, or an owner \
+                 removes the layer"
+            ));
+        }
+    }
+
     pub(in crate::projects) fn layers_of(
         &self,
         view: &View,
@@ -62,4 +75,17 @@ impl Projects {
         };
         environment.layers().iter().map(summarize).collect()
     }
+}
+
+/// Returns the layer that held `name`, if it has no secret left. The row is not verified, because a notice grants nothing.
+fn lost_layer(view: &View, name: &SecretName) -> Result<Option<SecretName>, AppError> {
+    let Some(row) = project_row(view, name)? else { return Ok(None) };
+    let ClusterSetting::Project(project) = &row.setting else { return Ok(None) };
+    let Some(layer) = project.environment_at(name).filter(|it| project.is_layer(it)) else { return Ok(None) };
+    let path = project.path_of(&layer.name).map_err(AppError::internal)?;
+    let prefix = format!("{path}/");
+    let scope = secrets::Scope { mount: path.mount(), prefix: &prefix };
+    let remains = secrets::exists(&**view, &path)?
+        || (layer.is_folder && !secrets::page(&**view, scope, None, 1)?.is_empty());
+    Ok((!remains).then_some(path))
 }

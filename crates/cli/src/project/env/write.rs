@@ -14,6 +14,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::vendor_expiry;
 use hyperion_vault_formats::keys::{self, RenameError, Renamed, key_of};
 use hyperion_vault_formats::{Entries, OutputFormat, write};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use zeroize::Zeroizing;
@@ -276,10 +277,20 @@ async fn move_expiry_date(
 
 pub(super) async fn edit(client: &Client, project: &Project) -> anyhow::Result<()> {
     let map = project.editable_map()?;
+    let unreviewed = Mutex::new(None::<(Entries, Entries)>);
     let review = async |before: &Entries, after: &Entries| {
+        // A script's token may have just enough uses for the change itself.
+        if !io::stdin().is_terminal() {
+            *unreviewed.lock() = Some((before.clone(), after.clone()));
+            return anyhow::Ok(());
+        }
         report_and_confirm(&Impact { client, project, map: &map, before }.of_removal(after).await, false)
     };
-    edit_variables(client, &map, review).await
+    edit_variables(client, &map, review).await?;
+    if let Some((before, after)) = unreviewed.into_inner() {
+        report(&Impact { client, project, map: &map, before: &before }.of_removal(&after).await);
+    }
+    Ok(())
 }
 
 /// Reads the environment's own map, which must have the variable.

@@ -68,6 +68,11 @@ fn plain_deletion_or_move_of_a_layer_names_its_heirs() {
 }
 
 #[test]
+fn warnings_need_no_spare_use_of_a_token() {
+    replay("token_uses");
+}
+
+#[test]
 fn renames_and_removals_name_the_references() {
     replay("references");
 }
