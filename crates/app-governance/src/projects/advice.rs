@@ -86,11 +86,13 @@ impl Projects {
 }
 
 fn ask_owners(project: &ProjectSummary) -> Option<String> {
-    let names = project.owners.iter().take(OWNERS_NAMED_MAX).map(|owner| match owner.kind {
+    let enabled = project.owners.iter().filter(|owner| !owner.is_disabled);
+    let names = enabled.take(OWNERS_NAMED_MAX).map(|owner| match owner.kind {
         IdentityKind::Group => format!("the group {}", owner.name),
         IdentityKind::Entity => owner.name.clone(),
     });
-    (!project.owners.is_empty()).then(|| format!("ask an owner: {}", Vec::from_iter(names).join(", ")))
+    let names = Vec::from_iter(names).join(", ");
+    (!names.is_empty()).then(|| format!("ask an owner: {names}"))
 }
 
 /// `rest` is the secret's name below the project. Returns `None` for what only an admin can allow.

@@ -71,6 +71,7 @@ pub struct OwnerSummary {
     pub kind: IdentityKind,
     pub id: IdentityId,
     pub name: String,
+    pub is_disabled: bool,
 }
 
 /// Creates a project if necessary, and adds environments.

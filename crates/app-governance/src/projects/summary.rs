@@ -124,7 +124,7 @@ impl Projects {
             let rights = RightsReader::new(reader)?;
             let name =
                 shown_login(&owner, rights.mounts()).map_or(owner.name.as_str(), |(_, name)| name).to_owned();
-            owners.push(OwnerSummary { kind, id: owner.id, name });
+            owners.push(OwnerSummary { kind, id: owner.id, name, is_disabled: owner.is_disabled });
         }
         owners.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
         owners.dedup_by_key(|owner| (owner.kind, owner.id));

@@ -8,7 +8,7 @@ use hyperion_vault_core::name::SecretName;
 use hyperion_vault_formats::{Entries, OutputFormat, read_map, write};
 
 use crate::failure::with_hint;
-use crate::http_status::{NOT_FOUND, PRECONDITION_FAILED};
+use crate::http_status::{DENIED, NOT_FOUND, PRECONDITION_FAILED};
 use crate::saved_token::parse_name;
 
 pub(super) struct Environment {
@@ -93,7 +93,17 @@ impl Stored {
 /// Returns the environments of a project that the token can see.
 pub(super) async fn list_names(client: &Client, project: &str) -> anyhow::Result<Vec<String>> {
     let folder = format!("{project}/");
-    let listed = client.list_secrets(&folder).await.map_err(with_hint)?;
+    let listed = match client.list_secrets(&folder).await {
+        Ok(listed) => listed,
+        // An owner may have no rule in the project's mount yet, and then sees none of its secrets.
+        Err(error)
+            if error.status() == Some(DENIED)
+                && client.read_project(project).await.is_ok_and(|found| found.can_manage) =>
+        {
+            return Ok(Vec::new());
+        }
+        Err(error) => return Err(with_hint(error)),
+    };
     let names = listed.iter().filter_map(|secret| secret.name.strip_prefix(&folder));
     Ok(names.filter_map(|name| parse_environment(name).ok()).collect())
 }

@@ -31,15 +31,32 @@ impl Impact<'_> {
         if self.before.iter().all(|(key, _)| after.get(key).is_some()) {
             return Vec::new();
         }
-        self.warnings(after, |stack| stack.removal_warnings(self.map, after)).await
+        self.warnings(after, |stack, _| stack.removal_warnings(self.map, after)).await
     }
 
     pub(super) async fn of_rename(&self, renamed: &Renamed) -> Vec<String> {
-        self.warnings(&renamed.entries, |stack| stack.rename_warnings(self.map, renamed)).await
+        self.warnings(&renamed.entries, |stack, project| {
+            let mut warnings = stack.rename_warnings(self.map, renamed);
+            warnings.extend(self.stranded_override(project, renamed));
+            warnings
+        })
+        .await
+    }
+
+    /// Only the overrides of the changed environment follow a rename.
+    fn stranded_override(&self, heir: &Project, renamed: &Renamed) -> Option<String> {
+        let name = heir.environment.as_ref().filter(|_| heir.environment != self.project.environment)?;
+        let personal = heir.personal().ok()?;
+        let key = key_of(&personal, &renamed.from).filter(|key| *key != renamed.to.as_str())?;
+        Some(format!("your personal {key} for {name} keeps its name, and will not override {}", renamed.to))
     }
 
     /// What cannot be read becomes a warning too, and does not prevent the change.
-    async fn warnings(&self, after: &Entries, ask: impl Fn(&Stack<'_>) -> BTreeSet<String>) -> Vec<String> {
+    async fn warnings(
+        &self,
+        after: &Entries,
+        ask: impl Fn(&Stack<'_>, &Project) -> BTreeSet<String>,
+    ) -> Vec<String> {
         let mut warnings = self.in_project_file(after);
         let mut environments = BTreeSet::from([self.project.environment.clone()]);
         match self.heirs(&mut warnings).await {
@@ -59,7 +76,7 @@ impl Impact<'_> {
             let layers = stored.iter().map(|(name, entries)| {
                 (name.as_str(), if self.is_map(name) { self.before } else { entries })
             });
-            warnings.extend(ask(&Stack { mount: self.client.mount(), layers: layers.collect() }));
+            warnings.extend(ask(&Stack { mount: self.client.mount(), layers: layers.collect() }, &project));
         }
         warnings.into_iter().collect()
     }

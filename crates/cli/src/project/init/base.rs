@@ -10,6 +10,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use super::files::{BASE, Files};
 use crate::output::{printable, report_error};
 use crate::project::change::report_new_warnings;
+use crate::project::lacks_projects;
 
 pub(super) struct Inheritance {
     project: String,
@@ -94,7 +95,11 @@ impl Inheritance {
                 change.steps
             }
             Err(error) => {
-                report_error(&printable(&self.warning(client, &error.to_string())));
+                let reason = match lacks_projects(client, &error).await {
+                    true => "all nodes of this vault must be upgraded first".to_owned(),
+                    false => error.to_string(),
+                };
+                report_error(&printable(&self.warning(client, &reason)));
                 Vec::new()
             }
         }

@@ -98,7 +98,12 @@ impl WebUi {
 fn describe_project(Recorded { summary, previews, root }: &Recorded, page: &mut Compare) {
     page.links = Vec::from_iter(projects::manage_link(summary));
     if !summary.can_manage {
-        page.owners = summary.owners.iter().map(|owner| owner.name.clone()).collect();
+        page.owners = summary
+            .owners
+            .iter()
+            .filter(|owner| !owner.is_disabled)
+            .map(|owner| owner.name.clone())
+            .collect();
     }
     for preview in previews {
         let may_open = root.secret(&preview.path).is_ok_and(|name| root.user.may(Operation::Read, &name));

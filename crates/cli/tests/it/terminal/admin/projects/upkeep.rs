@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Cli, start, user};
 use crate::terminal::{command, run_in_pty};
-use crate::vault::{ADMIN, expect};
+use crate::vault::{ADMIN, Vault, expect};
 
 /// Returns the last line of a denial.
 #[track_caller]
@@ -51,6 +51,9 @@ fn a_denial_names_the_owners_only_to_members() {
     ada.ok(read);
     ada.ok("env rename dev local --in /team/shop --yes");
     assert!(hint(&bob, "env list --in /team/shop -e dev").contains("shop/dev was renamed to shop/local"));
+    admin.ok("user disable ada");
+    assert!(hint(&bob, denied[0]).starts_with("ask an admin"));
+    admin.ok("user enable ada");
     admin.ok("group create leads");
     admin.ok("project edit /team/shop --add-owner-group leads --remove-owner ada");
     assert_eq!(hint(&bob, denied[0]), "in the project shop, ask an owner: the group leads");
@@ -146,4 +149,46 @@ fn audit_search_prints_a_table_only_on_a_terminal() {
     assert!(words.ends_with(&["secret.create", "shop/dev", "ok"]), "{shown}");
     let (_, shown) = run_in_pty(&vault, &["audit", "search", "--action", "secret.create", "--json"], &[]);
     assert_eq!(shown.trim(), piped.trim());
+}
+
+/// Imports a base and a development environment, and returns the warnings.
+#[track_caller]
+fn init_with_base(cli: &Cli<'_>, project: &str) -> String {
+    let directory = cli.vault.home().join("app");
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join(".env.base"), "HOST=shared").unwrap();
+    fs::write(directory.join(".env.dev"), "PORT=1").unwrap();
+    let mut command = command(cli.vault, &["init", "--in", project, "--with-base", "--yes"]);
+    let output = command.env("VAULT_TOKEN", &cli.token).current_dir(directory).output().unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success(), "{text}");
+    text
+}
+
+#[test]
+fn an_owner_imports_into_a_mount_in_which_she_has_no_rule() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    let ada = user(&admin, "ada");
+    admin.ok("mount create team");
+    admin.ok("project create /team/shop");
+    admin.ok("project edit /team/shop --add-owner ada");
+    init_with_base(&ada, "/team/shop");
+    assert_eq!(ada.ok("env get HOST --in /team/shop -e dev"), "shared");
+}
+
+#[test]
+fn init_says_that_its_layer_needs_an_upgrade() {
+    let vault = Vault::start(&[("HYPERION_VAULT_PRETEND_FEATURE_LEVEL", "16")]);
+    let warnings = init_with_base(&Cli::admin(&vault), "shop");
+    assert!(warnings.contains("must be upgraded first"), "{warnings}");
+}
+
+#[test]
+fn renaming_an_inherited_variable_warns_of_its_override() {
+    let vault = start();
+    let admin = Cli::admin(&vault);
+    init_with_base(&admin, "shop");
+    admin.piped("env set HOST --personal --in shop -e dev", "mine", 0, "");
+    admin.expect("env mv HOST SERVER --in shop -e base", 0, "your personal HOST for dev keeps its name");
 }
