@@ -65,6 +65,9 @@ impl Planner<'_, '_> {
                     "add",
                     format_args!("owner {name}, who can give access to everything in {}/", project.folder),
                 );
+                if owner.old.is_none() && owner.new.is_external {
+                    self.warn(format!("the members of {name} become owners at their next login"));
+                }
                 // An entity that a login created would otherwise be removed once it is unused.
                 owner.new.expires = false;
                 let command = self.assignments()?.command([owner], false)?;

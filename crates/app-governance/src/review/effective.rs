@@ -167,10 +167,17 @@ impl<'a> Survey<'a> {
             let environment = probe.environment;
             let gives = |grant: &Grant| self.gives.get(grant).and_then(|all| all.get(index)) == Some(&true);
             let mut reasons = BTreeSet::new();
+            let mut heirs = BTreeSet::new();
             for (grant, how) in &held {
                 if is_role_of(environment, grant) || (gives(grant) && self.applies(subject, grant, probe)?) {
-                    reasons.insert(self.reason(environment, grant, *how));
+                    match self.heir(environment, grant) {
+                        Some(heir) => heirs.insert(heir),
+                        None => reasons.insert(self.reason(environment, grant, *how)),
+                    };
                 }
+            }
+            if !heirs.is_empty() {
+                reasons.insert(Some(format!("layer of {}", Vec::from_iter(heirs).join(", "))));
             }
             if reasons.is_empty() {
                 continue;
@@ -215,12 +222,15 @@ impl<'a> Survey<'a> {
         if is_role_of(environment, grant) {
             return how.map(str::to_owned);
         }
-        let layered = if let Grant::Role(role) = grant { self.layered.get(role) } else { None };
-        Some(match layered.filter(|(_, layers)| environment.is_some_and(|it| layers.contains(&it))) {
-            Some((heir, _)) => format!("layer of {heir}"),
-            None if self.is_admin => format!("{} {}", grant.kind().as_str(), grant.name()),
-            None => format!("an admin's {}", grant.kind().as_str()),
-        })
+        let kind = grant.kind().as_str();
+        Some(if self.is_admin { format!("{kind} {}", grant.name()) } else { format!("an admin's {kind}") })
+    }
+
+    /// Returns the environment whose role `grant` is, if it has `environment` as a layer.
+    fn heir(&self, environment: Option<&Environment>, grant: &Grant) -> Option<&str> {
+        let Grant::Role(role) = grant else { return None };
+        let (heir, layers) = self.layered.get(role)?;
+        layers.contains(&environment?).then_some(heir.as_str())
     }
 }
 

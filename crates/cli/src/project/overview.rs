@@ -143,16 +143,8 @@ fn other_row(found: &EffectiveAccess, listed: &ProjectAccessListing) -> Option<[
             is_about(found, member) && (member.level == found.level || found.through.is_empty())
         });
     let (name, kind) = credential.map_or((&found.name, &found.kind), |own| (&own.name, &own.kind));
-    let through = shorten_reasons(&joined(found.through.iter().cloned()));
+    let through = joined(found.through.iter().cloned());
     (!is_shown).then(|| [name.clone(), kind.clone(), found.environment.clone(), found.level.clone(), through])
-}
-
-/// Says "layer of" only once. The reasons are sorted, so those that start with it are adjacent.
-fn shorten_reasons(reasons: &str) -> String {
-    match reasons.split_once("layer of ") {
-        Some((before, heirs)) => format!("{before}layer of {}", heirs.replace(", layer of ", ", ")),
-        None => reasons.to_owned(),
-    }
 }
 
 fn is_about(found: &EffectiveAccess, member: &ProjectMember) -> bool {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Context;
-use hyperion_vault_api::client::Client;
+use hyperion_vault_api::client::{Client, PathVerb};
 use hyperion_vault_api::projects::EnvironmentRename;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
@@ -52,8 +52,9 @@ impl Project {
         // This route spends no use of a token, and an older server refuses it before counting one.
         let path = format!("admin/renames{project}");
         let query = needs_latest.then_some(("consistency", "linearizable"));
-        let asking = client.read_path::<Vec<EnvironmentRename>>(&path, query.as_slice());
-        let Ok(Ok(renames)) = tokio::time::timeout(ASK_TIMEOUT, asking).await else { return Ok(false) };
+        let asking = client.request_path(PathVerb::Read, &path, query.as_slice(), None);
+        let Ok(Ok(body)) = tokio::time::timeout(ASK_TIMEOUT, asking).await else { return Ok(false) };
+        let Ok(renames) = serde_json::from_slice::<Vec<EnvironmentRename>>(&body) else { return Ok(false) };
         let mut is_new = false;
         for rename in &renames {
             is_new |= Personal::follow_once(self, rename)?;

@@ -31,20 +31,12 @@ pub(super) async fn build(
         if is_machine && granted.credentials.iter().any(|own| own.full_name == holder.name) {
             continue;
         }
-        let held = HeldLevel { level: holder.level, through: shorten_reasons(&holder.through.join(", ")) };
+        let held = HeldLevel { level: holder.level, through: holder.through.join(", ") };
         rows.add((holder.kind, &holder.name), holder.known_as.as_deref(), &holder.environment, held);
     }
     let Rows { environments, by_name } = rows;
     let (rows, next) = page_of(by_name.into_values().collect(), request.query.button("from"), page_address);
     Ok(AccessTable { environments, rows, links, next })
-}
-
-/// Says "layer of" only once. The reasons are sorted, so those that start with it are adjacent.
-fn shorten_reasons(reasons: &str) -> String {
-    match reasons.split_once("layer of ") {
-        Some((before, heirs)) => format!("{before}layer of {}", heirs.replace(", layer of ", ", ")),
-        None => reasons.to_owned(),
-    }
 }
 
 struct Rows {
