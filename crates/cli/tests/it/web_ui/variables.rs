@@ -185,7 +185,7 @@ async fn plain_deletion_or_move_of_a_layer_warns_first() {
         .press("do=delete", &[])
         .await
         .expect(409, WARNING)
-        .shows("Delete anyway");
+        .expect(409, "Delete anyway");
     assert_eq!(stored(&vault, "base").await["version"], 1);
 }
 

@@ -21,7 +21,8 @@ async fn following_a_rename_spends_no_use_of_a_token() {
     let once = || admin.once("secret/data/store/local", "read");
     let token = once();
     assert_eq!(token.ok("run --in store -e local -- printenv KEY OWN"), "ours\nmine\n");
-    token.expect("read admin/renames/secret/store", 4, "");
+    let spent = vault.request(Method::GET, "/v1/admin/renames/secret/store").bearer_auth(&token.token);
+    assert_eq!(spent.send().await.unwrap().status(), 401);
     assert_eq!(once().ok("env get KEY --in store -e local"), "ours");
 }
 
