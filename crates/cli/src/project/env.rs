@@ -23,6 +23,7 @@ use crate::sources::check_variable_name;
 /// List, read and change the variables of this project.
 ///
 /// The project file, which `init` writes, names the project and its default environment. -e selects another one.
+/// An environment also inherits the variables of its layers, which an owner records with `project layer`.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault env list
