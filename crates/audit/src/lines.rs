@@ -19,6 +19,20 @@ pub(super) enum Line<'a> {
     TooLong,
 }
 
+/// Complete lines with their newlines. It iterates in reverse order, and omits the newlines.
+pub(super) struct Block<'a>(pub(super) &'a [u8]);
+
+impl<'a> Iterator for Block<'a> {
+    type Item = &'a [u8];
+
+    fn next(&mut self) -> Option<&'a [u8]> {
+        let (_, body) = self.0.split_last()?;
+        let (earlier, line) = body.split_at_checked(last_line_end(body).unwrap_or(0))?;
+        self.0 = earlier;
+        Some(line)
+    }
+}
+
 /// Reads lines in file order.
 pub(super) struct ForwardLines<R> {
     reader: R,
@@ -74,6 +88,14 @@ impl<'a> BackwardLines<'a> {
         let line = self.buffer.get(from..self.end).unwrap_or_default();
         self.end = from;
         Ok(Some(line.strip_suffix(b"\n").map_or(Line::Torn(line), Line::Complete)))
+    }
+
+    /// Takes the complete lines that were read along with the one that [`next`](Self::next) returned last.
+    pub(super) fn take_block(&mut self) -> Block<'_> {
+        let unread = self.buffer.get(..self.end).unwrap_or_default();
+        // The first line may begin before the buffer.
+        self.end = memchr::memchr(b'\n', unread).map_or(self.end, |at| at + 1);
+        Block(unread.get(self.end..).unwrap_or_default())
     }
 
     /// Returns the buffer offset of the last line. If the line is too long, skips it and returns `None`.
@@ -165,6 +187,7 @@ mod tests {
         let mut all = Vec::new();
         while let Some(line) = lines.next().unwrap() {
             all.push(describe(&line));
+            all.extend(lines.take_block().map(|line| describe(&Line::Complete(line))));
         }
         all
     }
@@ -203,7 +226,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
         fn backward_reader_reverses_forward_reader(
-            lines in prop::collection::vec(0..LINE_BYTES_MAX, 0..24),
+            lines in prop::collection::vec(prop_oneof![0..3usize, 0..LINE_BYTES_MAX], 0..24),
             torn in 0..LINE_BYTES_MAX,
         ) {
             let mut bytes = Vec::new();

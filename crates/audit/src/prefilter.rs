@@ -1,4 +1,5 @@
-//! Rules out most lines by their bytes, which costs a fraction of parsing them.
+//! Rules out most lines by their bytes, which costs a fraction of parsing them. A search of a whole block of lines
+//! is cheaper still, so it comes first.
 //!
 //! It may pass a line that does not match, but must never rule out one that does. Whatever it does not recognize is
 //! left to the parser.
@@ -57,9 +58,24 @@ impl Prefilter {
         self.may_match(line) == Some(false)
     }
 
+    /// A block that is old enough to end the search is never ruled out.
+    pub(super) fn rules_out_block(&mut self, lines: &[u8]) -> bool {
+        let is_recent = |end: &String| self.time(lines).is_some_and(|oldest| oldest >= end.as_bytes());
+        self.end.as_ref().is_none_or(is_recent) && self.has_needles(lines) == Some(false)
+    }
+
+    /// Returns the part of a line in which names occur, or `None` if the line is malformed.
+    pub(super) fn fields<'a>(&self, line: &'a [u8]) -> Option<&'a [u8]> {
+        line.get(self.actor_field.find(line)?..line.len().checked_sub(CHAIN_BYTES)?)
+    }
+
+    fn time<'a>(&self, line: &'a [u8]) -> Option<&'a [u8]> {
+        text_after(&self.time_field, line).filter(|time| time.len() == TIME_BYTES)
+    }
+
     fn may_match(&mut self, line: &[u8]) -> Option<bool> {
         if self.from.is_some() || self.to.is_some() {
-            let time = text_after(&self.time_field, line).filter(|time| time.len() == TIME_BYTES)?;
+            let time = self.time(line)?;
             let is_before = |bound: &String| time < bound.as_bytes();
             if self.end.as_ref().is_some_and(is_before) {
                 return None;
@@ -68,23 +84,23 @@ impl Prefilter {
                 return Some(false);
             }
         }
-        let fields = line.get(self.actor_field.find(line)?..line.len().checked_sub(CHAIN_BYTES)?)?;
+        let fields = self.fields(line)?;
         if !self.actions.is_empty() {
             let action = text_after(&self.action_field, fields)?;
             if self.actions.binary_search_by(|wanted| wanted.as_slice().cmp(action)).is_err() {
                 return Some(false);
             }
         }
-        if !self.exact.0.is_empty() {
-            unescape(fields, false, &mut self.buffer)?;
-            if !self.exact.are_in(&self.buffer) {
+        self.has_needles(fields)
+    }
+
+    fn has_needles(&mut self, json: &[u8]) -> Option<bool> {
+        for (needles, to_lowercase) in [(&self.exact, false), (&self.lowercase, true)] {
+            if !needles.0.is_empty() && !needles.are_in(unescape(json, to_lowercase, &mut self.buffer)?) {
                 return Some(false);
             }
         }
-        if !self.lowercase.0.is_empty() {
-            unescape(fields, true, &mut self.buffer)?;
-        }
-        Some(self.lowercase.are_in(&self.buffer))
+        Some(true)
     }
 }
 
@@ -145,8 +161,13 @@ fn lowercase_needles(query: &Query) -> Needles {
     needles.require_one_of(forms.collect::<Option<Vec<_>>>().unwrap_or_default().concat());
     let names = query.person.iter().flat_map(|person| [person].into_iter().chain(&query.aliases));
     let kinds = BTreeSet::from_iter(query.person.iter().flat_map(|_| &query.holders).map(|(kind, _)| kind));
+    let names = names.map(|person| format!("{}\"", person.to_lowercase()));
+    // This group is implied by the next one, but takes fewer searches.
+    if kinds.len() > 1 {
+        needles.require_one_of(names.clone().chain([r#""rights":["#.to_owned()]));
+    }
     let holders = kinds.into_iter().map(|kind| format!(r#""holder":{{"kind":"{kind}""#));
-    needles.require_one_of(names.map(|person| format!("{}\"", person.to_lowercase())).chain(holders));
+    needles.require_one_of(names.chain(holders));
     needles.require_one_of(Some(query.actor_part.to_lowercase()).filter(|part| !part.is_empty()));
     needles
 }
@@ -169,9 +190,9 @@ fn text_after<'a>(field: &Finder<'_>, line: &'a [u8]) -> Option<&'a [u8]> {
     rest.get(..memchr::memchr(b'"', rest)?)
 }
 
-/// Copies `json` with its `\uXXXX` escapes as UTF-8. Gives up at rarer escapes, and at the one letter whose lowercase
+/// Returns `json` with its `\uXXXX` escapes as UTF-8. Gives up at rarer escapes, and at the one letter whose lowercase
 /// form depends on its neighbours.
-fn unescape(mut json: &[u8], to_lowercase: bool, out: &mut Vec<u8>) -> Option<()> {
+fn unescape<'a>(mut json: &'a [u8], to_lowercase: bool, out: &'a mut Vec<u8>) -> Option<&'a [u8]> {
     out.clear();
     while let Some(at) = memchr::memchr(b'\\', json) {
         let (plain, escape) = json.split_at_checked(at)?;
@@ -187,11 +208,15 @@ fn unescape(mut json: &[u8], to_lowercase: bool, out: &mut Vec<u8>) -> Option<()
         }
         json = rest;
     }
-    out.extend_from_slice(json);
     if to_lowercase {
         out.make_ascii_lowercase();
+        out.extend(json.iter().map(u8::to_ascii_lowercase));
+    } else if out.is_empty() {
+        return Some(json);
+    } else {
+        out.extend_from_slice(json);
     }
-    Some(())
+    Some(out)
 }
 
 #[cfg(test)]
@@ -214,7 +239,10 @@ mod tests {
     fn rules_out(query: &Query, record: &Record) -> bool {
         let mut line = Vec::new();
         seal(record, &Hash::ZERO, &mut line).unwrap();
-        Prefilter::new(query).rules_out(line.trim_ascii_end())
+        let mut prefilter = Prefilter::new(query);
+        let is_ruled_out = prefilter.rules_out(line.trim_ascii_end());
+        assert!(is_ruled_out || !prefilter.rules_out_block(&line), "{query:?}");
+        is_ruled_out
     }
 
     fn queries(text: &str) -> [Query; 8] {
@@ -242,6 +270,19 @@ mod tests {
         ];
         for query in queries("shop/db").into_iter().chain(queries("/secret/shop/db")).chain(others) {
             assert!(rules_out(&query, &record("büro/db")), "{query:?}");
+        }
+    }
+
+    #[test]
+    fn rules_out_a_block_unless_it_ends_the_search() {
+        let mut lines = Vec::new();
+        for name in ["büro/db", "shop/web"] {
+            seal(&record(name), &Hash::ZERO, &mut lines).unwrap();
+        }
+        for query in queries("shop/db") {
+            assert!(Prefilter::new(&query).rules_out_block(&lines), "{query:?}");
+            let later = Query { from: Some(Timestamp::from_unix_ms(CLOCK_STEP_MS_MAX + 6)), ..query };
+            assert!(!Prefilter::new(&later).rules_out_block(&lines), "{later:?}");
         }
     }
 

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::{Action, Outcome};
 use super::chain::{check, parse_seq};
-use super::lines::{BackwardLines, ForwardLines, Line};
+use super::lines::{BackwardLines, Block, ForwardLines, Line};
 use super::prefilter::Prefilter;
 use super::record::{Record, is_same_actor};
 use super::rights::RightsRecord;
@@ -331,7 +331,9 @@ impl<'a> Scan<'a> {
         let mut lines = BackwardLines::new(file, end);
         let mut cursor = first_seq;
         while let Some(line) = lines.next()? {
-            if self.line(&line, &mut cursor).is_break() {
+            if self.line(&line, &mut cursor).is_break()
+                || self.block(lines.take_block(), &mut cursor).is_break()
+            {
                 return Ok(ControlFlow::Break(()));
             }
         }
@@ -347,14 +349,20 @@ impl<'a> Scan<'a> {
 
     fn line(&mut self, line: &Line<'_>, cursor: &mut Option<u64>) -> ControlFlow<()> {
         match line {
-            Line::Complete(line) => return self.record(line, cursor),
+            Line::Complete(line) => return self.record(line, false, cursor),
             Line::Torn(_) => {} // A write is in progress.
             Line::TooLong => self.page.unreadable += 1,
         }
         ControlFlow::Continue(())
     }
 
-    fn record(&mut self, line: &[u8], cursor: &mut Option<u64>) -> ControlFlow<()> {
+    fn block(&mut self, mut block: Block<'_>, cursor: &mut Option<u64>) -> ControlFlow<()> {
+        let is_ruled_out = self.prefilter.rules_out_block(block.0);
+        block.try_for_each(|line| self.record(line, is_ruled_out, cursor))
+    }
+
+    /// A malformed line is counted even if its block is ruled out.
+    fn record(&mut self, line: &[u8], is_block_ruled_out: bool, cursor: &mut Option<u64>) -> ControlFlow<()> {
         let seq = parse_seq(line);
         if seq.is_some_and(|seq| !self.query.is_below_cursor(seq)) {
             return ControlFlow::Continue(());
@@ -365,8 +373,13 @@ impl<'a> Scan<'a> {
         self.page.newest = self.page.newest.max(seq.unwrap_or(0));
         *cursor = seq.or(*cursor);
         let bytes = line.len() as u64 + 1;
+        let is_ruled_out = if is_block_ruled_out {
+            self.prefilter.fields(line).is_some()
+        } else {
+            self.prefilter.rules_out(line)
+        };
         // The line at which the scan stops is parsed for its time.
-        if seq.is_some() && self.scan_bytes_left > bytes && self.prefilter.rules_out(line) {
+        if seq.is_some() && self.scan_bytes_left > bytes && is_ruled_out {
             self.scan_bytes_left -= bytes;
             return ControlFlow::Continue(());
         }

@@ -7,7 +7,9 @@ use std::os::unix::fs::FileExt;
 use super::chain::{LINE_BYTES_MAX, parse_seq};
 
 /// Large enough for a partial line followed by a complete one.
-const WINDOW_BYTES: usize = 2 * (LINE_BYTES_MAX + 1);
+const WINDOW_BYTES_MAX: usize = 2 * (LINE_BYTES_MAX + 1);
+/// The same for lines of the usual length.
+const WINDOW_BYTES: usize = 2 << 10;
 
 /// Returns the end offset of the records numbered below `before`, searching the first `len` bytes. Returns `None` if it
 /// encounters a malformed line.
@@ -17,7 +19,11 @@ pub(super) fn end_of_records_before(file: &File, len: u64, before: u64) -> io::R
     let mut high = len;
     while low < high {
         let middle = low + (high - low) / 2;
-        match line_from(file, len, low, middle)? {
+        let mut probe = line_from(file, len, low, middle, WINDOW_BYTES)?;
+        if !matches!(probe, Probe::Line { .. }) {
+            probe = line_from(file, len, low, middle, WINDOW_BYTES_MAX)?;
+        }
+        match probe {
             Probe::Line { start, end, seq } if start < high && seq < before => low = end,
             Probe::Line { .. } | Probe::NoLine => high = middle,
             Probe::Damaged => return Ok(None),
@@ -38,11 +44,11 @@ enum Probe {
 }
 
 /// Finds the first line at or after `from`. `known_start` must be the start of a line, at or before `from`.
-fn line_from(file: &File, len: u64, known_start: u64, from: u64) -> io::Result<Probe> {
+fn line_from(file: &File, len: u64, known_start: u64, from: u64, window_bytes: usize) -> io::Result<Probe> {
     let at_start = from == known_start;
     // Include the preceding byte to detect a line that starts exactly at `from`.
     let window_start = if at_start { from } else { from - 1 };
-    let window = read_window(file, len, window_start)?;
+    let window = read_window(file, len, window_start, window_bytes)?;
     let skipped = if at_start { Some(0) } else { line_end(&window) };
     let Some(skipped) = skipped else {
         let at_end = window_start + window.len() as u64 == len;
@@ -59,8 +65,8 @@ fn line_from(file: &File, len: u64, known_start: u64, from: u64) -> io::Result<P
     })
 }
 
-fn read_window(file: &File, len: u64, start: u64) -> io::Result<Vec<u8>> {
-    let window_len = usize::try_from(len - start).unwrap_or(usize::MAX).min(WINDOW_BYTES);
+fn read_window(file: &File, len: u64, start: u64, bytes_max: usize) -> io::Result<Vec<u8>> {
+    let window_len = usize::try_from(len - start).unwrap_or(usize::MAX).min(bytes_max);
     let mut window = vec![0; window_len];
     file.read_exact_at(&mut window, start)?;
     Ok(window)
@@ -68,7 +74,7 @@ fn read_window(file: &File, len: u64, start: u64) -> io::Result<Vec<u8>> {
 
 /// Returns the offset just past the first newline.
 fn line_end(bytes: &[u8]) -> Option<usize> {
-    bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1)
+    memchr::memchr(b'\n', bytes).map(|at| at + 1)
 }
 
 #[cfg(test)]

@@ -149,6 +149,19 @@ async fn counts_and_omits_edited_line() {
 }
 
 #[tokio::test]
+async fn counts_malformed_lines_among_records_that_do_not_match() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = log_path(directory.path());
+    written_log(&AuditConfig::at(&path), 7).await;
+    let mut all = lines(&path);
+    all[2] = all[2].replace("seq", "qes");
+    all[4].truncate(60);
+    fs::write(&path, all.join("\n") + "\n").unwrap();
+    let page = query(&path, &Query { name: Some("secret-1".to_owned()), ..Query::default() }).unwrap();
+    assert_eq!((seqs(&page.records), page.unreadable), (vec![1], 2));
+}
+
+#[tokio::test]
 async fn empty_log_returns_empty_page() {
     let directory = tempfile::tempdir().unwrap();
     let path = log_path(directory.path());
