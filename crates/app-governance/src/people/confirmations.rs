@@ -21,6 +21,8 @@ const SELECTORS_MAX: usize = 1_000;
 const AUDITED_MAX: usize = 256;
 
 type KeyHash = Option<ByteArray<32>>;
+/// The moves of secrets and mounts by their source. The path of a mount ends with a slash.
+type Moves<'a> = BTreeMap<&'a str, Vec<&'a Transfer>>;
 
 /// The latest decisions about one person, by every ID that their items have had since.
 pub(super) struct Confirmations(BTreeMap<String, BTreeMap<KeyHash, Confirmation>>);
@@ -56,9 +58,15 @@ impl Confirmations {
             all.extend(recorded.confirmations(&person)?);
         }
         all.sort_by(|one, other| one.sign_off.cmp(&other.sign_off));
+        let mut moves = Moves::new();
+        for moved in
+            transfers.iter().filter(|it| matches!(it.kind, TransferKind::Move | TransferKind::MountMove))
+        {
+            moves.entry(&moved.from).or_default().push(moved);
+        }
         let mut by_item = BTreeMap::<_, BTreeMap<_, _>>::new();
         for confirmation in all {
-            for item in later_paths(&confirmation, transfers) {
+            for item in later_paths(&confirmation, &moves) {
                 by_item.entry(item).or_default().insert(confirmation.key, confirmation.clone());
             }
         }
@@ -93,22 +101,20 @@ impl Confirmations {
 }
 
 /// Earlier paths count too, because a move can fail and a restore can undo it. The version tells secrets apart.
-fn later_paths(confirmation: &Confirmation, transfers: &[Transfer]) -> BTreeSet<String> {
-    let mut paths = BTreeSet::from([confirmation.item.clone()]);
-    let earlier =
-        transfers.partition_point(|moved| moved.at.time.plus(WRITE_DELAY_MAX) < confirmation.sign_off.at);
-    for moved in transfers.iter().skip(earlier) {
-        let rests = paths.iter().filter_map(|path| path.strip_prefix(&moved.from));
-        let rests = rests.filter(|rest| match moved.kind {
-            TransferKind::Move => rest.is_empty(),
-            TransferKind::MountMove => true,
-            TransferKind::Copy(_)
-            | TransferKind::KeyCopy
-            | TransferKind::Rollback(_)
-            | TransferKind::Retarget => false,
-        });
-        let arrived: Vec<_> = rests.map(|rest| [&moved.to, rest].concat()).collect();
-        paths.extend(arrived);
+fn later_paths(confirmation: &Confirmation, moves: &Moves<'_>) -> BTreeSet<String> {
+    let mut paths = BTreeSet::new();
+    // Ordered by the move that led to each path, so that its earliest arrival comes first.
+    let mut waiting = BTreeSet::from([(None, confirmation.item.clone())]);
+    while let Some((arrival, path)) = waiting.pop_first() {
+        if !paths.insert(path.clone()) {
+            continue;
+        }
+        let mounts = path.match_indices('/').filter_map(|(end, _)| path.get(..=end));
+        for &moved in mounts.chain([path.as_str()]).filter_map(|from| moves.get(from)).flatten() {
+            if Some(moved) > arrival && moved.at.time.plus(WRITE_DELAY_MAX) >= confirmation.sign_off.at {
+                waiting.insert((Some(moved), path.replacen(&moved.from, &moved.to, 1)));
+            }
+        }
     }
     paths
 }

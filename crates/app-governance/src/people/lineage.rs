@@ -1,5 +1,8 @@
 //! Follows the secrets that a person saw through moves and copies, to their current paths.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::time::Timestamp;
@@ -40,6 +43,12 @@ enum Relation {
     Follows(Timestamp),
 }
 
+impl Relation {
+    fn shares(self, seen: Seen) -> bool {
+        matches!((self, seen), (Relation::Shares(newest), Seen::Version(version)) if version <= newest)
+    }
+}
+
 /// At the same stamp, a sighting comes first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Event<'a> {
@@ -47,10 +56,18 @@ enum Event<'a> {
     Transfer(&'a Transfer),
 }
 
+/// An event with its paths in today's mounts.
+enum Step {
+    See(String, Seen),
+    Transfer(String, String, TransferKind),
+}
+
 struct Replay<'a> {
     holdings: &'a Holdings,
     traces: Vec<Trace>,
     by_path: BTreeMap<String, usize>,
+    /// The number of each such step, the position of its secret, and the part.
+    sightings: Vec<(usize, usize, Seen)>,
 }
 
 /// Groups secrets with their copies, because a value that was seen in one of them may be in any.
@@ -58,21 +75,36 @@ pub(super) fn families(evidence: &Evidence, disclosures: &Disclosures) -> Vec<Ve
     if disclosures.secrets.is_empty() {
         return Vec::new();
     }
-    let mut replay = Replay { holdings: &evidence.holdings, traces: Vec::new(), by_path: BTreeMap::new() };
-    for (at, event) in events(evidence, disclosures) {
-        match event {
-            Event::Sighting(path, seen) => replay.see(path, seen, at.time),
-            Event::Transfer(Transfer { from, to, kind, .. }) => {
-                replay.transfer(
-                    evidence.current_path(from, at),
-                    evidence.current_path(to, at),
-                    *kind,
-                    at.time,
-                );
+    let steps = events(evidence, disclosures).into_iter().map(|(at, event)| match event {
+        Event::Sighting(path, seen) => (at.time, Step::See(path, seen)),
+        Event::Transfer(Transfer { from, to, kind, .. }) => {
+            (at.time, Step::Transfer(evidence.current_path(from, at), evidence.current_path(to, at), *kind))
+        }
+    });
+    let steps = Vec::from_iter(steps);
+    Replay::run(&evidence.holdings, &steps, &spreading(&evidence.holdings, &steps)).into_families()
+}
+
+/// Returns the numbers of the first and the last sighting of each part among the secrets that share it. Only these need to
+/// visit the relatives: later copies inherit the first, and the last reaches every secret that an earlier one would.
+fn spreading(holdings: &Holdings, steps: &[(Timestamp, Step)]) -> BTreeSet<usize> {
+    let Replay { traces, sightings, .. } = Replay::run(holdings, steps, &BTreeSet::new());
+    let mut numbers = BTreeSet::new();
+    for order in [Vec::from_iter(&sightings), Vec::from_iter(sightings.iter().rev())] {
+        let mut reached = BTreeSet::new();
+        for &(number, position, seen) in order {
+            let mut waiting = vec![position];
+            while let Some(position) = waiting.pop() {
+                let Some(trace) = traces.get(position).filter(|_| reached.insert((position, seen))) else {
+                    continue;
+                };
+                numbers.insert(number);
+                let sharing = trace.relatives.iter().filter(|(_, relation)| relation.shares(seen));
+                waiting.extend(sharing.map(|(relative, _)| *relative));
             }
         }
     }
-    replay.into_families()
+    numbers
 }
 
 /// Between the first and the last sighting, a path may have held several secrets. Each of them counts as seen.
@@ -95,7 +127,25 @@ fn events<'a>(evidence: &'a Evidence, disclosures: &Disclosures) -> BTreeSet<(St
     events
 }
 
-impl Replay<'_> {
+impl<'a> Replay<'a> {
+    fn run(holdings: &'a Holdings, steps: &[(Timestamp, Step)], spreading: &BTreeSet<usize>) -> Replay<'a> {
+        let mut replay =
+            Replay { holdings, traces: Vec::new(), by_path: BTreeMap::new(), sightings: Vec::new() };
+        for (number, (at, step)) in steps.iter().enumerate() {
+            match step {
+                Step::See(path, seen) => {
+                    let position = replay.see(path.clone(), *seen, *at);
+                    replay.sightings.push((number, position, *seen));
+                    if spreading.contains(&number) {
+                        replay.spread(position, *seen, *at);
+                    }
+                }
+                Step::Transfer(from, to, kind) => replay.transfer(from.clone(), to.clone(), *kind, *at),
+            }
+        }
+        replay
+    }
+
     /// Returns the position of the secret that had a path at that time.
     fn touch(&mut self, path: String, at: Timestamp) -> usize {
         let known = self.by_path.get(&path).copied();
@@ -125,12 +175,18 @@ impl Replay<'_> {
         }
     }
 
-    /// Notes a sighting in every secret that has, or may have, the same version.
-    fn see(&mut self, path: String, seen: Seen, at: Timestamp) {
+    /// Returns the position of the secret.
+    fn see(&mut self, path: String, seen: Seen, at: Timestamp) -> usize {
         let position = self.touch(path, at);
         if let Some(trace) = self.traces.get_mut(position) {
             trace.first_seen_at.get_or_insert(at);
+            trace.seen.insert(seen, at);
         }
+        position
+    }
+
+    /// Notes a sighting in every secret that has, or may have, the same version.
+    fn spread(&mut self, position: usize, seen: Seen, at: Timestamp) {
         let mut waiting = vec![(position, None)];
         let mut visited = BTreeSet::new();
         while let Some((position, left_at)) = waiting.pop() {
@@ -141,9 +197,7 @@ impl Replay<'_> {
                 None => trace.seen.insert(seen, at),
             };
             waiting.extend(trace.relatives.iter().filter_map(|&(relative, relation)| match relation {
-                Relation::Shares(newest) => {
-                    matches!(seen, Seen::Version(version) if version <= newest).then_some((relative, left_at))
-                }
+                Relation::Shares(_) => relation.shares(seen).then_some((relative, left_at)),
                 Relation::Left(moved_at) => Some((relative, Some(moved_at))),
                 Relation::Follows(moved_at) => {
                     self.holdings.is_restored_between(moved_at, at).then_some((relative, Some(at)))
@@ -165,7 +219,15 @@ impl Replay<'_> {
                 self.succeed(displaced, source, at);
             }
             TransferKind::Copy(newest) => {
-                let copy = Trace { path: to, first_seen_at: None, relatives: Vec::new(), ..trace.clone() };
+                let copy = Trace {
+                    path: to,
+                    first_seen_at: None,
+                    relatives: Vec::new(),
+                    seen: trace.seen.clone(),
+                    former: trace.former.clone(),
+                    rollbacks: trace.rollbacks.clone(),
+                    ..*trace
+                };
                 let copy = self.add(copy);
                 self.relate(source, copy, Relation::Shares(newest));
                 self.succeed(displaced, copy, at);
