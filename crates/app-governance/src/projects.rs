@@ -36,7 +36,7 @@ use hyperion_vault_core::mount::{Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Principal, ProjectPermit};
 use hyperion_vault_core::ports::Entropy;
-use hyperion_vault_core::project::{PROJECTS_MAX, Project};
+use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::command::PutClusterSetting;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::{Bearer, Command, find_bearer};
@@ -100,10 +100,8 @@ impl Projects {
     }
 
     /// Returns the projects of all mounts. One whose row was altered is omitted.
-    pub fn all(&self, view: &View) -> Result<Vec<Project>, AppError> {
-        let rows =
-            cluster_settings::page(&**view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?;
-        rows.into_iter().filter_map(|row| self.open(row).transpose()).collect()
+    pub fn all(&self, view: &View) -> Result<Arc<Vec<Project>>, AppError> {
+        self.grants.projects(view)
     }
 
     /// Returns the command that creates or replaces the record.

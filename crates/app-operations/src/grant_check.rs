@@ -1,4 +1,6 @@
 //! Periodically verifies all signed rows on this node, to detect forged grants before they are used.
+//!
+//! A pass over many rows is spread over the interval, so that it never occupies a core. The first pass runs at once.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +10,7 @@ use async_trait::async_trait;
 use hyperion_vault_app::engines::store::EngineStore;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::jobs::{Job, RunsOn, report};
-use hyperion_vault_app::state::grants::{AlteredRow, GrantVerifier};
+use hyperion_vault_app::state::grants::{AlteredRow, GrantVerifier, Pass};
 use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_audit::{Action, AuditContext, AuditLog, Completion, Outcome};
 use hyperion_vault_telemetry::request_id::RequestIds;
@@ -16,6 +18,12 @@ use parking_lot::Mutex;
 
 /// Interval between full scans, which also cover rows received in a snapshot.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+const STEP_PAUSE: Duration = Duration::from_millis(250);
+/// After this many steps, a pass verifies all remaining rows at once.
+const STEPS_MAX: u32 = 230;
+/// The steps that a pass takes if it has as many rows as the one before.
+const STEPS_PLANNED: usize = 200;
+const STEP_ROWS_MIN: usize = 256;
 /// Poll interval until the integrity key is available.
 const NOT_READY_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum audit records per round, so that forged rows cannot flood the log.
@@ -30,6 +38,16 @@ pub struct GrantCheck {
     request_ids: RequestIds,
     /// Altered rows that have already been reported in the audit log.
     recorded: Mutex<BTreeSet<AlteredRow>>,
+    progress: Mutex<Progress>,
+}
+
+/// A failure resets it.
+#[derive(Default)]
+struct Progress {
+    pass: Option<Pass>,
+    steps: u32,
+    /// `None` until a pass has shown how many rows there are.
+    step_rows: Option<usize>,
 }
 
 impl GrantCheck {
@@ -40,7 +58,15 @@ impl GrantCheck {
         audit_log: Arc<AuditLog>,
         request_ids: RequestIds,
     ) -> GrantCheck {
-        GrantCheck { replica, grants, engines: None, audit_log, request_ids, recorded: Mutex::default() }
+        GrantCheck {
+            replica,
+            grants,
+            engines: None,
+            audit_log,
+            request_ids,
+            recorded: Mutex::default(),
+            progress: Mutex::default(),
+        }
     }
 
     /// Also verifies the rows of secrets engines.
@@ -65,23 +91,42 @@ impl Job for GrantCheck {
         if !self.grants.accepts_tokens() {
             return NOT_READY_INTERVAL;
         }
-        report("failed to verify roles and tokens", self.check().await);
-        CHECK_INTERVAL
+        report("failed to verify roles and tokens", self.step().await).unwrap_or(CHECK_INTERVAL)
     }
 }
 
 impl GrantCheck {
-    async fn check(&self) -> Result<(), AppError> {
+    /// Returns the pause before the next step.
+    async fn step(&self) -> Result<Duration, AppError> {
+        let Progress { pass, steps, step_rows } = std::mem::take(&mut *self.progress.lock());
+        let mut pass = match pass {
+            Some(pass) => pass,
+            None => Pass::new(self.altered_engine_rows().await),
+        };
+        let rows_min = step_rows.filter(|_| steps < STEPS_MAX).unwrap_or(usize::MAX);
+        let grants = Arc::clone(&self.grants);
+        let view = self.replica.view();
+        let advance = move || grants.find_altered(&view, &mut pass, rows_min).map(|()| pass);
+        let pass = tokio::task::spawn_blocking(advance).await.map_err(AppError::internal)??;
+        if !pass.is_complete() {
+            *self.progress.lock() = Progress { pass: Some(pass), steps: steps + 1, step_rows };
+            return Ok(STEP_PAUSE);
+        }
+        self.raise_alarms(BTreeSet::from_iter(pass.altered)).await?;
+        self.progress.lock().step_rows = Some((pass.verified_rows / STEPS_PLANNED).max(STEP_ROWS_MIN));
+        Ok(CHECK_INTERVAL.saturating_sub(STEP_PAUSE * steps))
+    }
+
+    async fn altered_engine_rows(&self) -> Vec<AlteredRow> {
         let engine_rows = match &self.engines {
             Some(store) => store.find_altered().await,
             None => Ok(Vec::new()),
         };
         // The scan of the signed rows reports a damaged mount record, so it must still run.
-        let engine_rows = engine_rows.unwrap_or_else(|_| vec![AlteredRow::Engine("mount table".to_owned())]);
-        let grants = Arc::clone(&self.grants);
-        let view = self.replica.view();
-        let found = tokio::task::spawn_blocking(move || grants.find_altered(&view, engine_rows)).await;
-        let altered: BTreeSet<_> = found.map_err(AppError::internal)??.into_iter().collect();
+        engine_rows.unwrap_or_else(|_| vec![AlteredRow::Engine("mount table".to_owned())])
+    }
+
+    async fn raise_alarms(&self, altered: BTreeSet<AlteredRow>) -> Result<(), AppError> {
         if !altered.is_empty() {
             tracing::error!(
                 rows = altered.len(),

@@ -113,8 +113,7 @@ impl People {
                     }
                 }
             }
-            let outside = members.into_iter().filter_map(|member| environments.defer(member, &known));
-            for member in outside {
+            for member in environments.defer(members, &known) {
                 judged.add(&member, member.judge(&known, now), &known);
             }
         }

@@ -2,7 +2,6 @@
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::full_path::FullPath;
-use hyperion_vault_core::project::Project;
 use hyperion_vault_core::project_credential::CredentialRow;
 
 use super::exposure::{Item, Place, State, Step};
@@ -17,8 +16,7 @@ const LOGIN: &str = "They chose which jobs can log in. Keep it only if they no l
 
 impl People {
     pub(super) fn mark_layers(&self, items: &mut [Item]) -> Result<(), AppError> {
-        let mut projects = self.review.projects()?;
-        projects.retain(Project::has_layers);
+        let projects = self.review.projects()?;
         let mounts = self.kv_mounts()?;
         for item in items {
             let Place::Secret { mount, name } = &item.place else { continue };
@@ -34,9 +32,9 @@ impl People {
         let now = self.replica.now(&view)?;
         let mounts = self.kv_mounts()?;
         let mut items = Vec::new();
-        for project in self.review.projects()? {
+        for project in self.review.projects()?.iter() {
             let mount = mounts.iter().find(|mount| mount.id() == project.folder.mount());
-            if let Some(mount) = mount.filter(|_| person.owns(&project)) {
+            if let Some(mount) = mount.filter(|_| person.owns(project)) {
                 let place = Place::Project(FullPath::of(mount.path(), project.folder.as_str()).to_string());
                 let verdict = (State::Unverified, Step::Manual, OWNER);
                 items.push(Item::new(place, "owned project".to_owned(), now, verdict));

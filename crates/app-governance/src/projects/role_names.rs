@@ -89,13 +89,13 @@ impl Projects {
         if is_replaced || role.is_admin || role.description.is_some() || role_tokens::any(&**view, name)? {
             return Ok(None);
         }
-        for project in self.all(view)? {
+        for project in self.all(view)?.iter() {
             if let Some(environment) =
                 project.environments.iter().find(|it| it.read_role == *name || it.write_role == *name)
             {
                 return Ok(self
-                    .is_replaceable(view, &project, environment, &role)?
-                    .then_some((project, role)));
+                    .is_replaceable(view, project, environment, &role)?
+                    .then(|| (project.clone(), role)));
             }
         }
         Ok(None)

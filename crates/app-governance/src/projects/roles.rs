@@ -66,7 +66,7 @@ impl Projects {
         let mount = &permit.caller().mount;
         let mut reach = self.reach(view, project, found)?;
         let mut missing = Vec::new();
-        for source in self.all(view)? {
+        for source in self.all(view)?.iter() {
             let usable = source
                 .environments
                 .iter()

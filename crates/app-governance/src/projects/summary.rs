@@ -16,16 +16,27 @@ use super::{EnvironmentSummary, OwnerSummary, ProjectSummary, Projects};
 impl Projects {
     /// Returns the projects of all mounts that the caller manages, or in which it can see an environment.
     pub fn list(&self, caller: &Principal) -> Result<Vec<ProjectSummary>, AppError> {
+        self.list_where(caller, |_| true)
+    }
+
+    /// Like [`Projects::list`], but examines only the projects that `is_wanted` selects.
+    pub fn list_where(
+        &self,
+        caller: &Principal,
+        is_wanted: impl Fn(&Project) -> bool,
+    ) -> Result<Vec<ProjectSummary>, AppError> {
         let view = self.replica.view();
+        let all = self.all(&view)?;
         let identities = self.identities_of(&view, caller)?;
         let mut listed = Vec::new();
-        for project in self.all(&view)? {
+        for project in all.iter().filter(|project| is_wanted(project)) {
             let Some(mount) = self.mount_of(&project.folder)? else { continue };
             listed.extend(self.visible(
                 &view,
                 &Principal { mount, ..caller.clone() },
                 &identities,
-                &project,
+                project,
+                &all,
             )?);
         }
         listed.sort_by(|one, other| (&one.name, &one.mount).cmp(&(&other.name, &other.mount)));
@@ -38,10 +49,11 @@ impl Projects {
         let (caller, folder) = self.locate(caller, name)?.ok_or(AppError::NO_SUCH_PROJECT)?;
         let view = self.replica.view();
         let project = self.find(&view, &folder)?.ok_or(AppError::NO_SUCH_PROJECT)?;
-        let summary = self.visible(&view, &caller, &self.identities_of(&view, &caller)?, &project)?;
+        let all = self.all(&view)?;
+        let summary = self.visible(&view, &caller, &self.identities_of(&view, &caller)?, &project, &all)?;
         let mut summary = summary.ok_or(AppError::NO_SUCH_PROJECT)?;
         if summary.can_manage {
-            self.all(&view)?.iter().for_each(|other| add_shares(&mut summary, &project, other));
+            all.iter().for_each(|other| add_shares(&mut summary, &project, other));
         }
         Ok(summary)
     }
@@ -52,16 +64,20 @@ impl Projects {
         caller: &Principal,
         identities: &[(IdentityKind, IdentityId)],
         project: &Project,
+        all: &[Project],
     ) -> Result<Option<ProjectSummary>, AppError> {
         let can_manage = caller.authorize_project(&project.folder, Some(project), identities).is_ok();
         let unadopted = folder::unadopted(view, project)?;
-        let mut summary = self.summarize(view, caller, project, &unadopted, can_manage)?;
+        let mut summary = without_owners(view, caller, (project, all), &unadopted, can_manage)?;
         for environment in &project.environments {
-            if !folder::exists(view, project, environment)? {
+            if !summary.environments.is_empty() && !folder::exists(view, project, environment)? {
                 summary.environments.retain(|listed| listed.name != environment.name.as_str());
             }
         }
-        Ok((can_manage || !summary.environments.is_empty()).then_some(summary))
+        if !can_manage && summary.environments.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(ProjectSummary { owners: self.owners(view, project)?, ..summary }))
     }
 
     pub(super) fn summarize(
@@ -72,45 +88,8 @@ impl Projects {
         unadopted: &[Child],
         can_manage: bool,
     ) -> Result<ProjectSummary, AppError> {
-        let recorded = project.environments.iter().map(|it| (it.name.as_str(), it.is_folder));
-        let mut environments = Vec::new();
-        for (name, is_folder) in recorded.chain(unadopted.iter().map(|it| (it.name.as_str(), it.is_folder))) {
-            let (_, path) = parse_environment(project, name)?;
-            let inside = if is_folder { folder::below(view, &path)? } else { Vec::new() };
-            let may = |operation| {
-                caller.may(operation, &path)
-                    || inside.iter().any(|secret| caller.may(operation, &secret.name))
-            };
-            let can_read = may(Operation::Read);
-            let can_write = may(Operation::Update) || may(Operation::Patch);
-            if can_manage || can_read || can_write || may(Operation::List) {
-                let recorded = project.environment(name);
-                let layers = recorded.map(|it| self.layers_of(view, project, it)).transpose()?;
-                environments.push(EnvironmentSummary {
-                    name: name.to_owned(),
-                    path: path.to_string(),
-                    is_folder,
-                    read_role: recorded.map(|it| it.read_role.to_string()),
-                    write_role: recorded.map(|it| it.write_role.to_string()),
-                    can_read,
-                    can_write,
-                    has_previews: recorded.is_some_and(|it| it.previews.is_some()),
-                    is_inherited: recorded.is_some_and(|it| project.is_layer(it)),
-                    layers: layers.unwrap_or_default(),
-                    shared_with: Vec::new(),
-                });
-            }
-        }
-        environments.sort_by(|one, other| one.name.cmp(&other.name));
-        Ok(ProjectSummary {
-            name: project.folder.to_string(),
-            mount: caller.mount.path().to_owned(),
-            environments,
-            owners: self.owners(view, project)?,
-            owners_may_invite: project.owners_may_invite,
-            can_manage,
-            offered: Vec::new(),
-        })
+        let summary = without_owners(view, caller, (project, &self.all(view)?), unadopted, can_manage)?;
+        Ok(ProjectSummary { owners: self.owners(view, project)?, ..summary })
     }
 
     /// Returns the owners that still exist.
@@ -130,6 +109,55 @@ impl Projects {
         owners.dedup_by_key(|owner| (owner.kind, owner.id));
         Ok(owners)
     }
+}
+
+fn without_owners(
+    view: &View,
+    caller: &Principal,
+    (project, all): (&Project, &[Project]),
+    unadopted: &[Child],
+    can_manage: bool,
+) -> Result<ProjectSummary, AppError> {
+    let recorded = project.environments.iter().map(|it| (it.name.as_str(), it.is_folder));
+    let mut environments = Vec::new();
+    for (name, is_folder) in recorded.chain(unadopted.iter().map(|it| (it.name.as_str(), it.is_folder))) {
+        let (_, path) = parse_environment(project, name)?;
+        let inside = if is_folder { folder::below(view, &path)? } else { Vec::new() };
+        let may = |operation| {
+            caller.may(operation, &path) || inside.iter().any(|secret| caller.may(operation, &secret.name))
+        };
+        let can_read = may(Operation::Read);
+        let can_write = may(Operation::Update) || may(Operation::Patch);
+        if can_manage || can_read || can_write || may(Operation::List) {
+            let recorded = project.environment(name);
+            let layers = recorded
+                .map(|it| Projects::layers_of(view, it, &project.reach(it, all).map_err(AppError::internal)?))
+                .transpose()?;
+            environments.push(EnvironmentSummary {
+                name: name.to_owned(),
+                path: path.to_string(),
+                is_folder,
+                read_role: recorded.map(|it| it.read_role.to_string()),
+                write_role: recorded.map(|it| it.write_role.to_string()),
+                can_read,
+                can_write,
+                has_previews: recorded.is_some_and(|it| it.previews.is_some()),
+                is_inherited: recorded.is_some_and(|it| project.is_layer(it)),
+                layers: layers.unwrap_or_default(),
+                shared_with: Vec::new(),
+            });
+        }
+    }
+    environments.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(ProjectSummary {
+        name: project.folder.to_string(),
+        mount: caller.mount.path().to_owned(),
+        environments,
+        owners: Vec::new(),
+        owners_may_invite: project.owners_may_invite,
+        can_manage,
+        offered: Vec::new(),
+    })
 }
 
 /// Adds what `project` and `other` share with each other.

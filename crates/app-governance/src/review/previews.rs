@@ -14,9 +14,9 @@ impl AccessReview {
     /// A login role stands for all of its jobs, and so does the machine as which they log in.
     pub(super) fn add_previews(&self, view: &View, subjects: &mut [Subject]) -> Result<(), AppError> {
         let mut by_login = BTreeMap::new();
-        for project in self.projects()? {
+        for project in self.grants.projects(view)?.iter() {
             for (login, environment) in project.preview_logins() {
-                let rules = PreviewRules::derive(view, &self.grants, &project, environment, None)?;
+                let rules = PreviewRules::derive(view, &self.grants, project, environment, None)?;
                 by_login.insert(login.row.full_name(), rules);
             }
         }

@@ -1,39 +1,21 @@
 //! What logins and reviews need to know about projects: who owns one, and how its logins are confined.
 
-use hyperion_vault_core::auth::{ClusterSetting, SettingKind, TokenSettings};
+use hyperion_vault_core::auth::TokenSettings;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::Identity;
 use hyperion_vault_core::policy::Policy;
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::project::{PROJECTS_MAX, Project};
+use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::PutPolicy;
-use hyperion_vault_core::state::table::{cluster_settings, policies};
+use hyperion_vault_core::state::table::policies;
 
-use crate::cluster_settings::ClusterSettings;
 use crate::error::AppError;
 use crate::ports::View;
 use crate::state::grants::GrantVerifier;
 
 /// Takes the place of `default`, to which an admin may have added rules for other secrets.
 const BASE_POLICY: &str = "project-default";
-
-impl ClusterSettings {
-    /// Returns the projects of all mounts. One whose row was altered has no owners, and is omitted.
-    pub fn projects(&self) -> Result<Vec<Project>, AppError> {
-        let view = self.replica().view();
-        let mut projects = Vec::new();
-        for row in
-            cluster_settings::page(&*view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?
-        {
-            if let Some(ClusterSetting::Project(project)) = self.grants.authentic(row)?.map(|row| row.setting)
-            {
-                projects.push(*project);
-            }
-        }
-        Ok(projects)
-    }
-}
 
 /// Whether the project lists this entity or group, or one that was merged into it.
 pub fn is_owner(project: &Project, identity: &Identity) -> bool {

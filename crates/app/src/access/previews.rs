@@ -7,7 +7,7 @@ use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKin
 use hyperion_vault_core::mount::{Mount, MountId};
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::{Action, Rule};
-use hyperion_vault_core::project::{Environment, PROJECTS_MAX, Place, Project};
+use hyperion_vault_core::project::{Environment, Place, Project};
 use hyperion_vault_core::project_credential::CredentialRow;
 use hyperion_vault_core::project_preview::{Preview, PullRequest};
 use hyperion_vault_core::secret::Secret;
@@ -44,7 +44,9 @@ impl PreviewJob {
         if cluster_settings::get(&**view, &mount, kind, &name)?.is_none() {
             return Ok(None);
         }
-        let pull_request = PullRequest::of_login(&mount, &grant.metadata);
+        let method = cluster_settings::get(&**view, &mount, SettingKind::Mount, &AuthName::default())?;
+        let Some(ClusterSetting::Mount(method)) = method.map(|row| row.setting) else { return Ok(None) };
+        let pull_request = PullRequest::of_login(&method.api_accessor(), &grant.metadata);
         let login = CredentialRow::LoginRole { mount, kind, name };
         Ok(pull_request.map(|pull_request| PreviewJob { login, pull_request }))
     }
@@ -56,12 +58,11 @@ impl PreviewJob {
         Some((environment, login.preview_lifetime?))
     }
 
-    /// Returns the name of the row of the job's project, which is not verified yet.
-    fn find_project(&self, view: &View) -> Result<Option<AuthName>, AppError> {
-        let rows =
-            cluster_settings::page(&**view, &Project::namespace(), SettingKind::Project, None, PROJECTS_MAX)?;
-        let is_own = |setting: &ClusterSetting| matches!(setting, ClusterSetting::Project(project) if self.grant_in(project).is_some());
-        Ok(rows.into_iter().find(|row| is_own(&row.setting)).map(|row| row.name))
+    /// Returns the name of the row of the job's project.
+    fn find_project(&self, view: &View, grants: &GrantVerifier) -> Result<Option<AuthName>, AppError> {
+        let projects = grants.projects(view)?;
+        let own = projects.iter().find(|project| self.grant_in(project).is_some());
+        Ok(own.and_then(|project| Project::row_name(&project.folder)))
     }
 }
 
@@ -84,7 +85,7 @@ impl PreviewRules {
         grant: &TokenGrant,
     ) -> Result<Option<PreviewRules>, AppError> {
         let Some(job) = PreviewJob::of(recorded, grant)? else { return Ok(Some(PreviewRules::default())) };
-        let Some(name) = job.find_project(view)? else { return Ok(None) };
+        let Some(name) = job.find_project(view, grants)? else { return Ok(None) };
         let row = cluster_settings::get(&**recorded, &Project::namespace(), SettingKind::Project, &name)?;
         let row = row.map(|row| grants.authentic(row)).transpose()?.flatten();
         let Some(ClusterSetting::Project(project)) = row.map(|row| row.setting) else { return Ok(None) };

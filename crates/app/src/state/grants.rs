@@ -10,6 +10,8 @@ mod follow;
 mod key;
 mod key_set;
 mod mark;
+mod pass;
+mod projects;
 mod signed_row;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,6 +21,7 @@ use hyperion_vault_auth::Declaration;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::grant::GrantMac;
 use hyperion_vault_core::identity::StoredIdentity;
+use hyperion_vault_core::project::Project;
 use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 use parking_lot::{Mutex, RwLock};
@@ -26,6 +29,7 @@ use parking_lot::{Mutex, RwLock};
 pub use key::{generate_integrity_key, unwrap_integrity_key};
 pub use key_set::{KeySet, Phase};
 pub(crate) use mark::TOKEN_BYTES;
+pub use pass::Pass;
 pub(crate) use signed_row::SignedRow;
 
 use hyperion_vault_telemetry::throttle::LogThrottle;
@@ -53,6 +57,7 @@ pub struct GrantVerifier {
     throttle: LogThrottle,
     /// The verified entities of recent clients, by the key of their lookup.
     pub(crate) entities: DerivedCache<Vec<u8>, StoredIdentity>,
+    projects: DerivedCache<(), Vec<Project>>,
 }
 
 /// Identifies a row that failed MAC verification.
@@ -117,6 +122,7 @@ impl GrantVerifier {
             has_scanned: AtomicBool::default(),
             throttle: LogThrottle::default(),
             entities: DerivedCache::default(),
+            projects: DerivedCache::new(projects::CACHED_BYTES_MAX),
         }
     }
 
@@ -217,18 +223,18 @@ impl GrantVerifier {
         }
     }
 
-    /// Scans all signed rows and returns those that fail verification, followed by the altered `engine_rows`. Blocks
-    /// the calling thread. A failed scan is counted as one altered row.
-    pub fn find_altered(
-        &self,
-        view: &View,
-        engine_rows: Vec<AlteredRow>,
-    ) -> Result<Vec<AlteredRow>, AppError> {
-        let altered = signed_row::altered_rows(&*self.keys_for(InternalCall, &**view)?, &**view)
-            .map(|signed| [signed, engine_rows].concat());
-        self.altered.store(altered.as_ref().map_or(1, |rows| rows.len() as u64), Ordering::Relaxed);
-        self.has_scanned.store(true, Ordering::Release);
-        Ok(altered?)
+    /// Continues `pass` by at least `rows_min` rows, or to its end. Blocks the calling thread. A failed pass is counted as
+    /// one altered row.
+    pub fn find_altered(&self, view: &View, pass: &mut Pass, rows_min: usize) -> Result<(), AppError> {
+        let advanced = pass.advance(&*self.keys_for(InternalCall, &**view)?, &**view, rows_min);
+        if advanced.is_err() || pass.is_complete() {
+            self.altered
+                .store(if advanced.is_ok() { pass.altered.len() as u64 } else { 1 }, Ordering::Relaxed);
+            self.has_scanned.store(true, Ordering::Release);
+        } else {
+            self.altered.fetch_max(pass.altered.len() as u64, Ordering::Relaxed);
+        }
+        Ok(advanced?)
     }
 
     /// Whether a full scan has ended since the node started.

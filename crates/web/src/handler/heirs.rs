@@ -8,7 +8,9 @@ use crate::session::User;
 
 /// `name` is about to go. A folder ends with a slash.
 pub(super) fn warning(ui: &WebUi, user: &User, name: &str) -> Result<Option<String>, AppError> {
-    let mut projects = ui.projects.list(&user.principal)?;
+    let mut projects = ui.projects.list_where(&user.principal, |project| {
+        name.starts_with(project.folder.as_str()) || project.folder.as_str().starts_with(name)
+    })?;
     projects.retain(|project| project.mount == user.principal.mount.path());
     let layers = projects.iter().flat_map(|project| &project.environments).filter(|it| it.is_inherited);
     let paths = layers.map(|it| format!("{}{}", it.path, if it.is_folder { "/" } else { "" }));

@@ -1,7 +1,9 @@
 //! Looks for the values that a person saw in the other environments of the same project. Teams paste one key into
 //! several of them, which leaves no record of a copy.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::Resolved;
@@ -9,7 +11,7 @@ use hyperion_vault_app::state::scan::Scan;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::name::SecretName;
 use hyperion_vault_core::policy::Principal;
-use hyperion_vault_core::project::Project;
+use hyperion_vault_core::project::{Project, ProjectId};
 use hyperion_vault_core::secret::Secret;
 use hyperion_vault_core::state::table::secrets;
 use hyperion_vault_core::time::Timestamp;
@@ -20,13 +22,14 @@ use super::{Comparison, Judged, Known, Member, Place, State, Trace, WRITE_DELAY_
 const DELETED_MAX: usize = 1_000;
 
 pub(super) struct Environments {
-    projects: Vec<Project>,
+    projects: Arc<Vec<Project>>,
     /// By the project's folder.
     exposed: BTreeMap<SecretName, ExposedProject>,
 }
 
 /// What the person knows of one project.
 struct ExposedProject {
+    id: ProjectId,
     /// The caller, in the project's mount.
     caller: Principal,
     known: Known,
@@ -37,7 +40,7 @@ struct ExposedProject {
 }
 
 impl Environments {
-    pub(super) fn new(projects: Vec<Project>) -> Environments {
+    pub(super) fn new(projects: Arc<Vec<Project>>) -> Environments {
         Environments { projects, exposed: BTreeMap::new() }
     }
 
@@ -50,6 +53,7 @@ impl Environments {
     ) -> Option<&mut ExposedProject> {
         let project = self.projects.iter().find(|project| project.contains(name))?;
         let exposed = self.exposed.entry(project.folder.clone()).or_insert_with(|| ExposedProject {
+            id: project.id,
             caller: caller.clone(),
             known: Known::default(),
             at,
@@ -95,19 +99,30 @@ impl Environments {
         Ok(())
     }
 
-    /// Keeps a secret until everything about its project is known. Returns it if it belongs to none.
-    pub(super) fn defer(&mut self, member: Member, known: &Known) -> Option<Member> {
-        let name = member.stored.secret.name.clone();
-        let Some(exposed) = self.expose(&member.stored.caller, &name, member.at) else { return Some(member) };
-        exposed.known.certain.extend(&known.certain);
-        exposed.known.possible.extend(&known.possible);
-        exposed.known.is_partial |= known.is_partial;
-        // Two traces can lead to one secret.
-        if exposed.traced.contains_key(&name) {
-            return Some(member);
+    /// Keeps the secrets of a family until everything about their projects is known. Returns those that belong to none.
+    pub(super) fn defer(&mut self, family: Vec<Member>, known: &Known) -> Vec<Member> {
+        let mut informed = BTreeSet::new();
+        let mut outside = Vec::new();
+        for member in family {
+            let name = member.stored.secret.name.clone();
+            let Some(exposed) = self.expose(&member.stored.caller, &name, member.at) else {
+                outside.push(member);
+                continue;
+            };
+            if informed.insert(exposed.id) {
+                exposed.known.certain.extend(&known.certain);
+                exposed.known.possible.extend(&known.possible);
+                exposed.known.is_partial |= known.is_partial;
+            }
+            match exposed.traced.entry(name) {
+                Entry::Vacant(free) => {
+                    free.insert(member);
+                }
+                // Two traces can lead to one secret.
+                Entry::Occupied(_) => outside.push(member),
+            }
         }
-        exposed.traced.insert(name, member);
-        None
+        outside
     }
 
     /// Compares every secret of the projects in which the person saw something.

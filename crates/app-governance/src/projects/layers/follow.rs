@@ -57,6 +57,9 @@ impl Planner<'_, '_> {
         let Some(source) = before else { return Ok(after) };
         for old in others().filter(|other| refers_to(other, source)) {
             let new = self.relocate_layers(old, source, after.as_ref())?;
+            if new == *old && keeps_its_layers(old, all_before, all_after) {
+                continue;
+            }
             self.follow_in_roles(&Transition { before: Some(old), after: Some(&new), repaired: &[], ..own })?;
             if new != *old {
                 self.plan.commands.push(self.projects.put_command(self.view, &new)?);
@@ -236,6 +239,13 @@ impl Planner<'_, '_> {
 
 fn reach(project: &Project, environment: &Environment, all: &[Project]) -> Result<Reach, AppError> {
     project.reach(environment, all).map_err(AppError::internal)
+}
+
+fn keeps_its_layers(project: &Project, before: &[Project], after: &[Project]) -> bool {
+    project.environments.iter().all(|environment| {
+        let [had, has] = [before, after].map(|all| project.reach(environment, all).map(|reach| reach.layers));
+        had == has
+    })
 }
 
 fn refers_to(project: &Project, other: &Project) -> bool {

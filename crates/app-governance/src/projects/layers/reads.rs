@@ -29,7 +29,7 @@ impl Projects {
         let Some(row) = project_row(&view, name)? else { return Ok(None) };
         let ClusterSetting::Project(project) = &row.setting else { return Ok(None) };
         let Some(environment) = project.environment_at(name) else { return Ok(None) };
-        let mut layers = self.layers_of(&view, project, environment)?;
+        let mut layers = Projects::layers_of(&view, environment, &self.reach(&view, project, environment)?)?;
         let own = project.path_of(&environment.name).map_err(AppError::internal)?;
         if environment.previews.is_some() && own != *name && secrets::exists(&*view, &own)? {
             layers.push(LayerSummary { path: own.to_string(), is_folder: false, is_lost: false });
@@ -57,14 +57,12 @@ impl Projects {
     }
 
     pub(in crate::projects) fn layers_of(
-        &self,
         view: &View,
-        project: &Project,
         environment: &Environment,
+        reach: &Reach,
     ) -> Result<Vec<LayerSummary>, AppError> {
-        let in_force = self.reach(view, project, environment)?.layers;
         let summarize = |layer: &Layer| -> Result<LayerSummary, AppError> {
-            let found = in_force.iter().find(|place| place.path == layer.path);
+            let found = reach.layers.iter().find(|place| place.path == layer.path);
             // The variables of an environment that has both a map and a folder are those of the map.
             let has_map = found.is_some() && secrets::exists(&**view, &layer.path)?;
             let is_folder = !has_map && found.is_some_and(|place| place.is_folder);

@@ -6,13 +6,10 @@ use hyperion_vault_core::policy::Role;
 use hyperion_vault_core::service_token::ServiceToken;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::rotation_due::RotationDue;
-use hyperion_vault_core::state::table::secrets;
-use hyperion_vault_core::state::{Rows, StateFault};
 use hyperion_vault_core::token::Token;
 
 use super::{AlteredRow, KeySet};
-use crate::state::scan::{TableRow, scan_table};
+use crate::state::scan::TableRow;
 
 /// A row that carries a MAC under the cluster's integrity key.
 pub trait SignedRow: TableRow {
@@ -20,44 +17,6 @@ pub trait SignedRow: TableRow {
     fn is_authentic(&self, key: &KeySet) -> bool;
     /// Identifies the row in alarms.
     fn label(&self) -> AlteredRow;
-}
-
-/// Scans every table of signed rows.
-pub(super) fn altered_rows(key: &KeySet, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
-    let tables = [
-        scan::<Role>(key, rows)?,
-        scan::<Token>(key, rows)?,
-        scan::<StoredPolicy>(key, rows)?,
-        scan::<ServiceToken>(key, rows)?,
-        scan::<StoredSetting>(key, rows)?,
-        scan::<StoredIdentity>(key, rows)?,
-        scan::<AppRoleSecretId>(key, rows)?,
-        altered_targets(rows)?,
-    ];
-    Ok(tables.concat())
-}
-
-/// Covers the secrets that are scheduled for rotation. Damaged rows are left to the storage's own checks.
-fn altered_targets(rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
-    let mut altered = Vec::new();
-    for due in scan_table::<RotationDue>(rows) {
-        let Ok(Some(secret)) = secrets::get(rows, &due?.name) else { continue };
-        if secret.target.is_some_and(|target| target.is_unreadable()) {
-            altered.push(AlteredRow::Target(secret.name.to_string()));
-        }
-    }
-    Ok(altered)
-}
-
-fn scan<R: SignedRow>(key: &KeySet, rows: &dyn Rows) -> Result<Vec<AlteredRow>, StateFault> {
-    let mut altered = Vec::new();
-    for row in scan_table::<R>(rows) {
-        let row = row?;
-        if !row.is_authentic(key) {
-            altered.push(row.label());
-        }
-    }
-    Ok(altered)
 }
 
 impl SignedRow for Role {

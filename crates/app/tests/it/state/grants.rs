@@ -241,6 +241,24 @@ async fn rejects_swapped_rows() {
     fixture.assert_rejected(&[&fixture.worker, &fixture.custom_admin], &altered, "swapped").await;
 }
 
+#[tokio::test]
+async fn a_pass_over_many_rows_takes_steps_and_repeats_each_minute() {
+    const FORGED: u64 = 600;
+    let fixture = Fixture::new().await;
+    fixture.write(|rows| {
+        let original = record::<Role>(rows, &role_key("ops"));
+        for name in (0..FORGED).map(|number| format!("forged-{number}")) {
+            put(rows, &role_key(&name), &Role { name: role(&name), ..original.clone() });
+        }
+    });
+    let check = &fixture.node.check;
+    let pauses = [check.round().await, check.round().await, check.round().await];
+    assert_eq!(pauses.map(|pause| pause.as_millis()), [250, 250, 59_500]);
+    assert_eq!(fixture.node.grants.altered(), FORGED);
+    check.round().await;
+    assert_eq!(fixture.node.grants.altered(), FORGED, "an unfinished pass must not lower the count");
+}
+
 /// A row whose name does not match its key is treated as corruption.
 #[tokio::test]
 async fn reports_row_under_wrong_key() {
