@@ -12,6 +12,8 @@ use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::{Environment, Project};
 use hyperion_vault_core::state::table::secrets;
 
+use super::concern::Concerned;
+use super::focus::Focus;
 use super::reasons::alone;
 use super::subject::Rights;
 use super::{AccessReview, Grant, Question, Scope, Subject, SubjectKind};
@@ -48,9 +50,10 @@ struct Survey<'a> {
     review: &'a AccessReview,
     is_admin: bool,
     probes: Vec<Probe<'a>>,
+    concerned: Concerned,
     /// For each role of any project, its environment and the environments of this project that are layers of it.
     layered: BTreeMap<&'a RoleName, (String, Vec<&'a Environment>)>,
-    /// For each role and policy, whether it alone gives any access, by probe.
+    /// For each concerned role and policy, whether it alone gives any access, by probe.
     gives: BTreeMap<Grant, Vec<bool>>,
 }
 
@@ -66,7 +69,10 @@ impl AccessReview {
             let all = review.projects()?;
             let mut survey = Survey::new(review, &permit, &project, &all)?;
             let mut found = Vec::new();
-            let directory = review.load(Scope::Everything)?;
+            // A member is listed even if an admin has taken the rules out of their role.
+            survey.concerned.add_roles(project.roles());
+            let is_concerned = |_: &Subject, rights: &Rights| Ok(survey.concerned.has_rights(rights));
+            let directory = review.load_for(Scope::Everything, Focus::rights(&is_concerned))?;
             for subject in directory.subjects {
                 if !matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy) {
                     found.extend(survey.examine(&subject)?);
@@ -155,8 +161,9 @@ impl<'a> Survey<'a> {
                 layered.extend([(&heir.read_role, entry.clone()), (&heir.write_role, entry)]);
             }
         }
-        let probes = probes.collect::<Result<_, _>>()?;
-        Ok(Survey { review, is_admin: permit.is_admin(), probes, layered, gives: BTreeMap::new() })
+        let probes = probes.collect::<Result<Vec<_>, _>>()?;
+        let concerned = review.concerned(&Vec::from_iter(probes.iter().map(|probe| &probe.read)))?;
+        Ok(Survey { review, is_admin: permit.is_admin(), probes, concerned, layered, gives: BTreeMap::new() })
     }
 
     fn examine(&mut self, subject: &Subject) -> Result<Vec<Effective>, AppError> {
@@ -207,6 +214,9 @@ impl<'a> Survey<'a> {
     }
 
     fn learn(&mut self, grant: &Grant) -> Result<(), AppError> {
+        if !self.concerned.has_grant(grant) {
+            return Ok(());
+        }
         let Entry::Vacant(entry) = self.gives.entry(grant.clone()) else { return Ok(()) };
         let rights = Rights::of_grant(grant);
         let is_ordinary = self.review.acl(&rights)?.is_some_and(|acl| !acl.is_admin());

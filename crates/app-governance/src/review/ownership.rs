@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hyperion_vault_app::access::ownership::is_owner;
-use hyperion_vault_app::cluster_settings::ClusterSettings;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::identity::Identity;
@@ -12,21 +11,27 @@ use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::Project;
 
+use super::focus::Focus;
+use super::subject::Rights;
 use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
 
 impl AccessReview {
     /// The caller must show only the subjects that hold the project's roles.
     pub(crate) async fn for_project(&self, _: &ProjectPermit) -> Result<Directory, AppError> {
-        self.blocking(|review| review.load(Scope::Configured)).await
+        let is_holder = |subject: &Subject, _: &Rights| {
+            Ok(!matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy))
+        };
+        self.blocking(move |review| review.load_for(Scope::Configured, Focus::rights(&is_holder))).await
     }
 
     pub(crate) async fn grantee(
         &self,
-        permit: &ProjectPermit,
+        _: &ProjectPermit,
         kind: SubjectKind,
         name: &str,
     ) -> Result<Subject, AppError> {
-        let directory = self.for_project(permit).await?;
+        let who = name.to_owned();
+        let directory = self.blocking(move |review| review.load_named(Scope::People, &who)).await?;
         let subject = self.resolve(&directory, kind, name).await?;
         if subject.sso_user.is_some() {
             return Err(AppError::Invalid(format!(
@@ -37,8 +42,8 @@ impl AccessReview {
         Ok(subject)
     }
 
-    pub(crate) fn projects(&self) -> Result<Vec<Project>, AppError> {
-        ClusterSettings::new(Arc::clone(&self.replica), Arc::clone(&self.grants)).projects()
+    pub(crate) fn projects(&self) -> Result<Arc<Vec<Project>>, AppError> {
+        self.grants.projects(&self.replica.view())
     }
 
     /// Returns the projects whose owners can give what the question asks: that of its secret, and for a read also those
@@ -47,14 +52,15 @@ impl AccessReview {
         let Some(Attempt::Secret { name, operation, .. }) = question.attempts.first() else {
             return Ok(Vec::new());
         };
-        let mut projects = self.projects()?;
-        let Some(own) = projects.iter().find(|project| project.contains(name)).cloned() else {
+        let projects = self.projects()?;
+        let Some(own) = projects.iter().find(|project| project.contains(name)) else {
             return Ok(Vec::new());
         };
         let readable = own.environment_at(name).filter(|_| *operation == Operation::Read);
-        projects.retain(|other| readable.is_some_and(|environment| environment.is_shared_with(&other.id)));
-        projects.insert(0, own);
-        Ok(projects)
+        let receivers = projects
+            .iter()
+            .filter(|other| readable.is_some_and(|environment| environment.is_shared_with(&other.id)));
+        Ok([own].into_iter().chain(receivers).cloned().collect())
     }
 }
 

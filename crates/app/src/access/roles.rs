@@ -76,8 +76,17 @@ impl Roles {
     }
 
     /// Returns all roles sorted by name, omitting those that fail MAC verification.
-    pub fn list(&self, _: impl Into<ReviewPermit>) -> Result<Vec<Role>, AppError> {
-        let roles = roles::all(&*self.replica.view())?.into_iter();
+    pub fn list(&self, permit: impl Into<ReviewPermit>) -> Result<Vec<Role>, AppError> {
+        self.list_where(permit, |_| true)
+    }
+
+    /// Like [`Roles::list`], but verifies and returns only the roles that `is_wanted` selects.
+    pub fn list_where(
+        &self,
+        _: impl Into<ReviewPermit>,
+        is_wanted: impl Fn(&Role) -> bool,
+    ) -> Result<Vec<Role>, AppError> {
+        let roles = roles::all(&*self.replica.view())?.into_iter().filter(is_wanted);
         roles.filter_map(|role| self.grants.authentic(role).transpose()).collect()
     }
 

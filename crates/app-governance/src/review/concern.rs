@@ -1,0 +1,75 @@
+//! Spares a review the ACLs of the many subjects that have no rule about its secrets.
+
+use std::collections::BTreeSet;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::state::scan::scan_table;
+use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy::{Concern, Policy, Role};
+use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
+use hyperion_vault_core::state::table::policies::StoredPolicy;
+
+use super::subject::Rights;
+use super::{AccessReview, Grant, Question, Subject};
+
+/// The roles and policies of which a token needs at least one. The ACL still decides for those that have one.
+#[derive(Default)]
+pub(super) struct Concerned {
+    is_everyone: bool,
+    roles: BTreeSet<RoleName>,
+    policies: BTreeSet<PolicyName>,
+}
+
+impl AccessReview {
+    /// The rows are not verified, because the holder of an altered one is denied in any case.
+    pub(super) fn concerned(&self, questions: &[&Question]) -> Result<Concerned, AppError> {
+        let concern = Concern::of(questions.iter().flat_map(|question| &question.attempts));
+        let Some(concern) = concern.filter(|concern| !concern.is_in_policy(&Policy::built_in_default()))
+        else {
+            return Ok(Concerned { is_everyone: true, ..Concerned::default() });
+        };
+        let view = self.replica.view();
+        let mut concerned = Concerned::default();
+        for role in scan_table::<Role>(&*view) {
+            let role = role?;
+            if concern.is_in_role(&role) {
+                concerned.roles.insert(role.name);
+            }
+        }
+        for stored in scan_table::<StoredPolicy>(&*view).small_pages() {
+            let stored = stored?;
+            if Policy::parse(&stored.text).is_ok_and(|policy| concern.is_in_policy(&policy)) {
+                concerned.policies.insert(stored.name);
+            }
+        }
+        Ok(concerned)
+    }
+}
+
+impl Concerned {
+    pub(super) fn add_roles<'a>(&mut self, roles: impl Iterator<Item = &'a RoleName>) {
+        self.roles.extend(roles.cloned());
+    }
+
+    pub(super) fn has_grant(&self, grant: &Grant) -> bool {
+        self.has_rights(&Rights::of_grant(grant))
+    }
+
+    pub(super) fn has_subject(&self, subject: &Subject) -> bool {
+        subject.rights.iter().any(|rights| self.has_rights(rights))
+    }
+
+    pub(super) fn has_any(&self, roles: &[RoleName], policies: &PolicyNames) -> bool {
+        self.is_everyone
+            || roles.iter().any(|role| self.roles.contains(role))
+            || policies.iter().any(|policy| policy.is_root() || self.policies.contains(policy))
+    }
+
+    pub(super) fn has_rights(&self, rights: &Rights) -> bool {
+        let mut identities = rights.entity.iter().flat_map(|own| own.groups.iter().chain([&own.entity]));
+        self.has_any(&rights.roles, &rights.policies)
+            || identities.any(|identity| self.has_any(identity.roles(), &identity.policies))
+            || rights.temporary.iter().any(|grant| self.roles.contains(&grant.role))
+            || !rights.previews.is_empty()
+    }
+}
