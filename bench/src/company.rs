@@ -9,6 +9,8 @@
 //!
 //! `app0/key0` has a second version that nobody has read, and `app9/key9` has expired at its vendor.
 
+mod projects;
+
 use anyhow::Context;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
@@ -67,8 +69,7 @@ impl Company {
     /// At 100 percent: 20,000 secrets, 2,000 people, 1,000 policies, 30,000 tokens and a million audit records.
     pub(crate) async fn create(admin: &VaultApi, host: Host, percent: u32) -> anyhow::Result<Company> {
         let count = percent * TEAMS_PER_PERCENT;
-        let teams: Vec<_> =
-            (0..count).map(|number| Team { admin, host, name: format!("t{number:03}") }).collect();
+        let teams: Vec<_> = (0..count).map(|number| Team { admin, host, name: team_name(number) }).collect();
         for method in ["userpass", "approle"] {
             admin.post(&format!("sys/auth/{method}"), &json!({"type": method})).await?;
         }
@@ -108,6 +109,10 @@ impl Service {
         let machine = self.machine(turn * MACHINE_LOGINS / MACHINE_READS, turn % MACHINE_SECRETS)?;
         machine.api.read(&machine.secret).await
     }
+}
+
+fn team_name(number: u32) -> String {
+    format!("t{number:03}")
 }
 
 fn person(team: &str, number: usize) -> String {

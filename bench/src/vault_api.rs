@@ -84,7 +84,17 @@ impl VaultApi {
 
     /// Sends a POST to the native API, which takes the token in another header.
     pub(crate) async fn post_native(&self, path: &str, body: &Value) -> anyhow::Result<Value> {
-        let request = self.http.post(format!("{}/v1/{path}", self.address)).bearer_auth(&self.token);
+        self.send_native(Method::POST, path, body).await
+    }
+
+    pub(crate) async fn send_native(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> anyhow::Result<Value> {
+        let request =
+            self.http.request(method, format!("{}/v1/{path}", self.address)).bearer_auth(&self.token);
         parse(&send_json(request, body.to_string()).await?)
     }
 

@@ -17,8 +17,6 @@ use crate::process::{MIB, Usage, peak_resident_bytes, wait_until_idle};
 use crate::report::{Measurement, Part};
 use crate::servers::{Environment, TOKEN, Vault};
 
-const CPU_SECS_MAX: f64 = 1.0;
-
 pub(crate) async fn run(environment: &Environment, percent: u32) -> anyhow::Result<Part> {
     let mut vault = Vault::start(environment, 1, &[("VAULT_READ_AUTH", "token".to_owned())]).await?;
     let address = vault.node(0)?.address.clone();
@@ -26,6 +24,7 @@ pub(crate) async fn run(environment: &Environment, percent: u32) -> anyhow::Resu
     let admin = vault.api().await?;
     let start = Instant::now();
     let company = Company::create(&admin, Host::Own, percent).await?;
+    company.add_projects(&admin).await?;
     let setup = Measurement { what: "setup".to_owned(), value: start.elapsed().as_secs_f64(), unit: "s" };
     let records_min = f64::from(company.teams * AUDIT_RECORDS_MIN);
     let mut aims =
@@ -37,9 +36,10 @@ pub(crate) async fn run(environment: &Environment, percent: u32) -> anyhow::Resu
         let browser = Browser::sign_in(&address, token).await?;
         let person = Person { environment, vault: &vault, company: &company, token, browser };
         wait_until_idle(&[pid]).await?;
-        for (task, checks) in tasks {
+        for (limit, task, checks) in tasks {
+            writeln!(stderr(), "measuring as {who}: {task}")?;
             let seconds = person.measure(task, checks).await?;
-            aims.push(Verdict::at_most(&format!("{who}: {task}"), seconds, CPU_SECS_MAX));
+            aims.push(Verdict::at_most(&format!("{who}: {task}"), seconds, limit.cpu_secs_max()));
         }
     }
     let memory =
@@ -69,8 +69,8 @@ impl Person<'_> {
         let answer = self.perform(task).await;
         wait_until_idle(&pids).await?;
         let seconds = (Usage::read(&pids)?.cpu_us - before.cpu_us) / 1e6;
-        let checked = answer
-            .and_then(|text| checks.iter().try_for_each(|check| check.verify(&text, self.company.teams)));
+        let checked =
+            answer.and_then(|text| checks.iter().try_for_each(|check| check.verify(&text, self.company)));
         let Err(error) = checked else { return Ok(seconds) };
         writeln!(stderr(), "wrong answer to `{task}` after {seconds:.2} s of CPU time: {error:#}")?;
         Ok(f64::NAN)
