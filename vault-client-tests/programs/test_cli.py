@@ -19,6 +19,9 @@ def test_manages_mounts_and_inspects_the_server(root: Caller, tmp_path: Path) ->
     [deleted] = (line for line in vault("list -detailed sys/deleted-mounts").splitlines() if "cli/new/" in line)
     vault(f"write -force sys/deleted-mounts/{deleted.split()[0]}")
     assert vault("kv get -mount=cli/new -field=key app") == "value"
+    vault("auth enable -path=cli/old approle")
+    assert "Success!" in vault("auth move auth/cli/old auth/cli/new")
+    vault("auth disable cli/new")
     vault("kv put cubbyhole/app key=private")
     assert vault("read -field=key cubbyhole/app") == "private"
     assert "leader" in vault("operator raft list-peers")

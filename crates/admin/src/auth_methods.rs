@@ -276,6 +276,16 @@ impl Admin {
         }
     }
 
+    /// Moves a method with its configuration, users and roles, and revokes its tokens.
+    pub async fn move_auth_method(&self, from: &str, to: &str) -> Result<()> {
+        let source = format!("auth/{}", auth_path(from)?);
+        let target = format!("auth/{}", auth_path(to)?);
+        let body = Body::default().with("from", source.as_str()).with("to", target.as_str());
+        self.put("sys/remount", &body)
+            .await
+            .map_err(|error| error.missing_if(ErrorCode::MountNotFound, item(from)))
+    }
+
     /// Permanently deletes a method with its configuration, users and roles, and revokes its tokens.
     pub async fn disable_auth_method(&self, path: &str) -> Result<()> {
         self.delete(&format!("sys/auth/{}", auth_path(path)?)).await.map(drop)

@@ -5,6 +5,7 @@
 
 mod audit_devices;
 mod auth;
+mod auth_moves;
 mod autopilot;
 mod body_format;
 mod ca_listener;

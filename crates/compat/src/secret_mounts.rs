@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use hyperion_vault_api::time::rfc3339;
+use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::mounts::{Disabled, KvMountChange, NewKvMount};
+use hyperion_vault_audit::Action;
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, Mount, MountId, MountPath};
 use hyperion_vault_core::policy::call::{
@@ -86,8 +88,15 @@ fn keep_development_mount(api: &VaultApi, new: &KvMountChange) -> Result<(), Req
 pub(crate) async fn disable(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let caller = call.principal()?;
     let permit = caller.permit(DisableMount(call.parameter.trim_matches('/')))?;
-    let disabled = api.secret_mounts.disable(&permit, &mut call.audit).await?;
-    Ok(Reply::no_content().with_warnings((disabled == Disabled::BuiltIn).then(|| BUILT_IN_STAYS.to_owned())))
+    match api.engines.host.disable(&permit, &mut call.audit).await? {
+        Disabled::Removed => Ok(Reply::no_content()),
+        Disabled::BuiltIn => Ok(Reply::no_content().with_warnings([BUILT_IN_STAYS.to_owned()])),
+        Disabled::Unfinished(message) => {
+            // The mount is disabled, so the failure must not retract that record.
+            call.audit.begin_next(Action::LeaseRevoke);
+            Err(AppError::External(message).into())
+        }
+    }
 }
 
 /// A move is complete when this responds, so the mount's UUID serves as the migration ID.
@@ -99,8 +108,8 @@ pub(crate) async fn remount(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     };
     let from = from.trim_matches('/');
     call.audit.set_name(to.trim_matches('/'));
-    if from.starts_with("auth/") {
-        return Err(invalid("auth methods can't be moved; enable the method at the new path"));
+    if let Some(from) = from.strip_prefix("auth/") {
+        return crate::auth_moves::remount(api, &caller, from, &to, &mut call.audit).await;
     }
     let mount = api
         .secret_mounts
@@ -113,14 +122,15 @@ pub(crate) async fn remount(api: &VaultApi, matched: &RouteMatch, call: &mut Cal
     };
     let permit = caller.permit(MoveMount((mount, MountPath::parse(&to).map_err(invalid)?)))?;
     api.secret_mounts.remount(&permit, &mut call.audit).await?;
-    Ok(Reply::json(&json!({ "migration_id": id })))
+    Ok(Reply::flattened(&json!({ "migration_id": id })))
 }
 
 pub(crate) async fn remount_status(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
-    let found = api.secret_mounts.record(&parse_id(&call.parameter.replace('-', ""))?)?;
+    let id = parse_id(&call.parameter.replace('-', ""))?;
+    let found = api.secret_mounts.record(&id)?;
     let Some((mount, from)) = found.as_ref().and_then(|mount| Some((mount, mount.moved_from.as_ref()?)))
     else {
-        return Ok(Reply::not_found());
+        return crate::auth_moves::status(api, &id);
     };
     let info = json!({ "source_mount": format!("{from}/"), "target_mount": format!("{}/", mount.path), "status": "success" });
     Ok(Reply::json(&json!({ "migration_id": uuid(&mount.id), "migration_info": info })))

@@ -33,7 +33,7 @@ pub use kubernetes::{KubernetesConfig, KubernetesRole};
 pub use kv_mount::KvMount;
 pub use method::{AuthMethod, MethodName};
 pub use method_row::{MethodData, MethodRole, UserMapping};
-pub use mount::AuthMount;
+pub use mount::{AUTH_MOVES_SINCE, AuthMount};
 pub use quotas::{Allowance, QuotaConfig, QuotaMount, QuotaPath, QuotaScope, Quotas, Rate, RateLimit};
 pub use sealed::SealedSetting;
 pub use secrets_mount::SecretsMount;
@@ -166,6 +166,37 @@ pub enum SettingKind {
     Project = 25,
     #[n(26)]
     AuditDevice = 26,
+}
+
+impl SettingKind {
+    /// Whether such a setting under `mount` belongs to an auth method at that path. The other settings have namespaces, some
+    /// of which are valid paths too.
+    pub(crate) fn belongs_to_method_at(self, mount: &AuthName) -> bool {
+        match self {
+            SettingKind::Mount
+            | SettingKind::TokenRole
+            | SettingKind::AppRole
+            | SettingKind::JwtConfig
+            | SettingKind::JwtRole
+            | SettingKind::KubernetesConfig
+            | SettingKind::KubernetesRole
+            | SettingKind::User
+            | SettingKind::CertificateRole
+            | SettingKind::Group
+            | SettingKind::CertificateConfig
+            | SettingKind::Crl
+            | SettingKind::MethodRole
+            | SettingKind::MethodData
+            | SettingKind::UserMapping => mount.as_str() != MethodData::MFA_MOUNT,
+            SettingKind::SecretsMount
+            | SettingKind::KvMount
+            | SettingKind::Quotas
+            | SettingKind::PasswordPolicy
+            | SettingKind::Destination
+            | SettingKind::Project
+            | SettingKind::AuditDevice => false,
+        }
+    }
 }
 
 impl ClusterSetting {

@@ -138,6 +138,8 @@ pub const ONE_TIME_RESPONSES_BYTES_MAX: u64 = 256 * 1024 * 1024;
 pub const AUTH_NAME_BYTES_MAX: usize = 256;
 /// Maximum number of settings (such as roles, users and groups) across all auth methods.
 pub const CLUSTER_SETTINGS_MAX: u64 = 50_000;
+/// Maximum number of commands in the move of an auth method, each with about [`STAGED_BYTES_MAX`] of settings.
+pub const AUTH_MOVE_PARTS_MAX: u8 = 128;
 /// Maximum additional KV and engine mounts, including disabled ones that are still recoverable.
 pub const KV_MOUNTS_MAX: usize = 5_000;
 /// Maximum number of leases across all mounts.

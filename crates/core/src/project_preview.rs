@@ -5,7 +5,6 @@
 use minicbor::{Decode, Encode};
 use sha2::{Digest, Sha256};
 
-use crate::auth::AuthName;
 use crate::name::{NameError, SecretName};
 use crate::project::{Environment, EnvironmentName, Project};
 use crate::project_credential::ProjectCredential;
@@ -84,16 +83,16 @@ impl PullRequest {
         metadata.get(REPOSITORY).is_some()
     }
 
-    /// `metadata` must be that of a login at the auth method `mount`.
+    /// `metadata` must be that of a login at the auth method with this accessor, which a move keeps.
     #[must_use]
-    pub fn of_login(mount: &AuthName, metadata: &TokenMetadata) -> Option<PullRequest> {
+    pub fn of_login(mount_accessor: &str, metadata: &TokenMetadata) -> Option<PullRequest> {
         let claim = |key| metadata.get(key).filter(|value| !value.is_empty());
         let (branch, name) = match claim(GITLAB_BRANCH) {
             Some(branch) => (branch, Some(slug(branch))),
             None => (claim(GITHUB_BRANCH)?, numbered(claim(GITHUB_REF)?)),
         };
         // None of the parts can contain a control character.
-        let source = Sha256::digest([mount.as_str(), claim(REPOSITORY)?, branch].join("\n")).into();
+        let source = Sha256::digest([mount_accessor, claim(REPOSITORY)?, branch].join("\n")).into();
         Some(PullRequest { name: name.and_then(|name| EnvironmentName::parse(&name).ok()), source })
     }
 
@@ -160,8 +159,7 @@ mod tests {
     #[test]
     fn encoding_is_stable() {
         let metadata = TokenMetadata::parse([(REPOSITORY, "b"), (GITLAB_BRANCH, "c")]).unwrap();
-        let PullRequest { name, source } =
-            PullRequest::of_login(&AuthName::parse("a").unwrap(), &metadata).unwrap();
+        let PullRequest { name, source } = PullRequest::of_login("a", &metadata).unwrap();
         for (map, encoded) in [
             (PreviewMap::Id(SecretId::from_bytes([1; 16])), format!("82008150{}", "01".repeat(16))),
             (PreviewMap::CreatedAt(Timestamp::from_unix_ms(2)), "82018102".to_owned()),

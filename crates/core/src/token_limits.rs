@@ -208,6 +208,7 @@ mod tests {
             default_ttl: secs(5),
             max_ttl: secs(10),
             inert: None,
+            former_paths: None,
         });
         assert_eq!((limits.default_ttl, limits.max_ttl), (secs(5), secs(10)));
     }

@@ -4,10 +4,11 @@ use hyperion_vault_app::access::identity::SsoUser;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::scan_identities;
+use hyperion_vault_core::auth::AuthMount;
 use hyperion_vault_core::identity::{AccountId, Alias, Identity, IdentityId, IdentityKind};
-use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::one_time::OneTimeResponse;
+use hyperion_vault_core::state::token_index::TokenProfile;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::usage::Owner;
 use hyperion_vault_engine::Requester;
@@ -33,7 +34,7 @@ pub(super) struct Names {
     pub roles: Vec<Reader>,
     /// `METHOD/NAME` for each alias.
     pub logins: Vec<String>,
-    /// The auth methods of those aliases.
+    /// The auth methods of those aliases, and the methods that have moved away from their paths.
     mount_accessors: Vec<String>,
     /// The accessors of all auth methods.
     enabled: Vec<String>,
@@ -75,13 +76,17 @@ impl People {
         }
         names.may_be_admin = self.identities.may_be_admin(entity)?;
         names.earlier = earlier_entities(&names.view, entity, &names.enabled)?;
-        for method in methods {
+        for method in &methods {
             let Some(alias) = entity.alias_at(&method.mount.api_accessor()) else { continue };
             names.logins.push(format!("{}/{}", method.name, alias.name));
             let role = alias.certificate_role.as_ref().map(|role| role.as_str());
             let role = role.or_else(|| alias.metadata.get(method.mount.method.role_kind()?.1));
             names.roles.extend(role.map(|role| Reader::Role(format!("{}/{role}", method.name))));
             names.mount_accessors.push(alias.mount_accessor.to_string());
+            let mounts = methods.iter().map(|other| &other.mount);
+            let moved =
+                mounts.filter(|other| other.former_paths().iter().any(|path| path.as_str() == method.name));
+            names.mount_accessors.extend(moved.map(AuthMount::api_accessor));
         }
         Ok(names)
     }
@@ -170,7 +175,7 @@ impl Names {
     }
 
     /// A login has only its name if it predates entities, and keeps its entity when its alias leaves that.
-    pub(super) fn holds(&self, grant: &TokenGrant) -> bool {
+    pub(super) fn holds(&self, grant: &TokenProfile) -> bool {
         grant.entity.is_some_and(|id| self.entities.contains(&id))
             || (grant.is_login && self.is_own_login(grant.identity.as_str(), grant.entity))
     }

@@ -16,6 +16,8 @@ use hyperion_vault_core::state::{AccessRecord, Rows};
 pub(super) struct LiveCrls {
     /// The backup's certificate methods, with the names of their CRLs.
     restored: BTreeMap<AuthName, BTreeSet<AuthName>>,
+    /// Where those methods are now. One that was disabled since has its successor at the same path.
+    live_paths: BTreeMap<AuthName, AuthName>,
 }
 
 impl LiveCrls {
@@ -28,21 +30,28 @@ impl LiveCrls {
     ) -> Result<(), AppError> {
         let ContentRecord::Access(record) = record else { return Ok(()) };
         let AccessRecord::ClusterSetting(stored) = &mut **record else { return Ok(()) };
-        if matches!(&stored.setting, ClusterSetting::Mount(mount) if mount.method == AuthMethod::Certificate)
+        if let ClusterSetting::Mount(mount) = &stored.setting
+            && mount.method == AuthMethod::Certificate
         {
             self.restored.entry(stored.mount.clone()).or_default();
+            if let Ok(Some(same)) =
+                cluster_settings::find_method(live, |other| other.accessor == mount.accessor)
+            {
+                self.live_paths.insert(stored.mount.clone(), same.mount);
+            }
         }
         let ClusterSetting::Crl(restored) = &stored.setting else { return Ok(()) };
         self.restored.entry(stored.mount.clone()).or_default().insert(stored.name.clone());
         // A damaged row must not stop the restore that repairs it.
-        if let Ok(Some(mut row)) = cluster_settings::get(live, &stored.mount, SettingKind::Crl, &stored.name)
+        if let Ok(Some(mut row)) =
+            cluster_settings::get(live, self.live_path(&stored.mount), SettingKind::Crl, &stored.name)
             && let ClusterSetting::Crl(current) = &row.setting
             && grants.is_authentic(&row)?
         {
             if grants.is_authentic(&*stored)? {
                 row.setting = ClusterSetting::Crl(newest(restored, current));
             }
-            *stored = signed(row, grants)?;
+            *stored = signed(row, &stored.mount, grants)?;
         }
         Ok(())
     }
@@ -55,20 +64,25 @@ impl LiveCrls {
     ) -> Result<Vec<ContentRecord>, AppError> {
         let mut records = Vec::new();
         for (mount, names) in &self.restored {
-            for row in scan_settings(live, mount, SettingKind::Crl) {
+            for row in scan_settings(live, self.live_path(mount), SettingKind::Crl) {
                 let row = row?;
                 if !names.contains(&row.name) && grants.is_authentic(&row)? {
                     records.push(ContentRecord::Access(Box::new(AccessRecord::ClusterSetting(signed(
-                        row, grants,
+                        row, mount, grants,
                     )?))));
                 }
             }
         }
         Ok(records)
     }
+
+    fn live_path<'a>(&'a self, restored: &'a AuthName) -> &'a AuthName {
+        self.live_paths.get(restored).unwrap_or(restored)
+    }
 }
 
-fn signed(row: StoredSetting, grants: &GrantVerifier) -> Result<StoredSetting, AppError> {
+fn signed(row: StoredSetting, mount: &AuthName, grants: &GrantVerifier) -> Result<StoredSetting, AppError> {
+    let row = StoredSetting { mount: mount.clone(), ..row };
     Ok(StoredSetting { mac: grants.mac(&row.mac_input()?)?, ..row })
 }
 

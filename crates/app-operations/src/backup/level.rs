@@ -2,7 +2,7 @@
 
 use hyperion_vault_app::state::grants::KeySet;
 use hyperion_vault_app::state::scan::scan_table;
-use hyperion_vault_app_governance::record::has_sign_offs;
+use hyperion_vault_app_governance::record::{has_method_moves, has_sign_offs};
 use hyperion_vault_core::auth::{ClusterSetting, SettingKind};
 use hyperion_vault_core::identity::StoredIdentity;
 use hyperion_vault_core::limits::TOKEN_ROLES_MAX;
@@ -38,7 +38,8 @@ fn has_additions(rows: &dyn Rows, keys: &KeySet) -> Result<bool, StateFault> {
             stored.open(keys);
         }
         let is_newer = matches!(&stored.setting, ClusterSetting::Project(it) if it.level() > BASE_LEVEL);
-        if is_newer || trusts_unverified_emails(stored, keys) {
+        let is_moved = matches!(&stored.setting, ClusterSetting::Mount(it) if it.former_paths.is_some());
+        if is_newer || is_moved || trusts_unverified_emails(stored, keys) {
             return Ok(true);
         }
     }
@@ -50,7 +51,7 @@ fn has_additions(rows: &dyn Rows, keys: &KeySet) -> Result<bool, StateFault> {
             return Ok(true);
         }
     }
-    has_sign_offs(rows)
+    Ok(has_sign_offs(rows)? || has_method_moves(rows)?)
 }
 
 /// A release that ignores this would give people new entities, without the restrictions of their present ones.

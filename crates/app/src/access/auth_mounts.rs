@@ -1,5 +1,8 @@
 //! Manages the mounts of auth methods.
 
+mod affected_policies;
+mod remount;
+
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
@@ -26,7 +29,7 @@ pub const TOKEN_MOUNT: &str = "token";
 /// XOR mask that derives the token mount's accessor from the cluster ID.
 const TOKEN_ACCESSOR_MASK: u8 = 0x5a;
 
-/// Enables, tunes and disables auth methods.
+/// Enables, tunes, moves and disables auth methods.
 pub struct AuthMounts {
     replica: Arc<Replica>,
     settings: Arc<ClusterSettings>,
@@ -103,6 +106,7 @@ impl AuthMounts {
                 default_ttl: None,
                 max_ttl: None,
                 inert: None,
+                former_paths: None,
             };
             let new = if is_oidc { new.as_oidc() } else { new };
             Ok(ClusterSetting::Mount(changed(new, change)?))
@@ -213,6 +217,7 @@ impl AuthMounts {
             default_ttl: None,
             max_ttl: None,
             inert: None,
+            former_paths: None,
         })
     }
 }

@@ -15,6 +15,7 @@ mod lifetime;
 mod manage;
 pub mod mfa;
 mod namesakes;
+mod nulls;
 mod own_password;
 mod providers;
 mod renewal;
@@ -59,7 +60,7 @@ pub use supplied::{Fingerprint, Handled};
 
 pub(crate) use groups::{group_mappings, user_mapping, with_group_rights};
 pub(crate) use renewal::current_login_limits;
-pub(crate) use stored_credentials::reencrypt_credentials;
+pub(crate) use stored_credentials::{move_credential, reencrypt_credentials};
 
 use crate::access::authentication::ServiceAcls;
 use crate::access::client_setup::ClientSetup;

@@ -31,6 +31,7 @@ enum AuthCommand {
     List(ListMethods),
     Show(ShowMethod),
     Edit(EditMethod),
+    Move(MoveMethod),
     Disable(DisableMethod),
     Role(role::LoginRoleArgs),
     SecretId(secret_id::SecretIdArgs),
@@ -113,6 +114,22 @@ struct EditMethod {
     format: Format,
 }
 
+/// Move an auth method to another path, and revoke its tokens.
+///
+/// Its users, login roles, secret IDs, group memberships and second factors stay valid. Policies are not changed, and a
+/// warning names those that are affected.
+#[derive(Args)]
+#[command(after_help = "Example:
+  hyperion-vault auth move github ci/github --yes")]
+struct MoveMethod {
+    /// Current path, without auth/
+    from: String,
+    /// New path, without auth/
+    to: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
 /// Permanently remove an auth method with its users or login roles, and revoke its tokens.
 #[derive(Args)]
 #[command(after_help = "Example:
@@ -135,6 +152,7 @@ pub(super) fn run(args: &AuthArgs) -> anyhow::Result<()> {
             details::show(&args.format, &method, &["path", "type", "description"])
         }
         AuthCommand::Edit(args) => edit(admin, args).await,
+        AuthCommand::Move(args) => relocate(admin, args).await,
         AuthCommand::Disable(args) => disable(admin, args).await,
         AuthCommand::Role(args) => role::run(admin, args).await,
         AuthCommand::Transition(args) => transition::run(admin, args).await,
@@ -168,6 +186,20 @@ async fn edit(admin: &Admin, args: &EditMethod) -> anyhow::Result<()> {
     }
     admin.edit_auth_method(&args.path, &tuning, config).await?;
     report_path(&args.format, "updated auth method", &args.path)
+}
+
+async fn relocate(admin: &Admin, args: &MoveMethod) -> anyhow::Result<()> {
+    let MoveMethod { from, to, confirmation } = args;
+    if admin.auth_type(from).await?.as_deref() == Some("token") {
+        bail!("the token auth method cannot be moved");
+    }
+    let warning = format!(
+        "Moving the auth method {from} to {to} revokes all tokens and web UI sessions that it issued, with their \
+         leases. Clients and policies must then use the new path."
+    );
+    confirmation.require(&warning, from)?;
+    admin.move_auth_method(from, to).await?;
+    say(&format!("moved auth method {from} to {to}; policies were not changed"))
 }
 
 async fn disable(admin: &Admin, args: &DisableMethod) -> anyhow::Result<()> {

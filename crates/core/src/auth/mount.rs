@@ -2,9 +2,13 @@
 
 use minicbor::{Decode, Encode};
 
-use super::{AuthMethod, InertFields};
+use super::{AuthMethod, AuthName, InertFields};
 use crate::service_token::{Accessor, TokenText};
 use crate::time::Seconds;
+
+/// The first feature level at which auth methods can move.
+pub const AUTH_MOVES_SINCE: u32 = 17;
+const FORMER_PATHS_MAX: usize = 16;
 
 /// Accessor suffix for mounts enabled with type `oidc`.
 ///
@@ -28,9 +32,28 @@ pub struct AuthMount {
     pub max_ttl: Option<Seconds>,
     #[n(5)]
     pub inert: Option<InertFields>,
+    /// `None` until the method is moved.
+    #[n(6)]
+    pub former_paths: Option<Vec<AuthName>>,
 }
 
 impl AuthMount {
+    /// The path at which the method was enabled, and then the latest others that it has left, oldest first.
+    #[must_use]
+    pub fn former_paths(&self) -> &[AuthName] {
+        self.former_paths.as_deref().unwrap_or_default()
+    }
+
+    #[must_use]
+    pub fn moved_from(mut self, path: &AuthName) -> AuthMount {
+        let paths = self.former_paths.get_or_insert_default();
+        if paths.len() >= FORMER_PATHS_MAX {
+            paths.remove(1);
+        }
+        paths.push(path.clone());
+        self
+    }
+
     /// Marks the mount as enabled with type `oidc`.
     #[must_use]
     pub fn as_oidc(self) -> AuthMount {
@@ -82,6 +105,7 @@ mod tests {
             default_ttl: None,
             max_ttl: None,
             inert: None,
+            former_paths: None,
         };
         assert!(!mount(AuthMethod::Jwt).is_oidc() && mount(AuthMethod::Jwt).as_oidc().is_oidc());
         assert!(!mount(AuthMethod::UserPass).as_oidc().is_oidc());

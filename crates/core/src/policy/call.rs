@@ -45,6 +45,7 @@ calls! {
 
     EnableAuthMethod(mount = AuthName) => WithSudo(Update), format!("sys/auth/{mount}");
     DisableAuthMethod(mount = AuthName) => WithSudo(Delete), format!("sys/auth/{mount}");
+    MoveAuthMethod(_from_and_to = (AuthName, AuthName)) => WithSudo(Update), "sys/remount";
     TuneAuthMethod((route, mount) = (TuneRoute, AuthName)) => route.requirement(), format!("{}/{mount}/tune", route.path());
     EnableMount<'a>(path = &'a str) => Only(Update), format!("sys/mounts/{path}");
     DisableMount<'a>(path = &'a str) => Only(Delete), format!("sys/mounts/{path}");

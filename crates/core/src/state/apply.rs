@@ -6,7 +6,7 @@ use super::feature_level::{CONDITIONS_SINCE, ORIGINS_SINCE};
 use super::overlay::Overlay;
 use super::rows::{Rows, RowsMut, StateFault};
 use super::slot::InSlot;
-use super::table::{changes, meta, receipts, sessions};
+use super::table::{changes, meta, receipts, sessions, staged_move};
 use super::{Outcome, Refusal};
 use crate::time::Timestamp;
 
@@ -92,7 +92,8 @@ pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut
             UndeleteSecret, PurgeSecrets, PurgeMount, ChangeVersions, SetHistory, StageCopy, FinishCopy,
             PutPolicy, IssueServiceToken, RenewServiceToken, RevokeServiceToken, OrphanTokens,
             UseServiceToken, SweepAccess, PutOneTime, TakeOneTime, PutClusterSetting, DeleteClusterSetting,
-            DeleteAuthMount, Health, Engine, Keys, Usage, Time, RemoveSecretId, LoginWithSecretId, Batch;
+            DeleteAuthMount, Health, Engine, Keys, Usage, Time, RemoveSecretId, LoginWithSecretId, Batch,
+            MoveAuthMount;
         without_time:
             DeleteSecret, SetRules, DeleteRole, RaiseFeatureLevel, InstallIntegrityKey, AdoptRotation,
             BeginRewrap, RewrapKeys, StoreRecoveryCopies, AbandonRestore, SweepRestore, DeletePolicy,
@@ -100,9 +101,10 @@ pub(super) fn dispatch(command: &Command, now: Timestamp, rows: &mut dyn RowsMut
     }
 }
 
-/// Anchoring is periodic, so receipts are removed even if no further keyed write arrives.
+/// Anchoring is periodic, so receipts and unfinished moves are removed even if no further one arrives.
 fn anchor(command: &AnchorAuditHead, now: Timestamp, rows: &mut dyn RowsMut) -> Result<Outcome, StateFault> {
     receipts::sweep(rows, now)?;
+    staged_move::sweep(rows, now)?;
     command.apply(now, rows)
 }
 

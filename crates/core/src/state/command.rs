@@ -45,6 +45,7 @@ mod keep_changes;
 mod key_command;
 mod level;
 mod login_with_secret_id;
+mod move_auth_mount;
 mod orphan_tokens;
 mod prepare_rotation;
 mod promote_version;
@@ -137,6 +138,7 @@ pub use issue_token::IssueToken;
 pub use keep_changes::KeepChanges;
 pub use key_command::{KeyCommand, KeyUse, SetKeyRing, SetMountKey};
 pub use login_with_secret_id::LoginWithSecretId;
+pub use move_auth_mount::MoveAuthMount;
 pub use orphan_tokens::{OrphanTokens, OrphanedToken};
 pub use prepare_rotation::PrepareRotation;
 pub use promote_version::PromoteVersion;
@@ -332,6 +334,8 @@ pub enum Command {
     Health(#[n(0)] HealthCommand),
     #[n(180)]
     Batch(#[n(0)] Batch),
+    #[n(190)]
+    MoveAuthMount(#[n(0)] MoveAuthMount),
 }
 
 /// The payload of a log entry: a command with its timestamp and origin.

@@ -173,7 +173,7 @@ fn reach(command: &Command) -> Option<Reach> {
         | C::DeleteRole(_) | C::PutPolicy(_) | C::DeletePolicy(_) | C::IssueToken(_) | C::IssueMarkedToken(_)
         | C::RevokeToken(_) | C::IssueServiceToken(_) | C::LoginWithSecretId(_) | C::RevokeServiceToken(_)
         | C::OrphanTokens(_) | C::PutClusterSetting(_) | C::DeleteClusterSetting(_) | C::DeleteAuthMount(_)
-        | C::ChangeIdentities(_) | C::Usage(_) | C::Batch(_) => Some(Reach::Rows),
+        | C::MoveAuthMount(_) | C::ChangeIdentities(_) | C::Usage(_) | C::Batch(_) => Some(Reach::Rows),
 
         // Credentials and lifetimes, and the removal of what has already ended.
         C::AddSecretId(_) | C::RemoveSecretId(_) | C::EndFallback(_) | C::RenewServiceToken(_)

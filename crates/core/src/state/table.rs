@@ -43,6 +43,7 @@ pub mod secrets;
 pub(crate) mod service_token_children;
 pub mod service_tokens;
 pub mod sessions;
+pub(crate) mod staged_move;
 pub mod timeline;
 pub mod token_fingerprints;
 pub mod tokens;
@@ -117,6 +118,7 @@ pub enum Tag {
     LastingHoldings = 63,
     CubbyholeCharges = 64,
     Facts = 70,
+    StagedMove = 71,
 }
 
 impl Tag {

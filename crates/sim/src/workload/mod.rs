@@ -1,6 +1,7 @@
 //! Concurrent clients that send each request to a random node and record what they observe.
 
 mod access_record;
+mod auth_moves;
 mod aws;
 mod aws_engine;
 mod client;
@@ -46,6 +47,7 @@ pub(crate) struct Workload {
     transit: transit::Transit,
     totp: totp::Totp,
     mfa: mfa::Mfa,
+    moves: auth_moves::AuthMoves,
     pki: pki::Pki,
     previews: previews::Previews,
     ssh: ssh::Ssh,
@@ -65,6 +67,7 @@ impl Workload {
             transit: transit::Transit::default(),
             totp: totp::Totp::default(),
             mfa: mfa::Mfa::default(),
+            moves: auth_moves::AuthMoves::default(),
             pki: pki::Pki::default(),
             previews: previews::Previews::default(),
             ssh: ssh::Ssh::default(),
@@ -92,6 +95,7 @@ impl Workload {
         totp::Totp::set_up(&self.client).await;
         self.mfa.set_up(&self.client).await;
         temporary_access::TemporaryAccess::set_up(&self.client).await;
+        self.moves.set_up(&self.client).await;
         self.previews.set_up(&self.client).await;
         identity_tokens::set_up(&self.client).await;
         pki::Pki::set_up(&self.client).await;
@@ -113,6 +117,7 @@ impl Workload {
                 self.replace_key().await;
             } else if random.percent(10) {
                 self.readers.step(&self.client).await;
+                auth_moves::AuthMoves::step(&self.client).await;
             } else if random.percent(35) {
                 self.transit.step(&self.client).await;
             } else if random.percent(15) {
@@ -254,6 +259,7 @@ impl Workload {
         self.credentials.verify(&self.client, restore.as_slice()).await?;
         self.transit.verify(&self.client).await;
         self.readers.verify(&self.client).await?;
+        self.moves.verify(&self.client).await?;
         quotas::verify(&self.client).await;
         self.secrets.verify(&self.client, &shared).await?;
         notifications::verify(&self.client, &self.secrets.acknowledged(), restore).await?;

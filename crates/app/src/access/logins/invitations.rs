@@ -8,7 +8,7 @@ use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::table::cluster_settings::{self, StoredSetting};
 use hyperion_vault_core::state::table::identities::UniqueKey;
 
-use super::{Logins, VerifiedUser};
+use super::{Logins, MountedAuthMethod, VerifiedUser};
 use crate::access::identity::IdentityReader;
 use crate::error::AppError;
 use crate::secrets::shares::FoundOneTime;
@@ -18,14 +18,9 @@ impl Logins {
     /// Returns the user whose current invitation the share holds, unless they are disabled.
     /// [`Logins::change_own_password`] accepts the invitation, and succeeds only once.
     pub fn invited_user(&self, share: &FoundOneTime) -> Result<Option<VerifiedUser>, AppError> {
-        let Some(Ticket { mount, name, digest }) = Ticket::parse(share.content.expose()) else {
-            return Ok(None);
-        };
-        let Some(mounted) = self.mounted(mount.as_str())? else { return Ok(None) };
-        if self.settings.find::<User>(mounted.name(), &name)?.is_none_or(|user| user.password_hash != digest)
-        {
-            return Ok(None);
-        }
+        let Some(ticket) = Ticket::parse(share.content.expose()) else { return Ok(None) };
+        let Some(mounted) = self.method_awaiting(&ticket)? else { return Ok(None) };
+        let Ticket { name, digest, .. } = ticket;
         let accessor = mounted.mount().api_accessor();
         let alias = UniqueKey::AliasName { mount_accessor: &accessor, name: name.as_str() };
         let entity =
@@ -33,6 +28,19 @@ impl Logins {
         // The requirement of a second factor ends with the entity.
         let is_admitted = entity.is_some_and(|entity| !entity.identity.is_disabled);
         Ok(is_admitted.then_some(VerifiedUser { mounted, name, hash: digest }))
+    }
+
+    /// Finds the auth method whose user has this ticket. It may have moved since the ticket was written.
+    fn method_awaiting(&self, ticket: &Ticket) -> Result<Option<MountedAuthMethod>, AppError> {
+        for mounted in self.password_methods()? {
+            if (*mounted.name() == ticket.mount || mounted.mount().former_paths().contains(&ticket.mount))
+                && let Some(user) = self.settings.find::<User>(mounted.name(), &ticket.name)?
+                && user.password_hash == ticket.digest
+            {
+                return Ok(Some(mounted));
+            }
+        }
+        Ok(None)
     }
 
     /// Ends a person's invitations, so that enabling them again does not revive a link.

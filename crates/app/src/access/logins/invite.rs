@@ -145,6 +145,7 @@ impl<'a> Invitation<'a> {
                 default_ttl: None,
                 max_ttl: None,
                 inert: None,
+                former_paths: None,
             },
         })
     }

@@ -1,14 +1,15 @@
 //! Encrypts credentials for external services, such as the Kubernetes reviewer token, under a key derived from the
 //! cluster's integrity key.
 
-use hyperion_vault_core::auth::{AuthName, GuardedBytes};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, GuardedBytes};
+use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_crypto::{IntegrityKey, NONCE_BYTES, OneTimeCode, Plaintext};
 use zeroize::Zeroizing;
 
 use super::Logins;
 use crate::error::AppError;
-use crate::state::grants::KeySet;
+use crate::state::grants::{GrantVerifier, KeySet};
 
 /// Binds the key to one mount. The label ends in a byte that no mount name contains.
 fn key_context(mount: &AuthName) -> Vec<u8> {
@@ -28,14 +29,32 @@ impl Logins {
         mount: &AuthName,
         sealed: &GuardedBytes,
     ) -> Result<Zeroizing<String>, AppError> {
-        let keys = self.grants.keys()?;
-        let context = key_context(mount);
-        let opened = keys.in_use().find_map(|key| key.derive_code(&context).open(sealed.as_bytes()).ok());
-        let opened = opened.ok_or_else(|| {
-            AppError::internal(format!("failed to decrypt the credentials of auth/{mount}"))
-        })?;
+        let opened = open(&self.grants, mount, sealed)?;
         Ok(Zeroizing::new(String::from_utf8_lossy(opened.expose()).into_owned()))
     }
+}
+
+fn open(grants: &GrantVerifier, mount: &AuthName, sealed: &GuardedBytes) -> Result<Plaintext, AppError> {
+    let keys = grants.keys()?;
+    let context = key_context(mount);
+    let opened = keys.in_use().find_map(|key| key.derive_code(&context).open(sealed.as_bytes()).ok());
+    opened.ok_or_else(|| AppError::internal(format!("failed to decrypt the credentials of auth/{mount}")))
+}
+
+/// Re-encrypts the credential in a setting for another mount.
+pub(crate) fn move_credential(
+    setting: &mut ClusterSetting,
+    from: &AuthName,
+    to: &AuthName,
+    grants: &GrantVerifier,
+    entropy: &dyn Entropy,
+) -> Result<(), AppError> {
+    let Some(sealed) = setting.credential_mut() else { return Ok(()) };
+    let mut nonce = [0; NONCE_BYTES];
+    entropy.fill(&mut nonce);
+    let moved = grants.derive_code(&key_context(to))?.seal(nonce, &open(grants, from, sealed)?);
+    *sealed = GuardedBytes::new(moved.map_err(AppError::internal)?);
+    Ok(())
 }
 
 /// Re-encrypts the credential in a setting under `key`.

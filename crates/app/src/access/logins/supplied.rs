@@ -76,6 +76,12 @@ impl Slot {
     }
 }
 
+/// Returns the path that a slot had when its method was enabled, so that a move changes no fingerprint.
+fn at_first_path(mounted: &MountedAuthMethod, path: &str) -> String {
+    let first = mounted.mount().former_paths().first().unwrap_or(mounted.name());
+    path.replacen(&format!("/auth/{}/", mounted.name()), &format!("/auth/{first}/"), 1)
+}
+
 impl Logins {
     pub(super) fn note_supplied(
         &self,
@@ -99,7 +105,7 @@ impl Logins {
                     Some(if is_repeated { REPEATED } else { NO_FINGERPRINT })
                 }
                 (Some(_), Some(SettingKind::User)) => Some(NO_FINGERPRINT),
-                (Some(value), _) => Some(self.fingerprint(&path, &value)?),
+                (Some(value), _) => Some(self.fingerprint(&at_first_path(entry.mounted, &path), &value)?),
             };
             credentials.push((path, version));
         }

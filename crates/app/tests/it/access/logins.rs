@@ -120,6 +120,7 @@ impl Fixture {
             default_ttl: None,
             max_ttl: None,
             inert: None,
+            former_paths: None,
         };
         let mac = self.node.grants.mac(&[]).unwrap();
         let (mount_name, setting) = (auth_name(name), ClusterSetting::Mount(mount));

@@ -58,6 +58,13 @@ async fn restore_keeps_the_newest_crls() {
 
     assert_eq!(restore(&vault, "?revive_tokens=true", older).await.status(), 204);
     assert_eq!(serials(&vault, "updated").await, ["1"]);
-    assert_eq!(restore(&vault, "", newer).await.status(), 204);
+    assert_eq!(restore(&vault, "", newer.clone()).await.status(), 204);
     assert_eq!(serials(&vault, "updated").await, ["2"]);
+
+    // They come back from wherever the method has moved.
+    import(&vault, &authority, "updated", 4).await;
+    import(&vault, &authority, "latest", 5).await;
+    vault.expect(Method::POST, "/v1/sys/remount", json!({"from": "auth/cert", "to": "auth/tls"}), 200).await;
+    assert_eq!(restore(&vault, "", newer).await.status(), 204);
+    assert_eq!([serials(&vault, "updated").await, serials(&vault, "latest").await], [["4"], ["5"]]);
 }

@@ -140,6 +140,19 @@ async fn rights_follow_the_project_and_show_in_reviews() {
 }
 
 #[tokio::test]
+async fn job_keeps_its_preview_when_the_auth_method_moves() {
+    let team = Team::start().await;
+    let mut login = team.add_login(SHOP, "github", GRANT, json!({})).await;
+    team.job(&login, pull_request(12)).await.json(&create("pr-12")).await;
+    expect_code(&run(&team.vault, &["auth", "move", "github", "ci", "--yes"]), 0, "must log in at auth/ci/");
+    expect_code(&run(&team.vault, &["auth", "move", "github", "ci", "--yes"]), 3, "does not exist");
+    login.provider = "ci";
+    team.job(&login, pull_request(12)).await.json(&write("shop/preview/pr-12")).await;
+    team.admin.json(&format!("POST {SHOP}/delete {}", json!({"environment": "preview"}))).await;
+    team.admin.expect(&format!("GET /v1/auth/ci/role/{}", login.role), 404).await;
+}
+
+#[tokio::test]
 async fn branches_with_one_slug_stay_apart_in_another_mount() {
     let team = Team::start().await;
     let project = "/v1/admin/projects/%2Fkv%2Fshop";

@@ -20,7 +20,7 @@ pub(super) struct Team {
 
 /// A login role.
 pub(super) struct Login {
-    provider: &'static str,
+    pub provider: &'static str,
     pub role: String,
 }
 

@@ -206,3 +206,20 @@ async fn mfa_covers_every_auth_method() {
         sample.with_login(&login, "POST auth/token/renew-self", 200).await;
     }
 }
+
+#[tokio::test]
+async fn every_auth_method_moves() {
+    for kind in kinds() {
+        let (sample, client) = Sample::start(kind, |_| {}).await;
+        let before = sample.log_in(&client, 200).await;
+        sample.with_login(&before, READ, 200).await;
+        sample.admin("POST sys/remount", json!({"from": "auth/m", "to": "auth/team/n"}), 200).await;
+        sample.with_login(&before, READ, 403).await;
+        let after = sample.log_in(&client.moved_to("team/n"), 200).await;
+        assert_eq!(after["auth"]["entity_id"], before["auth"]["entity_id"], "{kind}");
+        sample.with_login(&after, READ, 200).await;
+        sample.with_login(&after, "POST auth/token/renew-self", 200).await;
+        sample.admin("POST sys/auth/m", json!({"type": kind}), 204).await;
+        sample.admin(&format!("GET {}", client.path), NONE, 404).await;
+    }
+}

@@ -48,6 +48,16 @@ async fn log_in(vault: &Vault, name: &str, password: &str, status: u16) -> Value
 }
 
 #[tokio::test]
+async fn link_follows_a_moved_auth_method() {
+    let vault = Vault::start(&[NO_LOCKOUT]);
+    let link = invite(&vault, "ada");
+    cli(&vault, "auth move userpass people --yes", 0, "");
+    cli(&vault, "auth create userpass", 0, "");
+    assert_eq!(submit(&vault, &link, Some(PASSWORD)).await, 200);
+    vault.expect(Method::POST, "/v1/auth/people/login/ada", json!({"password": PASSWORD}), 200).await;
+}
+
+#[tokio::test]
 async fn colleague_enrolls_and_reads_only_development() {
     let vault = Vault::start(&[("VAULT_READ_AUTH", "token"), ("VAULT_LOG", "debug")]);
     put(&vault, "shop/dev", "for-development").await;

@@ -4,7 +4,7 @@
 use minicbor::{Decode, Encode};
 
 use super::delete_cluster_setting::delete;
-use crate::auth::{AuthName, MethodData, SettingKind};
+use crate::auth::AuthName;
 use crate::limits::SWEPT_ACCESS_MAX;
 use crate::state::table::{cluster_settings, meta};
 use crate::state::{Effect, MOUNTS_SINCE, Outcome, RowsMut, StateFault};
@@ -25,19 +25,7 @@ impl DeleteAuthMount {
         // The mount's own row sorts first, so it is in the first batch.
         let mut found = cluster_settings::for_mount(rows, &self.mount, SWEPT_ACCESS_MAX)?;
         if meta::feature_level(rows)? >= MOUNTS_SINCE {
-            // An auth method may have the name under which quotas or the settings of a KV mount are stored.
-            found.retain(|found| {
-                !matches!(
-                    found.setting.kind(),
-                    SettingKind::SecretsMount
-                        | SettingKind::KvMount
-                        | SettingKind::Quotas
-                        | SettingKind::PasswordPolicy
-                        | SettingKind::Destination
-                        | SettingKind::Project
-                        | SettingKind::AuditDevice
-                ) && found.mount.as_str() != MethodData::MFA_MOUNT
-            });
+            found.retain(|found| found.setting.kind().belongs_to_method_at(&found.mount));
         }
         found.iter().try_for_each(|setting| delete(setting, now, rows))?;
         Ok(Effect::Swept(found.len() as u64).outcome())

@@ -74,6 +74,7 @@ impl Command {
             Command::PutClusterSetting(command) => command.level(),
             Command::DeleteClusterSetting(command) => command.level(),
             Command::DeleteAuthMount(command) => command.level(),
+            Command::MoveAuthMount(command) => command.level(),
             Command::AddSecretId(command) => command.level(),
             Command::RemoveSecretId(command) => command.level(),
             Command::LoginWithSecretId(command) => command.level(),

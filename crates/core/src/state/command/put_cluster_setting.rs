@@ -2,7 +2,7 @@
 
 use minicbor::{Decode, Encode};
 
-use crate::auth::{AuthName, ClusterSetting, KvMount};
+use crate::auth::{AuthName, ClusterSetting, KvMount, SettingKind};
 use crate::grant::GrantMac;
 use crate::limits::{CLUSTER_SETTING_BYTES_MAX, CLUSTER_SETTINGS_MAX, KV_MOUNTS_MAX};
 use crate::state::EncodeError;
@@ -59,6 +59,16 @@ impl PutClusterSetting {
         Ok(Effect::Done.outcome())
     }
 
+    /// Whether a move has overtaken this write. The setting would otherwise join the next method at the old path.
+    fn has_method_left(&self, rows: &dyn Rows) -> Result<bool, StateFault> {
+        let kind = self.setting.kind();
+        Ok(!matches!(kind, SettingKind::Mount | SettingKind::TokenRole)
+            && kind.belongs_to_method_at(&self.mount)
+            && cluster_settings::get(rows, &self.mount, SettingKind::Mount, &AuthName::default())?.is_none()
+            && cluster_settings::find_method(rows, |mount| mount.former_paths().contains(&self.mount))?
+                .is_some())
+    }
+
     fn refusal(
         &self,
         old: Option<&StoredSetting>,
@@ -67,6 +77,9 @@ impl PutClusterSetting {
     ) -> Result<Option<Refusal>, StateFault> {
         if old.map(|old| old.mac) != self.replaces {
             return Ok(Some(Refusal::ClusterSettingChanged));
+        }
+        if old.is_none() && self.has_method_left(rows)? {
+            return Ok(Some(Refusal::MountNotFound));
         }
         let is_full = access_counts::get(rows)?.cluster_settings >= CLUSTER_SETTINGS_MAX;
         // Size limits apply to the open form, which the proposer has previewed.

@@ -90,7 +90,8 @@ impl Command {
             | C::ExpediteRotation(_) | C::AdoptPassword(_) | C::CreateRole(_) | C::IssueToken(_)
             | C::IssueMarkedToken(_) | C::TouchTokens(_) | C::AddSecretId(_) | C::PutOneTime(_) | C::AdoptRotation(_)
             | C::BeginRewrap(_) | C::RewrapKeys(_) | C::EndRewrap(_) | C::StoreRecoveryCopies(_) | C::BeginRestore(_)
-            | C::StageRecords(_) | C::SwitchRestore(_) | C::Keys(_) | C::KeepChanges(_) | C::RequestCompaction(_) => ReserveUse::None,
+            | C::StageRecords(_) | C::SwitchRestore(_) | C::Keys(_) | C::KeepChanges(_) | C::RequestCompaction(_)
+            | C::MoveAuthMount(_) => ReserveUse::None,
         })
     }
 }

@@ -24,7 +24,7 @@ impl Command {
             C::FinishCopy(finish) => finish.moves,
             C::PutClusterSetting(put) => put.setting.kind().is_sensitive(),
             C::PutPolicy(_) | C::AddSecretId(_) | C::ChangeIdentities(_) | C::IssueServiceToken(_)
-            | C::LoginWithSecretId(_) | C::StageRecords(_) => true,
+            | C::LoginWithSecretId(_) | C::StageRecords(_) | C::MoveAuthMount(_) => true,
 
             C::InitializeCluster(_) | C::Bootstrap(_) | C::RotateSecret(_) | C::DeleteSecret(_)
             | C::RemoveExpired(_) | C::CreateRole(_) | C::SetRules(_) | C::DeleteRole(_) | C::IssueToken(_)
@@ -65,6 +65,11 @@ impl Command {
             Command::FinishCopy(finish) => finish.target = moved_target(finish, keys, rows)?,
             Command::PutPolicy(put) => seal_policy(&put.name, &mut put.text, &mut put.sealed, keys)?,
             Command::PutClusterSetting(put) => seal_setting(&put.mount, &put.name, &mut put.setting, keys)?,
+            Command::MoveAuthMount(moved) => {
+                for put in &mut moved.settings {
+                    seal_setting(&put.mount, &put.name, &mut put.setting, keys)?;
+                }
+            }
             Command::AddSecretId(add) => add.grant.seal(keys)?,
             Command::ChangeIdentities(change) => seal_identities(change, keys)?,
             Command::IssueServiceToken(issue)

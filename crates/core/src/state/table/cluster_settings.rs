@@ -3,8 +3,9 @@
 use minicbor::{Decode, Encode};
 
 use super::{Keyed, SEPARATOR, Tag, access_counts, after, key, kv_mounts, leases, record, records};
-use crate::auth::{AppRoleId, AuthName, ClusterSetting, KvMount, SettingKind};
+use crate::auth::{AppRoleId, AuthMount, AuthName, ClusterSetting, KvMount, SettingKind};
 use crate::grant::{self, GrantMac};
+use crate::limits::CLUSTER_SETTINGS_MAX;
 use crate::mount::enclosing_paths;
 use crate::state::sealed::{Domain, Sealable};
 use crate::state::{EncodeError, encode_after};
@@ -161,6 +162,28 @@ pub(crate) fn for_mount(
     limit: usize,
 ) -> Result<Vec<StoredSetting>, StateFault> {
     records(rows, &key(Tag::ClusterSettings, &[mount.as_str().as_bytes(), &[SEPARATOR]]), &[], limit)
+}
+
+/// Returns all settings of the auth method at `mount`, starting with its own row.
+pub fn of_method(rows: &dyn Rows, mount: &AuthName) -> Result<Vec<StoredSetting>, StateFault> {
+    let mut found = for_mount(rows, mount, CLUSTER_SETTINGS_MAX as usize)?;
+    found.retain(|found| found.setting.kind().belongs_to_method_at(mount));
+    Ok(found)
+}
+
+/// Returns the row of the first auth method that `is_wanted` accepts.
+pub fn find_method(
+    rows: &dyn Rows,
+    is_wanted: impl Fn(&AuthMount) -> bool,
+) -> Result<Option<StoredSetting>, StateFault> {
+    let mut last = None;
+    while let Some(first) = first_of_next_mount(rows, last.as_ref())? {
+        if matches!(&first.setting, ClusterSetting::Mount(mount) if is_wanted(mount)) {
+            return Ok(Some(first));
+        }
+        last = Some(first.mount);
+    }
+    Ok(None)
 }
 
 /// Looks up the auth method mounted at or above `path`.

@@ -1,4 +1,5 @@
-//! `/ui/auth-method`: enables an auth method. With `?path=` it lists the method's roles or users, and edits or disables it.
+//! `/ui/auth-method`: enables an auth method. With `?path=` it lists the method's roles or users, and edits, moves or
+//! disables it.
 
 use hyperion_vault_app::access::logins::{Entry, Mode};
 use hyperion_vault_app::cluster_settings::auth_name;
@@ -13,7 +14,7 @@ use hyperion_vault_core::policy::call::{self, TuneRoute};
 use hyperion_vault_pipeline::Call;
 
 use super::edits::Edits;
-use super::{auth_forms, invite, links};
+use super::{auth_forms, invite, links, notices};
 use crate::failure::{HandlerError, HandlerResult};
 use crate::form::Form;
 use crate::frontend::WebUi;
@@ -67,6 +68,11 @@ async fn requested(ui: &WebUi, user: &User, call: &mut Call) -> Result<(Target, 
         Input::ttl("max_ttl", "Maximum token lifetime", mount.max_ttl, "server default"),
     ];
     page.add_form("Settings", inputs, ("save", "Save settings"));
+    if method != AuthMethod::Token {
+        let hint = "Everyone who logged in with it is signed out, and their leases are revoked. Policies and clients are \
+                    not updated.";
+        page.add_form("Move", vec![Input::text("path", "New path", &path).hint(hint)], ("move", "Move"));
+    }
     Ok((Some((name, method)), page))
 }
 
@@ -118,6 +124,19 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Ok((done @ NoticeKind::Disabled, path)) => {
             ui.redirect_with_notice(call, &Notice::new(done, path.as_str()), &links::tab_address("methods"))
         }
+        // The move may have ended this session, so its notices cannot wait for another authentication.
+        Ok((NoticeKind::Moved, path)) => {
+            let next = links::address("auth-method", &[("path", path.as_str())]);
+            let page = AdminPage::new(
+                &user,
+                call,
+                links::tab("Auth methods", "methods"),
+                notices::TITLE,
+                next.clone(),
+            );
+            AdminPage { blocks: notices::take(), links: vec![Link::new("Continue", next)], ..page }
+                .respond(call)
+        }
         Ok((done, path)) => {
             let address = links::address("auth-method", &[("path", path.as_str())]);
             ui.redirect_with_notice(call, &Notice::new(done, path.as_str()), &address)
@@ -155,8 +174,16 @@ async fn apply(
     };
     if form.button("disable").is_some() {
         audit.set_action(Action::MountDisable, 303);
-        ui.auth_methods.disable(&caller.permit(call::DisableAuthMethod(path.clone()))?, audit).await?;
+        let permit = caller.permit(call::DisableAuthMethod(path.clone()))?;
+        ui.engines.disable_auth_method(&ui.auth_methods, &permit, audit).await?;
         return Ok((NoticeKind::Disabled, path));
+    }
+    if form.button("move").is_some() {
+        audit.set_action(Action::MountMove, 200);
+        let to = auth_name(edits.value("path").trim_matches('/'))?;
+        let permit = caller.permit(call::MoveAuthMethod((path, to.clone())))?;
+        ui.engines.move_auth_method(&ui.auth_methods, &permit, audit).await?;
+        return Ok((NoticeKind::Moved, to));
     }
     if form.button("configure").is_some() {
         request::expect_revision(request::seen_revision());

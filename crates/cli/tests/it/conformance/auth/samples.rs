@@ -41,6 +41,17 @@ pub(super) struct Client {
     login: (String, Value),
 }
 
+impl Client {
+    pub(super) fn moved_to(&self, mount: &str) -> Client {
+        let moved = |path: &str| path.replace("auth/m/", &format!("auth/{mount}/"));
+        Client {
+            path: moved(&self.path),
+            role: self.role.clone(),
+            login: (moved(&self.login.0), self.login.1.clone()),
+        }
+    }
+}
+
 impl Sample {
     /// Returns the sample and its client `shop`. `prepare` adjusts the server before it starts.
     pub(super) async fn start(kind: &'static str, prepare: impl FnOnce(&mut Vault)) -> (Sample, Client) {

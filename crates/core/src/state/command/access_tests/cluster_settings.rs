@@ -218,6 +218,7 @@ fn deleting_mount_removes_settings() {
         default_ttl: None,
         max_ttl: None,
         inert: None,
+        former_paths: None,
     };
     vault.set("approle", "", ClusterSetting::Mount(mount), None).unwrap();
     for number in 0..SWEPT_ACCESS_MAX + 5 {

@@ -309,6 +309,7 @@ fn mount() -> AuthMount {
         default_ttl: Some(Seconds::new(60)),
         max_ttl: Some(Seconds::new(60)),
         inert: None,
+        former_paths: None,
     }
 }
 

@@ -28,7 +28,15 @@ impl Vault {
     pub(super) fn enable(&mut self, mount: &str, method: AuthMethod) {
         let accessor = accessor(1);
         let (description, default_ttl, max_ttl) = (text(""), None, None);
-        let setting = AuthMount { method, accessor, description, default_ttl, max_ttl, inert: None };
+        let setting = AuthMount {
+            method,
+            accessor,
+            description,
+            default_ttl,
+            max_ttl,
+            inert: None,
+            former_paths: None,
+        };
         self.put_setting(mount, "", ClusterSetting::Mount(setting));
     }
 

@@ -3,13 +3,13 @@
 use super::{Level, levels, since};
 use crate::audit_device::AUDIT_DEVICES_SINCE;
 use crate::auth::{
-    AppRole, AuthMethod, AuthMount, CertificateConfig, CertificateRole, ClusterSetting, Crl, Group,
-    JwtConfig, JwtRole, KubernetesConfig, KubernetesRole, KvMount, MethodRole, SecretsMount, SettingKind,
-    TokenRole, TokenSettings, User, UserMapping,
+    AUTH_MOVES_SINCE, AppRole, AuthMethod, AuthMount, CertificateConfig, CertificateRole, ClusterSetting,
+    Crl, Group, JwtConfig, JwtRole, KubernetesConfig, KubernetesRole, KvMount, MethodRole, SecretsMount,
+    SettingKind, TokenRole, TokenSettings, User, UserMapping,
 };
 use crate::notification::NOTIFICATIONS_SINCE;
 use crate::project::PROJECTS_SINCE;
-use crate::state::command::{DeleteAuthMount, DeleteClusterSetting, PutClusterSetting};
+use crate::state::command::{DeleteAuthMount, DeleteClusterSetting, MoveAuthMount, PutClusterSetting};
 use crate::state::feature_level::{
     ACCOUNTS_SINCE, ENGINES_SINCE, INERT_FIELDS_SINCE, MOUNTS_SINCE, PERMISSIONS_SINCE, QUOTAS_SINCE,
     SERVED_VERSION_SINCE, SERVICE_TOKENS_SINCE,
@@ -29,10 +29,15 @@ levels! {
     }
     DeleteClusterSetting(SERVICE_TOKENS_SINCE) { mount, name, kind => kind.level() }
     DeleteAuthMount(SERVICE_TOKENS_SINCE) { mount }
+    MoveAuthMount(AUTH_MOVES_SINCE) {
+        from, to, attempt, part, is_last,
+        settings => settings.iter().map(Level::level).fold(AUTH_MOVES_SINCE, u32::max),
+    }
 
     AuthMount(SERVICE_TOKENS_SINCE) {
         accessor, description, default_ttl, max_ttl,
         method => since(QUOTAS_SINCE, matches!(method, AuthMethod::Named(_))),
+        former_paths => since(AUTH_MOVES_SINCE, former_paths.is_some()),
         inert => since(INERT_FIELDS_SINCE, inert.is_some()),
     }
     TokenSettings(SERVICE_TOKENS_SINCE) {
