@@ -31,9 +31,13 @@ impl IdentityId {
 
 impl fmt::Display for IdentityId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = hex::encode(self.0);
-        [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
-        f.write_str(&text)
+        // Most audit records have an ID, so this allocates nothing.
+        let mut text = [b'-'; 36];
+        for (byte, at) in self.0.iter().zip([0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34]) {
+            let digits = text.get_mut(at..at + 2).ok_or(fmt::Error)?;
+            hex::encode_to_slice([*byte], digits).map_err(|_| fmt::Error)?;
+        }
+        f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 
