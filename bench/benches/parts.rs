@@ -92,6 +92,7 @@ fn audit(criterion: &mut Criterion) {
         certificate: None,
         source: None,
         effect: None,
+        retargeted: false,
         claimed: None,
         rights: Vec::new(),
         pass: None,

@@ -83,6 +83,7 @@ impl AuditContext {
             certificate: None,
             source: None,
             effect: None,
+            retargeted: false,
             claimed: None,
             rights: Vec::new(),
             pass: None,
@@ -159,6 +160,12 @@ impl AuditContext {
     /// See [`AccessEffect::Accounts`].
     pub fn set_accounts(&mut self, accounts: Vec<String>) {
         self.event.effect = (!accounts.is_empty()).then_some(AccessEffect::Accounts(accounts));
+    }
+
+    /// See [`Event::retargeted`].
+    pub fn set_retargeted(&mut self) {
+        self.event.retargeted = true;
+        self.detail("target or its password set");
     }
 
     /// Declares that a copy takes values from its source, but no versions.
@@ -318,6 +325,7 @@ impl AuditContext {
     /// Starts another operation of the same request, which gets its own record.
     pub fn begin_next(&mut self, action: Action) {
         (self.event.action, self.event.detail) = (action, None);
+        self.event.retargeted = false;
         self.event.effect = None;
         (self.recorded, self.is_restarted) = (None, false);
         self.event.certificate = None;
@@ -326,6 +334,7 @@ impl AuditContext {
     /// Discards the result of an attempt that changed nothing, before the operation runs again.
     pub fn restart(&mut self) {
         (self.event.detail, self.event.version) = (None, None);
+        self.event.retargeted = false;
         self.event.certificate = None;
         self.is_restarted = true;
     }

@@ -139,6 +139,7 @@ fn event(name: String) -> Event {
         certificate: None,
         source: None,
         effect: None,
+        retargeted: false,
         claimed: None,
         rights: Vec::new(),
         pass: None,

@@ -226,6 +226,8 @@ pub struct Event {
     pub outcome: Outcome,
     /// A short reason for the outcome. Static so that it cannot contain client input.
     pub detail: Option<&'static str>,
+    /// Whether rotations of the secret may no longer reach the account of an earlier password.
+    pub retargeted: bool,
     pub claimed: Option<Box<Claimant>>,
     pub rights: Vec<RightsRecord>,
 }
@@ -266,6 +268,9 @@ pub struct Record {
     pub detail: Option<Cow<'static, str>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effect: Option<AccessEffect>,
+    /// This is no [`AccessEffect`], because earlier releases skip an unknown field, but cannot read an unknown effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retargeted: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claimed: Option<Box<Claimant>>,
     /// Unless the outcome is `ok`, these repeat the changes of an earlier record that were not made, or not confirmed.
@@ -304,6 +309,7 @@ impl Record {
             status: event.status,
             outcome: event.outcome,
             detail: event.detail.map(Cow::Borrowed),
+            retargeted: event.retargeted,
             claimed: event.claimed,
             rights: event.rights,
             count: None,
@@ -352,6 +358,7 @@ impl Record {
             certificate: None,
             source: None,
             effect: None,
+            retargeted: false,
             claimed: None,
             rights: Vec::new(),
             pass: None,

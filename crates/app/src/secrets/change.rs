@@ -24,10 +24,6 @@ use crate::ports::{ProposeError, View};
 use crate::state::replica::{ChangeError, request};
 
 impl Secrets {
-    /// The audit detail of an update after which rotations may no longer reach the account of an earlier password. The
-    /// access record looks for this text.
-    pub const RETARGETED: &str = "target or its password set";
-
     /// Creates a secret and returns it with its value.
     ///
     /// # Errors
@@ -182,7 +178,7 @@ impl Secrets {
             };
             self.check_changed_accounts(&secret, change, (number, sealed.as_ref()), audit).await?;
             if may_leave_account(&secret, change) {
-                audit.detail(Secrets::RETARGETED);
+                audit.set_retargeted();
             }
             let update =
                 UpdateSecret { author: self.author(audit)?, ..update_command(&secret, change, sealed) };

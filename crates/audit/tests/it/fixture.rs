@@ -30,6 +30,7 @@ pub(crate) fn read_event(name: &str) -> Event {
         certificate: None,
         source: None,
         effect: None,
+        retargeted: false,
         claimed: None,
         rights: Vec::new(),
         pass: None,

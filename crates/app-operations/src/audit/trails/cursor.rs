@@ -86,6 +86,7 @@ mod tests {
             certificate: None,
             source: None,
             effect: None,
+            retargeted: false,
             claimed: None,
             rights: Vec::new(),
             pass: None,
