@@ -1,15 +1,18 @@
 //! The access record: who has seen which secret, who created which credential, and when each was last used.
 //!
 //! Each node folds its own audit records into facts (`fold.rs`) and merges them into sealed, replicated rows (`row.rs`,
-//! `store.rs`, `flush.rs`). A report calls [`AccessRecord::current`].
+//! `bundle.rs`, `store.rs`, `flush.rs`). A report calls [`AccessRecord::current`].
 
 mod bequest;
+mod bundle;
 mod coverage;
 mod departure;
+mod export;
 mod facts;
 mod flush;
 mod fold;
 mod legacy;
+mod method_moves;
 mod query;
 mod restore;
 mod retire;
@@ -37,10 +40,12 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 pub use coverage::{Coverage, Gap, GapCause};
+pub use export::walk_unbundled;
 pub use facts::{
     Acquisition, Credential, CredentialHistory, Disclosed, Occasion, Reader, Reading, Seen, Sighting, Span,
     Stamp, Transfer, TransferKind, Write,
 };
+pub use method_moves::has_method_moves;
 pub use query::Recorded;
 pub use restore::{Import, has_sign_offs};
 pub use retire::Ended;
@@ -85,6 +90,7 @@ pub struct AccessRecord {
     parts: RecordDependencies,
     disclosing_actions: BTreeSet<&'static str>,
     unstored: Mutex<flush::Unstored>,
+    login_tokens: Mutex<fold::LoginTokens>,
 }
 
 impl AccessRecord {
@@ -93,7 +99,7 @@ impl AccessRecord {
         let routes = parts.engines.iter().flat_map(|engine| engine.routes());
         let disclosing_actions =
             routes.filter(|route| route.disclosure.is_some()).map(|route| route.action).collect();
-        AccessRecord { parts, disclosing_actions, unstored: Mutex::default() }
+        AccessRecord { parts, disclosing_actions, unstored: Mutex::default(), login_tokens: Mutex::default() }
     }
 
     /// Returns the record, with every request that was answered before the call. The nodes that don't store their facts

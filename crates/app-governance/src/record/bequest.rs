@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::state::table::meta;
 
+use super::method_moves::MethodMoves;
 use super::row::{ITEMS_MAX, Row};
 use super::store::{Id, Store, Table};
 use super::{
@@ -61,11 +62,16 @@ impl Bequest {
         }
         let writes = store.credential(&ended.credential)?.writes;
         let origin = Origin { store, ended, writes, restores: store.ledger()?.restores };
+        let bundles = store.bundles(&reader)?;
         for sighting in store.sightings(&reader)? {
             if let Some(heir) = origin.heir(sighting.parts.iter().map(|(_, span)| *span))? {
                 self.pass_sighting(store, sighting, heir)?;
+            } else if !bundles.is_empty() {
+                // It stays with this reader, but its bundle does not.
+                self.rows.push(Row::Sighting(sighting));
             }
         }
+        self.inherited.extend(bundles.into_iter().map(|(id, _)| id));
         for got in store.acquisitions(&reader)? {
             if let Some(heir) =
                 origin.heir(got.occasions.iter().map(|one| Span { first: one.since, last: one.at }))?
@@ -178,18 +184,21 @@ impl Origin<'_> {
             Reader::Token(_) | Reader::Role(_) => true,
             Reader::Login { name, .. } => {
                 let period = created.time.minus_ms(LOGIN_MS_MAX)..requests.first.time.minus_ms(LOGIN_MS_MAX);
-                self.password_changes(name)?.iter().any(|at| period.contains(&at.time))
+                self.password_changes(name, created)?.iter().any(|at| period.contains(&at.time))
             }
             Reader::SecretId(_) | Reader::Tokenless(_) | Reader::EndedTokens => false,
         };
         Ok(may_have_changed_hands.then_some(created))
     }
 
-    fn password_changes(&self, login: &str) -> Result<Vec<Stamp>, AppError> {
+    fn password_changes(&self, login: &str, at: Stamp) -> Result<Vec<Stamp>, AppError> {
+        let methods = MethodMoves::load(self.store)?;
+        let login = methods.current_name(login, at);
         let Some((method, user)) = login.rsplit_once('/') else { return Ok(Vec::new()) };
-        let resets =
-            self.store.credential(&Credential::Setting(format!("/auth/{method}/users/{user}")))?.writes;
-        let own = self.store.credential(&Credential::Login(login.to_owned()))?.changed_by_user;
+        let resets = methods
+            .credential(self.store, &Credential::Setting(format!("/auth/{method}/users/{user}")))?
+            .writes;
+        let own = methods.credential(self.store, &Credential::Login(login))?.changed_by_user;
         Ok(resets.iter().map(|write| write.at).chain(own).collect())
     }
 }

@@ -107,8 +107,8 @@ impl AccessRecord {
     async fn store_entries(&self, entries: &mut Vec<DigestEntry>) -> Result<(), AppError> {
         while let Some(chunk) = entries.chunks(FOLD_ENTRIES_MAX).next() {
             let count = chunk.len();
-            let rows = self.fold(chunk)?;
-            self.merge(rows).await?;
+            let rows = self.fold(chunk, &mut *self.login_tokens.lock().await)?;
+            self.merge_bundled(rows).await?;
             entries.drain(..count);
         }
         Ok(())

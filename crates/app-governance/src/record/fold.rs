@@ -1,12 +1,11 @@
 //! Turns audit records into rows. `audit/src/digest.rs` selects the records that arrive here.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::access::logins::{Fingerprint, Handled};
 use hyperion_vault_app::access::service_tokens::SESSION_PATH;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::secrets::Secrets;
 use hyperion_vault_audit::{
     AccessClass, AccessEffect, Action, DigestEntry, EngineAction, Outcome, Record, SourceRecord,
 };
@@ -19,11 +18,31 @@ use hyperion_vault_core::state::Rows;
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::{meta, service_tokens, tokens};
 
+use super::method_moves::MethodMove;
 use super::row::{Ledger, PROOFS_SINCE, Row};
 use super::{
     AccessRecord, Acquisition, Credential, CredentialHistory, Disclosed, Occasion, Reader, Reading, Seen,
     Sighting, Span, Stamp, TransferKind, Write, legacy,
 };
+
+const LOGIN_TOKENS_MAX: usize = 65_536;
+
+/// The tokens that are known to come from a login. That never changes, so it saves reading a token for each request.
+#[derive(Default)]
+pub(super) struct LoginTokens(BTreeSet<Accessor>);
+
+impl LoginTokens {
+    fn contains(&self, name: &str) -> bool {
+        Accessor::parse(name).is_some_and(|accessor| self.0.contains(&accessor))
+    }
+
+    fn insert(&mut self, accessor: Accessor) {
+        if self.0.len() >= LOGIN_TOKENS_MAX {
+            self.0.clear();
+        }
+        self.0.insert(accessor);
+    }
+}
 
 /// The folding of one entry.
 struct Fold<'a> {
@@ -35,11 +54,16 @@ struct Fold<'a> {
     reader: Reader,
     /// The login role, if the record is from a release that did not name it.
     role: Option<TokenSource>,
+    login_tokens: &'a mut LoginTokens,
     rows: &'a mut Vec<Row>,
 }
 
 impl AccessRecord {
-    pub(super) fn fold(&self, entries: &[DigestEntry]) -> Result<Vec<Row>, AppError> {
+    pub(super) fn fold(
+        &self,
+        entries: &[DigestEntry],
+        login_tokens: &mut LoginTokens,
+    ) -> Result<Vec<Row>, AppError> {
         let view = self.parts.replica.view();
         let state = &AsStored(&*view);
         let mut rows = Vec::new();
@@ -55,7 +79,8 @@ impl AccessRecord {
                 },
                 None => None,
             };
-            Fold { host: self, state, record, name, span, reader: reader_of(record), role, rows: &mut rows }
+            let reader = reader_of(record);
+            Fold { host: self, state, record, name, span, reader, role, login_tokens, rows: &mut rows }
                 .run()?;
         }
         Ok(rows)
@@ -134,6 +159,7 @@ impl Fold<'_> {
             }
             (C::Move, _) => self.transfer(TransferKind::Move),
             (C::Copy, _) => self.transfer(TransferKind::Copy(record.version.unwrap_or(0))),
+            (C::MountMove, Some(_)) => self.rows.extend(MethodMove::of(record).map(Row::MethodMove)),
             (C::MountMove, _) if record.mount.is_some() => {
                 let to = format!("/{}/", self.name);
                 self.rows.push(Row::transfer(
@@ -195,8 +221,16 @@ impl Fold<'_> {
         let record = self.record;
         let root = record.source.as_ref().filter(|source| matches!(source, SourceRecord::Token(_)));
         for name in record.token().into_iter().chain(root.map(SourceRecord::name)) {
+            // The name of a named token can look like an accessor, but such a token is a reader of its own.
+            if !matches!(self.reader, Reader::Token(_)) && self.login_tokens.contains(name) {
+                continue;
+            }
             let is_tracked = match (self.grant(name)?, TokenName::parse(name)) {
-                (Some(grant), _) => !grant.is_login && grant.path.as_str() != SESSION_PATH,
+                (Some(grant), _) if grant.is_login => {
+                    self.login_tokens.insert(grant.accessor);
+                    false
+                }
+                (Some(grant), _) => grant.path.as_str() != SESSION_PATH,
                 (None, Ok(name)) => tokens::get(self.state, &name)?.is_some(),
                 (None, Err(_)) => false,
             };
@@ -336,9 +370,7 @@ impl Fold<'_> {
     }
 
     fn retarget(&mut self) -> Result<(), AppError> {
-        if self.record.detail.as_deref() == Some(Secrets::RETARGETED)
-            && meta::feature_level(self.state)? >= PROOFS_SINCE
-        {
+        if self.record.retargeted && meta::feature_level(self.state)? >= PROOFS_SINCE {
             let path = self.full_path(self.name);
             self.rows.push(Row::transfer(path, String::new(), self.span.last, TransferKind::Retarget));
         }

@@ -8,6 +8,8 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::identity::{AccountId, IdentityId};
 use hyperion_vault_core::time::Timestamp;
 
+use super::bundle::Gathered;
+use super::method_moves::MethodMoves;
 use super::row::Row;
 use super::store::{Store, Table};
 use super::{
@@ -27,6 +29,7 @@ pub struct Recorded {
     pub coverage: Coverage,
     store: Store,
     moves: Arc<OnceLock<Moves>>,
+    methods: Arc<MethodMoves>,
     skew_ms: u64,
     misdated_until: Timestamp,
 }
@@ -53,6 +56,7 @@ impl AccessRecord {
         let store = self.store()?;
         Ok(Recorded {
             coverage: self.coverage(&store, unreachable)?,
+            methods: Arc::new(MethodMoves::load(&store)?),
             store,
             moves: Arc::default(),
             skew_ms: if replica.is_single_node() { 0 } else { CLUSTER_SKEW_MS },
@@ -65,10 +69,11 @@ impl Store {
     pub(super) fn sightings(&self, reader: &Reader) -> Result<Vec<Sighting>, AppError> {
         let mut rows = self.all(&self.id(Table::Sightings).and(reader)?)?;
         rows.extend(self.all(&self.id(Table::Certificates).and(reader)?)?);
-        Ok(rows
-            .into_iter()
-            .filter_map(|row| if let Row::Sighting(one) = row { Some(one) } else { None })
-            .collect())
+        let single =
+            rows.into_iter().filter_map(|row| if let Row::Sighting(one) = row { Some(one) } else { None });
+        let mut bundled = Gathered::default();
+        self.bundles(reader)?.iter().try_for_each(|(_, bundle)| bundled.add(bundle))?;
+        Ok(bundled.into_sightings(reader, single.collect()))
     }
 
     pub(super) fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
@@ -91,10 +96,9 @@ impl Recorded {
     /// Returns every [`Reader::Login`], including former names and deleted people.
     pub fn logins(&self) -> Result<Vec<Reader>, AppError> {
         let rows = self.store.all(&self.store.id(Table::Logins))?;
-        Ok(rows
-            .into_iter()
-            .filter_map(|row| if let Row::Login(one) = row { Some(one) } else { None })
-            .collect())
+        let logins =
+            rows.into_iter().filter_map(|row| if let Row::Login(one) = row { Some(one) } else { None });
+        self.methods.logins(&self.store, logins.collect())
     }
 
     /// Returns the entities as which an account has logged in, including deleted ones.
@@ -107,16 +111,16 @@ impl Recorded {
     }
 
     pub fn sightings(&self, reader: &Reader) -> Result<Vec<Sighting>, AppError> {
-        self.store.sightings(reader)
+        self.methods.sightings(&self.store, reader)
     }
 
     pub fn acquisitions(&self, reader: &Reader) -> Result<Vec<Acquisition>, AppError> {
-        self.store.acquisitions(reader)
+        self.methods.acquisitions(&self.store, reader)
     }
 
     /// The history is empty if nothing is recorded.
     pub fn credential(&self, credential: &Credential) -> Result<CredentialHistory, AppError> {
-        self.store.credential(credential)
+        self.methods.credential(&self.store, credential)
     }
 
     /// Returns anyone's moves and copies, oldest first.
@@ -139,7 +143,12 @@ impl Recorded {
     /// Includes withdrawn ones.
     pub(crate) fn confirmations(&self, person: &str) -> Result<Vec<Confirmation>, AppError> {
         let rows = self.store.all(&self.store.id(Table::Confirmations).and(person)?)?.into_iter();
-        Ok(rows.filter_map(|row| if let Row::Confirmation(one) = row { Some(one) } else { None }).collect())
+        let current = rows.filter_map(|row| {
+            let Row::Confirmation(one) = row else { return None };
+            let at = Stamp { time: one.sign_off.at, ..Stamp::default() };
+            Some(Confirmation { item: self.methods.current_path(one.item, at), ..one })
+        });
+        Ok(current.collect())
     }
 
     /// Before this time, the vault did not keep what proves that a rotation has ended a value.
@@ -166,7 +175,8 @@ impl Recorded {
                 .filter_map(|row| if let Row::Reading(_, one) = row { Some(one) } else { None });
             for reading in named.chain(tokenless) {
                 let Some(span) = stay.clip(reading.span) else { continue };
-                let reading = Reading { span, ..reading };
+                let reader = self.methods.current_reader(reading.reader, span.last);
+                let reading = Reading { reader, span, ..reading };
                 readers
                     .entry(reading.reader.clone())
                     .and_modify(|known| known.merge(&reading, store.now))

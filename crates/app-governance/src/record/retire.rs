@@ -120,7 +120,7 @@ fn live_accessors(store: &Store) -> Result<BTreeSet<Accessor>, AppError> {
 
 fn has_facts(store: &Store, credential: &Credential) -> Result<bool, AppError> {
     let Some(reader) = reader_of(credential) else { return Ok(false) };
-    for table in [Table::Sightings, Table::Certificates, Table::Acquisitions] {
+    for table in [Table::Sightings, Table::Bundles, Table::Certificates, Table::Acquisitions] {
         if store.scan(&store.id(table).and(&reader)?).next().transpose()?.is_some() {
             return Ok(true);
         }

@@ -8,6 +8,8 @@ use hyperion_vault_core::identity::IdentityId;
 use hyperion_vault_core::time::{Seconds, Timestamp};
 use minicbor::{Decode, Encode};
 
+use super::bundle::Bundle;
+use super::method_moves::MethodMove;
 use super::{
     Acquisition, Confirmation, Credential, CredentialHistory, Gap, Occasion, Reader, Reading, Seen, Sighting,
     SignOff, Span, Stamp, TransferKind,
@@ -58,6 +60,10 @@ pub(super) enum Row {
     /// By the ID of its gap.
     #[n(12)]
     Acknowledgement(#[n(0)] String, #[n(1)] SignOff),
+    #[n(13)]
+    Bundle(#[n(0)] Bundle),
+    #[n(20)]
+    MethodMove(#[n(0)] MethodMove),
 }
 
 /// What concerns the record as a whole.
@@ -178,7 +184,7 @@ impl CredentialHistory {
 }
 
 impl Sighting {
-    fn merge(&mut self, new: Sighting) {
+    pub(super) fn merge(&mut self, new: Sighting) {
         if self.not_before.is_some() || new.not_before.is_some() {
             self.not_before = self.first_request().min(new.first_request());
         }
@@ -222,7 +228,7 @@ fn drop_oldest<T>(list: &mut Vec<T>, limit: usize) -> Vec<T> {
 }
 
 /// The parts that were seen longest ago become "any version of that time".
-fn merge_parts(own: &mut Vec<(Seen, Span)>, new: Vec<(Seen, Span)>) {
+pub(super) fn merge_parts(own: &mut Vec<(Seen, Span)>, new: Vec<(Seen, Span)>) {
     for (seen, span) in new {
         match own.iter_mut().find(|(known, _)| *known == seen) {
             Some((_, known)) => *known = known.union(span),

@@ -24,12 +24,14 @@ use sha2::{Digest, Sha256};
 use super::row::{Ledger, Row};
 use super::{AccessRecord, Disclosed, Sighting};
 
-const HASH_BYTES: usize = 16;
+pub(super) const HASH_BYTES: usize = 16;
+/// Most rows and parts of IDs are encoded without growing a buffer of this size.
+const BUFFER_BYTES: usize = 128;
 /// The most proposals in a row that other nodes' changes may overtake.
 const TRIES_MAX: usize = 32;
 
 /// The first byte of an ID. The numbers are stored.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(super) enum Table {
     Salt = 0,
@@ -47,23 +49,82 @@ pub(super) enum Table {
     Accounts = 11,
     Confirmations = 12,
     Acknowledgements = 13,
+    Bundles = 14,
+    MethodMoves = 20,
 }
 
 /// The ID of a row, or the start of several.
+#[derive(Clone)]
 pub(super) struct Id {
     pub bytes: Vec<u8>,
     salt: [u8; 32],
 }
 
 impl Id {
-    pub(super) fn and(mut self, part: impl Encode<()>) -> Result<Id, AppError> {
-        let part = minicbor::to_vec(part).map_err(AppError::internal)?;
+    pub(super) fn and(self, part: impl Encode<()>) -> Result<Id, AppError> {
+        Ok(self.and_encoded(&encode(part)?))
+    }
+
+    pub(super) fn with_suffix(mut self, suffix: &[u8]) -> Id {
+        self.bytes.extend_from_slice(suffix);
+        self
+    }
+
+    fn and_encoded(mut self, part: &[u8]) -> Id {
         // Hashing the prefix too keeps a disk from showing which rows concern the same reader or secret.
         let hash =
             Sha256::new().chain_update(self.salt).chain_update(&self.bytes).chain_update(part).finalize();
         self.bytes.extend(hash.iter().take(HASH_BYTES));
+        self
+    }
+}
+
+/// An ID before its parts are hashed, which is too expensive to do for every repetition of a row.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Name {
+    table: Table,
+    parts: Vec<Vec<u8>>,
+    /// Is not hashed.
+    suffix: Vec<u8>,
+}
+
+impl Name {
+    fn of(row: &Row) -> Result<Name, AppError> {
+        let table = |table| Name { table, parts: Vec::new(), suffix: Vec::new() };
+        match row {
+            Row::Salt(_) => Ok(table(Table::Salt)),
+            Row::Ledger(_) => Ok(table(Table::Ledger)),
+            Row::Progress(progress) => table(Table::Progress).and(progress.node),
+            Row::Account(account, entity) => table(Table::Accounts).and(account)?.and(entity),
+            Row::Login(reader) => table(Table::Logins).and(reader),
+            Row::Sighting(Sighting { reader, what, .. }) => {
+                let expires = matches!(what, Disclosed::Certificate { .. });
+                table(if expires { Table::Certificates } else { Table::Sightings }).and(reader)?.and(what)
+            }
+            Row::Acquisition(got) => table(Table::Acquisitions).and(&got.reader)?.and(&got.credential),
+            Row::Credential(credential, ..) => table(Table::Credentials).and(credential),
+            Row::Reading(path, reading) => table(Table::Readings).and(path)?.and(&reading.reader),
+            Row::Reads(path, ..) => table(Table::Reads).and(path),
+            Row::Transfers(from, to, ..) => table(Table::Transfers).and((from, to)),
+            Row::Confirmation(one) => table(Table::Confirmations).and(&one.person)?.and((&one.item, one.key)),
+            Row::MethodMove(moved) => table(Table::MethodMoves).and(moved),
+            Row::Acknowledgement(gap, _) => table(Table::Acknowledgements).and(gap),
+            Row::Bundle(bundle) => {
+                Name { suffix: bundle.id_suffix(), ..table(Table::Bundles) }.and(&bundle.reader)
+            }
+        }
+    }
+
+    fn and(mut self, part: impl Encode<()>) -> Result<Name, AppError> {
+        self.parts.push(encode(part)?);
         Ok(self)
     }
+}
+
+fn encode(value: impl Encode<()>) -> Result<Vec<u8>, AppError> {
+    let mut bytes = Vec::with_capacity(BUFFER_BYTES);
+    minicbor::encode(value, &mut bytes).map_err(AppError::internal)?;
+    Ok(bytes)
 }
 
 /// The record in one view of the state.
@@ -86,26 +147,11 @@ impl Store {
     }
 
     pub(super) fn id_of(&self, row: &Row) -> Result<Id, AppError> {
-        match row {
-            Row::Salt(_) => Ok(self.id(Table::Salt)),
-            Row::Ledger(_) => Ok(self.id(Table::Ledger)),
-            Row::Progress(progress) => self.id(Table::Progress).and(progress.node),
-            Row::Account(account, entity) => self.id(Table::Accounts).and(account)?.and(entity),
-            Row::Login(reader) => self.id(Table::Logins).and(reader),
-            Row::Sighting(Sighting { reader, what, .. }) => {
-                let expires = matches!(what, Disclosed::Certificate { .. });
-                self.id(if expires { Table::Certificates } else { Table::Sightings }).and(reader)?.and(what)
-            }
-            Row::Acquisition(got) => self.id(Table::Acquisitions).and(&got.reader)?.and(&got.credential),
-            Row::Credential(credential, ..) => self.id(Table::Credentials).and(credential),
-            Row::Reading(path, reading) => self.id(Table::Readings).and(path)?.and(&reading.reader),
-            Row::Reads(path, ..) => self.id(Table::Reads).and(path),
-            Row::Transfers(from, to, ..) => self.id(Table::Transfers).and((from, to)),
-            Row::Confirmation(one) => {
-                self.id(Table::Confirmations).and(&one.person)?.and((&one.item, one.key))
-            }
-            Row::Acknowledgement(gap, _) => self.id(Table::Acknowledgements).and(gap),
-        }
+        Ok(self.id_named(&Name::of(row)?))
+    }
+
+    fn id_named(&self, name: &Name) -> Id {
+        name.parts.iter().fold(self.id(name.table), |id, part| id.and_encoded(part)).with_suffix(&name.suffix)
     }
 
     pub(super) fn get(&self, id: &Id) -> Result<Option<Row>, AppError> {
@@ -154,7 +200,7 @@ impl Store {
             if old.map_or(is_void, |old| old == merged) {
                 continue;
             }
-            let content = minicbor::to_vec(&merged).map_err(AppError::internal)?;
+            let content = encode(&merged)?;
             bytes += content.len();
             change.put.push((
                 SealedFact::seal(id, &content, &*self.keys)?,
@@ -191,15 +237,19 @@ impl AccessRecord {
         let store = self.store()?;
         let mut distinct = BTreeMap::<_, Row>::new();
         for row in rows {
-            match distinct.entry(store.id_of(&row)?.bytes) {
+            match distinct.entry(Name::of(&row)?) {
                 Entry::Occupied(known) => known.into_mut().merge(row, store.now),
                 Entry::Vacant(free) => {
                     free.insert(row);
                 }
             }
         }
+        let mut rows: Vec<_> =
+            distinct.into_iter().map(|(name, row)| (store.id_named(&name).bytes, row)).collect();
         drop(store);
-        self.merge_distinct(&Vec::from_iter(distinct)).await
+        // The log must not show the order of the names.
+        rows.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        self.merge_distinct(&rows).await
     }
 
     async fn merge_distinct(&self, mut rows: &[(Vec<u8>, Row)]) -> Result<(), AppError> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_app_governance::record::walk_unbundled;
 use hyperion_vault_core::state::content;
 use hyperion_vault_crypto::IntegrityKey;
 use hyperion_vault_kms::Identities;
@@ -43,11 +44,17 @@ pub fn back_up_offline(
         _ => OfflineError::WrongIdentity,
     })?;
     let key = Arc::new(IntegrityKey::from_data_key(&data_key));
-    if let Some(keys) = KeySet::open(Arc::clone(&key), header.integrity_key.ring.as_ref()) {
-        header.feature_level = required_level(&**view, &keys).map_err(io::Error::other)?;
+    let keys = KeySet::open(Arc::clone(&key), header.integrity_key.ring.as_ref());
+    if let Some(keys) = &keys {
+        header.feature_level = required_level(&**view, keys).map_err(io::Error::other)?;
     }
     let mut writer = BackupWriter::begin(out, &header)?;
-    content::walk(&**view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
+    let visit = &mut |record| Ok(writer.record(&record)?);
+    let walked = match &keys {
+        Some(keys) => walk_unbundled(&**view, keys, visit),
+        None => content::walk(&**view, visit),
+    };
+    walked.map_err(WalkError::into_io)?;
     writer.finish(|bytes| Ok(key.mac(bytes)))?;
     Ok(())
 }

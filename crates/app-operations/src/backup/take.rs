@@ -7,10 +7,11 @@ use bytes::Bytes;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::grants::KeySet;
+use hyperion_vault_app_governance::record::walk_unbundled;
 use hyperion_vault_cluster::InternalCall;
 use hyperion_vault_core::policy::{AdminPermit, Permit, call};
+use hyperion_vault_core::state::StateFault;
 use hyperion_vault_core::state::table::{branch_keys, meta};
-use hyperion_vault_core::state::{StateFault, content};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::format::{ArchiveWriter, BackupWriter, Counts, Header};
@@ -122,7 +123,8 @@ impl BackupSnapshot {
     pub(crate) fn write(mut self, out: impl Write) -> io::Result<()> {
         self.header.feature_level = required_level(&*self.view, &self.keys).map_err(io::Error::other)?;
         let mut writer = BackupWriter::begin(out, &self.header)?;
-        content::walk(&*self.view, &mut |record| Ok(writer.record(&record)?)).map_err(WalkError::into_io)?;
+        walk_unbundled(&*self.view, &self.keys, &mut |record| Ok(writer.record(&record)?))
+            .map_err(WalkError::into_io)?;
         writer.finish(|bytes| Ok(self.keys.current.mac(bytes)))?;
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! Reads a secret with a new token each time. The access record must list each reader, or admit a gap for that node.
+//! Each token reads a second secret too, so that its sightings usually share a bundle.
 //! Gaps are acknowledged along the way, which no fault or restore may undo.
 
-use hyperion_vault_app_governance::record::{GapCause, REPORT_WAIT, Reader};
+use hyperion_vault_app_governance::record::{Disclosed, GapCause, REPORT_WAIT, Reader};
 use hyperion_vault_core::time::Timestamp;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -10,17 +11,21 @@ use tokio::time::sleep;
 use super::POLL_INTERVAL;
 use super::client::{Client, Request};
 
+const SECRETS: [&str; 2] = ["recorded", "recorded-too"];
+
 #[derive(Default)]
 pub(super) struct Readers {
-    /// The token and the node of each read that was answered.
-    reads: Mutex<Vec<(String, u64)>>,
+    /// The token, the node and the secret of each read that was answered.
+    reads: Mutex<Vec<(String, u64, &'static str)>>,
     /// The IDs of gaps.
     acknowledged: Mutex<Vec<String>>,
 }
 
 impl Readers {
     pub(super) async fn set_up(client: &Client) {
-        client.set_up("POST /v1/secret/data/recorded", json!({"data": {"a": "b"}})).await;
+        for secret in SECRETS {
+            client.set_up(&format!("POST /v1/secret/data/{secret}"), json!({"data": {"a": "b"}})).await;
+        }
     }
 
     pub(super) async fn step(&self, client: &Client) {
@@ -29,12 +34,15 @@ impl Readers {
         let (_, Some(issued)) = client.send(&issue.json(json!({"name": name, "role": "admin"}))).await else {
             return;
         };
-        // A restore may have removed the token.
-        let read = Request::new("recorded read", "GET /v1/secret/data/recorded", &[200, 403, 404]);
-        let read = Request { token: issued.text("/token"), ..read };
         let machine = client.pick_machine().await;
-        if client.send_to(&machine, &read).await.is_some_and(|response| response.is_success()) {
-            self.reads.lock().push((name, machine.id));
+        for secret in SECRETS {
+            // A restore may have removed the token.
+            let read =
+                Request::new("recorded read", format!("GET /v1/secret/data/{secret}"), &[200, 403, 404]);
+            let read = Request { token: issued.text("/token"), ..read };
+            if client.send_to(&machine, &read).await.is_some_and(|response| response.is_success()) {
+                self.reads.lock().push((name.clone(), machine.id, secret));
+            }
         }
         self.acknowledge_gap(client).await;
     }
@@ -64,18 +72,21 @@ impl Readers {
                 _ => sleep(POLL_INTERVAL).await,
             }
         };
-        let readers =
-            recorded.readers("/secret/recorded", Timestamp::EPOCH).map_err(|error| error.to_string())?;
         let coverage = &recorded.coverage;
         let mut open = coverage.gaps.iter().filter(|gap| coverage.acknowledgement(gap).is_none());
         if let Some(gap) = open.find(|gap| self.acknowledged.lock().contains(&gap.id())) {
             return Err(format!("the acknowledgement of {gap:?} was lost"));
         }
         let is_lost = |node: u64| coverage.gaps.iter().any(|gap| gap.cause == GapCause::LostLog(node));
-        for (name, node) in self.reads.lock().iter().filter(|(_, node)| !is_lost(*node)) {
-            if readers.iter().all(|reading| reading.reader != Reader::Token(name.clone())) {
+        for (name, node, secret) in self.reads.lock().iter().filter(|(_, node, _)| !is_lost(*node)) {
+            let path = format!("/secret/{secret}");
+            let reader = Reader::Token(name.clone());
+            let readers = recorded.readers(&path, Timestamp::EPOCH).map_err(|error| error.to_string())?;
+            let seen = recorded.sightings(&reader).map_err(|error| error.to_string())?;
+            let what = Disclosed::Secret(path);
+            if readers.iter().all(|one| one.reader != reader) || seen.iter().all(|one| one.what != what) {
                 return Err(format!(
-                    "the access record lacks the read of {name} at node {node}, and has no gap"
+                    "the access record lacks the read of {secret} by {name} at node {node}, and has no gap"
                 ));
             }
         }

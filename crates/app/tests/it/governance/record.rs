@@ -1,5 +1,7 @@
 //! The access record follows the audit log through crashes and outages, and stays small.
 
+mod bundles;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -313,6 +315,7 @@ async fn a_role_is_the_same_reader_in_the_records_of_an_earlier_release() {
         default_ttl: None,
         max_ttl: None,
         inert: None,
+        former_paths: None,
     });
     let mount = AuthName::parse("approle").unwrap();
     let mac = machine.node.grants.mac(&[]).unwrap();

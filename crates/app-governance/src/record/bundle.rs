@@ -1,0 +1,229 @@
+//! Stores many sightings of one reader in one row, which costs much less than merging each into a row of its own.
+//!
+//! A flush appends a bundle without opening the earlier ones. Once it has appended about as much as the reader had, it
+//! repacks them all into one. What no longer fits in one is merged into single rows.
+//!
+//! A bundle never changes, and is removed only after its content is stored elsewhere. So nodes need no coordination: a
+//! race or a crash can only leave a sighting in two rows, which a query merges.
+
+use std::collections::BTreeMap;
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_app::ports::Entropy;
+use hyperion_vault_core::state::table::{facts, meta};
+use minicbor::{Decode, Encode};
+
+use super::row::{Row, merge_parts};
+use super::store::{Id, Store, Table};
+use super::{AccessRecord, Disclosed, Reader, Seen, Sighting, Span, Stamp};
+
+/// The feature level from which the record has bundles.
+const BUNDLES_SINCE: u32 = 17;
+/// Limits both a bundle and its credit.
+const BUNDLE_BYTES_MAX: usize = 64 << 10;
+/// A smaller bundle gets as much credit as one of this size.
+const CREDITED_BYTES_MIN: usize = 4 << 10;
+/// What a bundle costs besides its items. This limits the number of a reader's bundles.
+const ROW_BYTES: usize = 256;
+/// A plan takes no further reader once it has repacked this much.
+const REPACKED_BYTES_MAX: usize = 256 << 10;
+
+/// Field numbers are stored, and must never be reused.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(super) struct Bundle {
+    #[n(0)]
+    pub reader: Reader,
+    /// How many more bytes may be appended before the reader's bundles are repacked.
+    #[n(1)]
+    credit: u32,
+    #[cbor(n(2), with = "minicbor::bytes")]
+    random: [u8; 16],
+    /// A list of [`Item`]s.
+    #[cbor(n(3), with = "minicbor::bytes")]
+    items: Vec<u8>,
+}
+
+/// Each part has the first stamp of its span, and the last one if that differs.
+type Item<What> = (What, Vec<(Seen, Stamp, Option<Stamp>)>);
+
+/// The sightings of one reader. Their parts are merged only at the end, so the order of the bundles doesn't matter.
+#[derive(Default)]
+pub(super) struct Gathered(BTreeMap<Disclosed, Vec<(Seen, Span)>>);
+
+/// The changes that store the sightings of some readers.
+#[derive(Default)]
+struct Plan {
+    rows: Vec<Row>,
+    /// The bundles whose content is in `rows`.
+    replaced: Vec<Id>,
+    repacked_bytes: usize,
+}
+
+impl Bundle {
+    /// Follows the reader in the ID. The latest bundle has the least credit, and so comes first.
+    pub(super) fn id_suffix(&self) -> Vec<u8> {
+        [self.credit.to_be_bytes().as_slice(), &self.random].concat()
+    }
+}
+
+impl Gathered {
+    pub(super) fn add(&mut self, bundle: &Bundle) -> Result<(), AppError> {
+        let items: Vec<Item<Disclosed>> = minicbor::decode(&bundle.items).map_err(AppError::internal)?;
+        let widen =
+            |(seen, first, last): (_, _, Option<_>)| (seen, Span { first, last: last.unwrap_or(first) });
+        for (what, parts) in items {
+            self.0.entry(what).or_default().extend(parts.into_iter().map(widen));
+        }
+        Ok(())
+    }
+
+    /// Returns one sighting for each thing that is here or among the reader's `single` rows.
+    pub(super) fn into_sightings(mut self, reader: &Reader, mut single: Vec<Sighting>) -> Vec<Sighting> {
+        let sighting = |(what, parts)| Sighting { reader: reader.clone(), what, parts, not_before: None };
+        for own in &mut single {
+            if let Some(bundled) = self.0.remove_entry(&own.what) {
+                own.merge(sighting(bundled));
+            }
+        }
+        self.settle();
+        single.extend(self.0.into_iter().map(sighting));
+        single
+    }
+
+    fn settle(&mut self) {
+        for parts in self.0.values_mut().filter(|parts| parts.len() > 1) {
+            let all = std::mem::take(parts);
+            merge_parts(parts, all);
+        }
+    }
+
+    fn encode(&mut self) -> Result<Vec<u8>, AppError> {
+        self.settle();
+        let shorten =
+            |&(seen, Span { first, last }): &(Seen, Span)| (seen, first, (last != first).then_some(last));
+        let items: Vec<Item<&Disclosed>> =
+            self.0.iter().map(|(what, parts)| (what, parts.iter().map(shorten).collect())).collect();
+        minicbor::to_vec(items).map_err(AppError::internal)
+    }
+}
+
+impl Store {
+    pub(super) fn bundles(&self, reader: &Reader) -> Result<Vec<(Id, Bundle)>, AppError> {
+        let prefix = self.id(Table::Bundles).and(reader)?;
+        let rows = self.all(&prefix)?.into_iter();
+        let bundles = rows.filter_map(|row| if let Row::Bundle(one) = row { Some(one) } else { None });
+        Ok(bundles.map(|bundle| (prefix.clone().with_suffix(&bundle.id_suffix()), bundle)).collect())
+    }
+
+    /// A reader without bundles has none.
+    fn credit(&self, reader: &Reader) -> Result<usize, AppError> {
+        let prefix = self.id(Table::Bundles).and(reader)?.bytes;
+        let latest = facts::page(&*self.view, &prefix, None, 1)?.pop();
+        let credit = latest.and_then(|fact| fact.id.get(prefix.len()..)?.first_chunk().copied());
+        usize::try_from(credit.map_or(0, u32::from_be_bytes)).map_err(AppError::internal)
+    }
+}
+
+impl Plan {
+    fn add(
+        &mut self,
+        store: &Store,
+        reader: Reader,
+        mut seen: Gathered,
+        entropy: &dyn Entropy,
+    ) -> Result<(), AppError> {
+        if seen.0.len() == 1 {
+            self.add_single(&reader, seen);
+            return Ok(());
+        }
+        let mut random = [0; 16];
+        entropy.fill(&mut random);
+        let mut items = seen.encode()?;
+        let credit = store.credit(&reader)?.checked_sub(items.len() + ROW_BYTES);
+        if credit.is_none() {
+            for (id, bundle) in store.bundles(&reader)? {
+                seen.add(&bundle)?;
+                self.replaced.push(id);
+                self.repacked_bytes += bundle.items.len();
+            }
+            items = seen.encode()?;
+        }
+        if items.len() > BUNDLE_BYTES_MAX {
+            self.add_single(&reader, seen);
+        } else {
+            let credit = credit.unwrap_or_else(|| new_credit(items.len(), random));
+            let credit = u32::try_from(credit).map_err(AppError::internal)?;
+            self.rows.push(Row::Bundle(Bundle { reader, credit, random, items }));
+        }
+        Ok(())
+    }
+
+    fn add_single(&mut self, reader: &Reader, seen: Gathered) {
+        self.rows.extend(seen.into_sightings(reader, Vec::new()).into_iter().map(Row::Sighting));
+    }
+}
+
+/// From 0.5 to 1.5 times the bundle's size, so that readers with the same traffic are not repacked at the same time.
+fn new_credit(bytes: usize, [jitter, ..]: [u8; 16]) -> usize {
+    (bytes.max(CREDITED_BYTES_MIN) * (128 + usize::from(jitter)) / 256).min(BUNDLE_BYTES_MAX)
+}
+
+/// Certificates are removed one by one, and an [`Item`] can't be dated back.
+fn fits_bundle(sighting: &Sighting) -> bool {
+    sighting.not_before.is_none() && !matches!(sighting.what, Disclosed::Certificate { .. })
+}
+
+impl AccessRecord {
+    /// Like [`merge`](Self::merge), but bundles the sightings of each reader that has several.
+    pub(super) async fn merge_bundled(&self, rows: Vec<Row>) -> Result<(), AppError> {
+        let has_bundles = meta::feature_level(&*self.parts.replica.view())? >= BUNDLES_SINCE;
+        let mut plan = Plan::default();
+        let mut readers = BTreeMap::<Reader, Gathered>::new();
+        for row in rows {
+            match row {
+                Row::Sighting(one) if has_bundles && fits_bundle(&one) => {
+                    readers.entry(one.reader).or_default().0.entry(one.what).or_default().extend(one.parts);
+                }
+                other => plan.rows.push(other),
+            }
+        }
+        while !plan.rows.is_empty() || !readers.is_empty() {
+            let store = self.store()?;
+            while plan.repacked_bytes < REPACKED_BYTES_MAX
+                && let Some((reader, seen)) = readers.pop_first()
+            {
+                plan.add(&store, reader, seen, &*self.parts.entropy)?;
+            }
+            drop(store);
+            let Plan { rows, replaced, .. } = std::mem::take(&mut plan);
+            self.merge(rows).await?;
+            self.remove(&replaced).await?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use hyperion_vault_core::time::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn encoding_is_stable() {
+        let at = |seq| Span::at(Stamp { time: Timestamp::from_unix_ms(seq), node: 1, seq });
+        let parts = vec![(Seen::Version(7), at(2)), (Seen::Patch(8), at(3).union(at(4)))];
+        let mut seen = Gathered([(Disclosed::Secret("s".into()), parts)].into());
+        let items = seen.encode().unwrap();
+        let bundle = Bundle { reader: Reader::Token("t".into()), credit: 5, random: [0x66; 16], items };
+        let random = "66".repeat(16);
+        let items = "8182820081617382838200810783020102f683820181088303010383040104";
+        let bytes = minicbor::to_vec(Row::Bundle(bundle.clone())).unwrap();
+        assert_eq!(hex::encode(bytes), format!("820d818482028161740550{random}581f{items}"));
+        assert_eq!(hex::encode(bundle.id_suffix()), format!("00000005{random}"));
+        let mut decoded = Gathered::default();
+        decoded.add(&bundle).unwrap();
+        assert_eq!(decoded.0, seen.0);
+    }
+}
