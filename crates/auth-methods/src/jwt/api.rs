@@ -25,6 +25,7 @@ const PROVIDER_CONFIG: &str = "provider_config";
 const PROVIDER_CREDENTIAL: &str = "gsuite_service_account";
 const PROVIDER_WARNING: &str =
     "provider_config has no effect: groups come only from the token and the userinfo endpoint";
+const NO_KEY_WARNING: &str = "the issuer publishes no key yet, so nobody can log in until it does";
 const TRUST_WARNING: &str = "trust_unverified_emails was turned off, because the issuer has changed; set it again to trust the new one";
 
 fn config_response(config: JwtConfig) -> Value {
@@ -90,8 +91,11 @@ async fn write_config(issuer_keys: &IssuerKeys, request: &mut Request<'_>) -> Re
         None => drop(public_keys(&config)?),
         Some(source) => {
             let fetched = issuer_keys.force_refresh(&source).await;
-            fetched
+            let has_keys = fetched
                 .map_err(|error| AuthError::Invalid(format!("failed to fetch the issuer's keys: {error}")))?;
+            if !has_keys {
+                request.target.warn(NO_KEY_WARNING.to_owned());
+            }
         }
     }
     let trust = fields.flag(JwtConfig::TRUST_FIELD)?;

@@ -118,11 +118,17 @@ impl IssuerKeys {
         published.issuer.clone().ok_or_else(none)
     }
 
-    /// Fetches the keys, bypassing the rate limit. Only for authorized configuration changes.
-    pub(super) async fn force_refresh(&self, source: &Source) -> Result<(), ProviderError> {
+    /// Fetches the keys, bypassing the rate limit. Only for authorized configuration changes. Returns whether there are any.
+    pub(super) async fn force_refresh(&self, source: &Source) -> Result<bool, ProviderError> {
         let issuer = self.issuer(source);
         let _fetching = issuer.fetching.lock().await;
-        issuer.record(fetch(&*self.provider, source).await)
+        issuer.record(fetch(&*self.provider, source).await)?;
+        let has_keys = issuer.published().is_some_and(|published| !published.keys.is_empty());
+        if !has_keys {
+            // A set-up script creates the first key next, and its login must not wait for the rate limit.
+            *issuer.last_fetch.lock() = None;
+        }
+        Ok(has_keys)
     }
 
     /// Fetches the keys without holding up a login that fetches them too.
@@ -213,7 +219,7 @@ async fn fetch(provider: &dyn IdentityProvider, source: &Source) -> Result<Cache
         (source.url.clone(), None)
     };
     let document = provider.document(&url, ca_pem).await?;
-    let keys = KeySet::from_jwks(&document).filter(|keys| !keys.is_empty());
+    let keys = KeySet::from_jwks(&document);
     let keys = keys.ok_or_else(|| unusable("the JWKS contains no supported signing key"))?;
     Ok(CachedKeys { keys, issuer, at: Instant::now() })
 }
@@ -233,7 +239,7 @@ mod tests {
     use super::*;
     use crate::{KubernetesApi, ProviderRequest};
 
-    /// A mock issuer with a changeable key ID. `other 1` publishes a different key under the ID `1`.
+    /// A mock issuer with a changeable key ID. `other 1` publishes a different key under the ID `1`, and `none` no key.
     #[derive(Default)]
     struct MockIssuer {
         key_id: Mutex<Option<String>>,
@@ -251,6 +257,9 @@ mod tests {
             if url.ends_with(DISCOVERY_PATH) {
                 let found = json!({"issuer": "https://a.example", "jwks_uri": "https://a.example/keys"});
                 return Ok(serde_json::to_vec(&found).unwrap());
+            }
+            if key_id == "none" {
+                return Ok(br#"{"keys":[]}"#.to_vec());
             }
             Ok(key_id.strip_prefix("other ").map_or_else(|| published(&key_id), other_published))
         }
@@ -348,6 +357,25 @@ mod tests {
         let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
         assert!(keys.force_refresh(&source("https://a.example/", true)).await.is_ok());
         assert!(keys.force_refresh(&source("https://b.example", true)).await.is_err());
+    }
+
+    /// Regression test: an issuer could not be configured before its first key, and could not withdraw its last one.
+    #[tokio::test(start_paused = true)]
+    async fn an_issuer_may_have_no_key() {
+        let publisher = Arc::new(MockIssuer::default());
+        publisher.publish(Some("none"));
+        let keys = IssuerKeys::new(Arc::clone(&publisher) as Arc<_>);
+        assert!(!keys.force_refresh(&source("https://a.example/keys", false)).await.unwrap());
+        publisher.publish(Some("1"));
+        assert!(is_accepted(&keys, "1").await);
+
+        publisher.publish(Some("none"));
+        sleep(CACHE_TTL).await;
+        publisher.fetches();
+        for _ in 0..10 {
+            assert!(!is_accepted(&keys, "1").await);
+        }
+        assert_eq!(publisher.fetches(), 1);
     }
 
     /// Returns a cache that holds the key `1`.

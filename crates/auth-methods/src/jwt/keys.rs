@@ -84,7 +84,9 @@ struct PublicKey {
 /// A JWK Set (RFC 7517, section 5).
 #[derive(Deserialize)]
 struct Jwks {
-    keys: Vec<Value>,
+    /// Required. Issuers written in Go publish an empty list as `null`.
+    #[serde(deserialize_with = "Option::deserialize")]
+    keys: Option<Vec<Value>>,
 }
 
 /// The public parameters of a JWK (RFC 7518, section 6).
@@ -119,10 +121,13 @@ impl KeySet {
     }
 
     /// Parses a JWK Set, ignoring unsupported key types as RFC 7517 recommends.
+    ///
+    /// A set may be empty, but one whose keys are all unusable is refused.
     pub(super) fn from_jwks(json: &[u8]) -> Option<KeySet> {
-        let published: Jwks = serde_json::from_slice(json).ok()?;
-        let keys = published.keys.into_iter().take(KEYS_MAX).filter_map(public_key);
-        Some(KeySet(keys.collect()))
+        let published = serde_json::from_slice::<Jwks>(json).ok()?.keys.unwrap_or_default();
+        let is_empty = published.is_empty();
+        let keys = Vec::from_iter(published.into_iter().take(KEYS_MAX).filter_map(public_key));
+        (is_empty || !keys.is_empty()).then_some(KeySet(keys))
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -282,6 +287,8 @@ pub(super) mod tests {
             assert!(KeySet::from_pem(&[PUBLIC_PEM.to_owned(), bad.to_owned()]).is_none(), "{bad}");
         }
         assert!(KeySet::from_jwks(b"<html>").is_none());
-        assert!(KeySet::from_jwks(br#"{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}"#).unwrap().is_empty());
+        assert!(KeySet::from_jwks(br#"{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}"#).is_none());
+        assert!(KeySet::from_jwks(b"{}").is_none());
+        assert!(KeySet::from_jwks(br#"{"keys":null}"#).unwrap().is_empty());
     }
 }
