@@ -16,6 +16,13 @@ const HOST_BYTES_MAX: usize = 253;
 const INVALID_ISSUER: &str = "invalid issuer, which must include only a scheme, host, and optional port (e.g. https://example.com:8200)";
 const ISSUER_SET: &str = "If \"issuer\" is set explicitly, all tokens must be validated against that address. \
     Tokens that were issued under another one are no longer active.";
+/// From the IAM API reference for `CreateOpenIDConnectProvider`.
+const AWS_ADDRESS: &str = "AWS expects an issuer that starts with https:// and has no port. If AWS is to trust these \
+    tokens, serve the vault or a proxy on port 443, and use that address without the port.";
+/// From "Obtain the thumbprint for an OpenID Connect identity provider" in the IAM user guide.
+const AWS_TLS: &str = "This node requires TLS 1.3. AWS verifies such an issuer by a stored certificate thumbprint, \
+    which stops matching when the certificate's CA changes. If AWS is to trust these tokens, set \
+    VAULT_TLS_MIN_VERSION=1.2 on every node, unless a proxy that accepts TLS 1.2 serves this address.";
 
 inputs! {
     #[derive(Serialize, Deserialize)]
@@ -38,23 +45,39 @@ impl Config {
     }
 }
 
-pub(crate) async fn write(host: &dyn Host, fields: &Fields<'_>) -> Result<Response, EngineError> {
+pub(crate) async fn write(
+    host: &dyn Host,
+    fields: &Fields<'_>,
+    requires_tls_1_3: bool,
+) -> Result<Response, EngineError> {
     let revision = host.get(&CONFIG, ROW)?.map(|row| row.revision);
     let config = Config::load(host)?.updated(fields)?;
     require(config.issuer.is_empty() || is_origin(&config.issuer), INVALID_ISSUER)?;
     host.commit(Transaction::default().put(&CONFIG, ROW, revision, &config, None)?).await?;
     let is_set = fields.text("issuer")?.is_some_and(|issuer| !issuer.is_empty());
-    Ok(if is_set { Response::empty().with_warning(ISSUER_SET) } else { Response::empty() })
+    let warnings = if is_set { warnings(&config.issuer, requires_tls_1_3) } else { Vec::new() };
+    Ok(Response { warnings, ..Response::empty() })
+}
+
+fn warnings(issuer: &str, requires_tls_1_3: bool) -> Vec<String> {
+    let suits_aws =
+        issuer.strip_prefix("https://").is_some_and(|authority| split_port(authority).1.is_none());
+    let warnings = [(true, ISSUER_SET), (!suits_aws, AWS_ADDRESS), (requires_tls_1_3, AWS_TLS)];
+    warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+}
+
+fn split_port(authority: &str) -> (&str, Option<&str>) {
+    match authority.rsplit_once(':') {
+        Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
+        _ => (authority, None),
+    }
 }
 
 fn is_origin(text: &str) -> bool {
     let Some(authority) = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")) else {
         return false;
     };
-    let (host, port) = match authority.rsplit_once(':') {
-        Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
-        _ => (authority, None),
-    };
+    let (host, port) = split_port(authority);
     let is_port = |port: &str| port.bytes().all(|byte| byte.is_ascii_digit()) && port.parse::<u16>().is_ok();
     is_host(host) && port.is_none_or(is_port)
 }
@@ -70,6 +93,17 @@ fn is_host(host: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn warns_of_what_aws_does_not_support() {
+        for issuer in ["https://a.example", "https://[::1]"] {
+            assert_eq!(warnings(issuer, false), [ISSUER_SET]);
+            assert_eq!(warnings(issuer, true), [ISSUER_SET, AWS_TLS]);
+        }
+        for issuer in ["https://a.example:8200", "https://a.example:443", "http://a.example"] {
+            assert_eq!(warnings(issuer, false), [ISSUER_SET, AWS_ADDRESS]);
+        }
+    }
 
     #[test]
     fn an_issuer_is_a_scheme_a_host_and_a_port() {

@@ -34,7 +34,11 @@ const PROVIDER_FOLDERS: [&str; 4] = ["assignment", "client", "provider", "scope"
 const NO_PROVIDER: &str = "this vault issues identity tokens, but is not an OIDC provider through which people \
     sign in to other applications";
 
-pub struct IdentityTokens;
+#[derive(Default)]
+pub struct IdentityTokens {
+    /// Whether this node's API refuses TLS 1.2, which matters to some verifiers.
+    pub requires_tls_1_3: bool,
+}
 
 #[async_trait]
 impl Engine for IdentityTokens {
@@ -78,7 +82,7 @@ impl Engine for IdentityTokens {
     }
 
     async fn handle(&self, host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
-        routes::dispatch(host, request).await
+        routes::dispatch(self, host, request).await
     }
 
     fn deadline_clock(&self, table: &Table) -> DeadlineClock {

@@ -114,7 +114,11 @@ pub const ROUTES: &[Route] = &[
         .with_access(Access::Public),
 ];
 
-pub(crate) async fn dispatch(host: &dyn Host, request: &Request<'_>) -> Result<Response, EngineError> {
+pub(crate) async fn dispatch(
+    engine: &crate::IdentityTokens,
+    host: &dyn Host,
+    request: &Request<'_>,
+) -> Result<Response, EngineError> {
     let name = request.name();
     let fields = request.fields;
     match request.route.action {
@@ -129,7 +133,7 @@ pub(crate) async fn dispatch(host: &dyn Host, request: &Request<'_>) -> Result<R
         "identity_tokens.key_rotate" => keys::rotate(host, name, fields).await,
         "identity_tokens.key_delete" => keys::delete(host, name).await,
         "identity_tokens.config_read" => Response::json(&Config::load(host)?),
-        "identity_tokens.config_write" => config::write(host, fields).await,
+        "identity_tokens.config_write" => config::write(host, fields, engine.requires_tls_1_3).await,
         "identity_tokens.introspect" => introspection::introspect(host, fields).await,
         "identity_tokens.discovery" => discovery::describe(host),
         "identity_tokens.key_set" => discovery::key_set(host),

@@ -77,7 +77,13 @@ async fn versions_are_limited_but_can_always_be_withdrawn() {
     mount.delete("key/k").await;
     assert!(mount.published().await.is_empty());
     mount.advance(5 * HOUR).await;
-    assert!(IdentityTokens.tables().iter().all(|table| mount.0.list(table, "", None, 1).unwrap().is_empty()));
+    assert!(
+        IdentityTokens::default().tables().iter().all(|table| mount
+            .0
+            .list(table, "", None, 1)
+            .unwrap()
+            .is_empty())
+    );
 }
 
 #[tokio::test]
@@ -87,7 +93,7 @@ async fn withdrawing_all_versions_ends_every_token_even_after_a_restore() {
     mount.write("key/k/rotate", json!({})).await;
     let (later, leaked, backup) = (mount.token().await, mount.published().await, mount.0.backup());
     mount.write("key/k/rotate", json!({"withdraw_all": true})).await;
-    mount.0.restore(&IdentityTokens, &backup).await.unwrap();
+    mount.0.restore(&IdentityTokens::default(), &backup).await.unwrap();
     assert!(mount.published().await.iter().all(|version| !leaked.contains(version)));
     for token in [earlier, later] {
         assert!(mount.objection(&token).await.contains("signature"));
@@ -121,8 +127,8 @@ async fn a_corrected_clock_brings_the_schedule_back() {
     let mount = Mount::new().await;
     mount.advance(YEAR).await;
     mount.0.set_back(Seconds::new(YEAR));
-    let keys = IdentityTokens.tables().iter().find(|table| table.name == "keys").unwrap();
-    IdentityTokens.correct_deadline(&mount.0, keys, "k").await.unwrap();
+    let keys = IdentityTokens::default().tables().iter().find(|table| table.name == "keys").unwrap();
+    IdentityTokens::default().correct_deadline(&mount.0, keys, "k").await.unwrap();
     let before = key_id(&mount.token().await);
     assert_eq!(mount.published().await.len(), 3);
     mount.advance(HOUR).await;

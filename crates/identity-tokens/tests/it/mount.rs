@@ -53,7 +53,7 @@ impl Mount {
     }
 
     pub(crate) async fn send(&self, verb: Verb, path: &str, body: Value) -> Result<Value, EngineError> {
-        let response = self.0.call(&IdentityTokens, verb, path, &body.to_string()).await?;
+        let response = self.0.call(&IdentityTokens::default(), verb, path, &body.to_string()).await?;
         Ok(response.data.map_or(Value::Null, |json| serde_json::from_slice(&json).unwrap()))
     }
 
@@ -92,6 +92,6 @@ impl Mount {
     }
 
     pub(crate) async fn advance(&self, seconds: u64) {
-        self.0.advance(&IdentityTokens, Seconds::new(seconds)).await.unwrap();
+        self.0.advance(&IdentityTokens::default(), Seconds::new(seconds)).await.unwrap();
     }
 }

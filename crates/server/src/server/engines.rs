@@ -14,6 +14,7 @@ use hyperion_vault_aws_engine::Aws;
 use hyperion_vault_core::ports::Entropy;
 use hyperion_vault_database::Database;
 use hyperion_vault_engine::Engine;
+use hyperion_vault_http::tls::TlsVersion;
 use hyperion_vault_identity_tokens::IdentityTokens;
 use hyperion_vault_pki::Pki;
 use hyperion_vault_sql::accounts::DatabaseServers;
@@ -31,11 +32,14 @@ use crate::config::Settings;
 /// Returns the engines other than KV.
 #[must_use]
 pub fn registered(entropy: &Arc<dyn Entropy>) -> Vec<Arc<dyn Engine>> {
-    configured(entropy, false)
+    configured(entropy, None)
 }
 
-/// Like [`registered`]. `uses_s3` is whether backups are in S3.
-pub(super) fn configured(entropy: &Arc<dyn Entropy>, uses_s3: bool) -> Vec<Arc<dyn Engine>> {
+/// Like [`registered`], for a node with these settings.
+pub(super) fn configured(entropy: &Arc<dyn Entropy>, settings: Option<&Settings>) -> Vec<Arc<dyn Engine>> {
+    let uses_s3 = settings.is_some_and(|settings| settings.backup.s3.is_some());
+    let tls = settings.and_then(|settings| settings.tls.as_ref());
+    let requires_tls_1_3 = tls.is_some_and(|tls| tls.min_version == TlsVersion::Tls13);
     vec![
         Arc::new(Transit::new()),
         Arc::new(Totp),
@@ -43,7 +47,7 @@ pub(super) fn configured(entropy: &Arc<dyn Entropy>, uses_s3: bool) -> Vec<Arc<d
         Arc::new(Ssh),
         Arc::new(Database::new(Arc::new(DatabaseServers::new(Arc::clone(entropy))))),
         Arc::new(Aws::new(Arc::new(HttpsAwsApi::new(Counter::default(), uses_s3)))),
-        Arc::new(IdentityTokens),
+        Arc::new(IdentityTokens { requires_tls_1_3 }),
     ]
 }
 
