@@ -1,4 +1,4 @@
-"""The AWS secrets engine with hvac, boto3 and our CLI. moto checks signatures and permissions."""
+"""The AWS secrets engine with hvac, AWS's clients and our CLI. moto checks signatures and permissions."""
 
 import os
 import subprocess
@@ -9,6 +9,7 @@ import hvac
 import pytest
 
 from caller import Caller
+from clients import NODE_PACKAGES
 from fake_aws import AGENT_TOKEN, ARN, LIST_BUCKETS, SERVER_ID, TOOLS, Keys, Moto, credential_service
 
 # Prints the caller's ARN and the number of buckets, or the code of the error.
@@ -19,6 +20,16 @@ try:
 except botocore.exceptions.ClientError as error:
     print(error.response["Error"]["Code"])
 """
+# These print the caller's ARN and the region.
+JAVASCRIPT_IDENTITY = """
+const sts = new (require("@aws-sdk/client-sts").STS)();
+sts.getCallerIdentity().then(async ({ Arn }) => console.log(Arn, await sts.config.region()));
+"""
+BOTO3_IDENTITY = """
+import boto3
+print(boto3.client("sts").get_caller_identity()["Arn"], boto3.Session().region_name)
+"""
+CLI_IDENTITY = '"$0" -m awscli sts get-caller-identity --query Arn --output text && "$0" -m awscli configure get region'
 
 
 @pytest.fixture
@@ -80,6 +91,41 @@ def test_run_passes_a_session_to_boto3(granted: Callable[..., Caller], moto: Mot
     run = (os.environ["COMPAT_PROGRAM"], "run", "--lease", f"/{engine}/creds/session", "--")
     arn, buckets = _boto3(moto, tmp_path, variables, *run).split()
     assert (f":assumed-role/{engine}-app/vault-" in arn, buckets) == (True, "0")
+
+
+@pytest.mark.parametrize(
+    "program",
+    [
+        pytest.param(("node", "-e", JAVASCRIPT_IDENTITY), id="javascript"),
+        pytest.param((str(TOOLS / "python"), "-c", BOTO3_IDENTITY), id="boto3"),
+        pytest.param(("sh", "-c", CLI_IDENTITY, str(TOOLS / "python")), id="cli"),
+    ],
+)
+def test_run_replaces_a_profiles_identity_and_keeps_its_region(
+    root: Caller, moto: Moto, engine: str, tmp_path: Path, program: tuple[str, ...]
+) -> None:
+    other = moto.user(f"{engine}-other")
+    (tmp_path / "config").write_text(
+        "[default]\nregion = us-west-1\n[profile work]\nregion = eu-north-1\n"
+        f"aws_access_key_id = {other.access_key}\naws_secret_access_key = {other.secret_key}\n"
+    )
+    environment = {
+        "HOME": str(tmp_path),
+        "PATH": os.environ["PATH"],
+        "NODE_PATH": str(NODE_PACKAGES),
+        "AWS_CONFIG_FILE": str(tmp_path / "config"),
+        "AWS_PROFILE": "work",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_ENDPOINT_URL": moto.address,
+        "VAULT_ADDR": root.address,
+        "VAULT_TOKEN": root.token or "",
+    }
+    command = [os.environ["COMPAT_PROGRAM"], "run", "--lease", f"/{engine}/creds/session", "--", *program]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stderr
+    arn, region = done.stdout.split()
+    assert f":assumed-role/{engine}-app/vault-" in arn
+    assert region == "eu-north-1"
 
 
 def test_a_profile_gets_its_keys_from_the_cli_which_logs_in_without_that_profile(

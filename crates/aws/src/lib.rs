@@ -24,7 +24,7 @@ pub use environment::{
     ConfigError, Environment, REGION_DEFAULT, credentials_without_profile, must_not_be_empty,
 };
 pub use port::AwsApi;
-pub use profiles::has_implicit_profile;
+pub use profiles::{has_implicit_profile, profile_settings};
 pub use region::{GLOBAL_STS_HOST, Region};
 pub use reply::{CallError, Page, Reply, is_throttling};
 pub use request::{

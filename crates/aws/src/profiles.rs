@@ -1,5 +1,7 @@
 //! The shared config and credentials files, and the variables that select a source of credentials.
 
+use std::collections::HashMap;
+
 use aws_config::profile::{Profile, ProfileSet};
 use aws_types::os_shim_internal::{Env, Fs};
 
@@ -11,9 +13,37 @@ const CREDENTIAL_KEYS: [&str; 4] =
 /// The SDK reports a loop of source profiles itself.
 const SOURCE_PROFILES_MAX: usize = 16;
 
+/// The variables that select a profile and its files.
+const SELECTORS: [&str; 7] = [
+    "AWS_PROFILE",
+    "AWS_CONFIG_FILE",
+    "AWS_SHARED_CREDENTIALS_FILE",
+    "HOME",
+    "USERPROFILE",
+    "HOMEDRIVE",
+    "HOMEPATH",
+];
+
+/// Returns a lookup of the settings in the profile that another program's variables select. It loads no credentials.
+///
+/// # Errors
+/// Names the file and line that cannot be parsed.
+pub async fn profile_settings(
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<impl Fn(&str) -> Option<String>, String> {
+    let selectors: HashMap<_, _> =
+        SELECTORS.into_iter().filter_map(|name| Some((name.to_owned(), variable(name)?))).collect();
+    let profiles = read_with(&Env::from(selectors)).await?;
+    Ok(move |key: &str| profiles.get(key).map(str::to_owned))
+}
+
 /// The error names the file and line.
 pub(crate) async fn read() -> Result<ProfileSet, String> {
-    let loaded = aws_config::profile::load(&Fs::real(), &Env::real(), &Default::default(), None).await;
+    read_with(&Env::real()).await
+}
+
+async fn read_with(variables: &Env) -> Result<ProfileSet, String> {
+    let loaded = aws_config::profile::load(&Fs::real(), variables, &Default::default(), None).await;
     loaded.map_err(|error| describe(&error))
 }
 

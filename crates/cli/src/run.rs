@@ -1,5 +1,6 @@
 //! `hyperion-vault run`: runs a program with secrets in its environment or in files.
 
+mod aws;
 mod cache;
 mod certificates;
 mod changes;

@@ -27,7 +27,7 @@ pub(crate) use self::assignment::{Assignment, check_variable_name};
 pub(crate) use self::certificate::CertificateSource;
 pub(crate) use self::file::FileSource;
 use self::inherited::ReadLayers;
-pub(crate) use self::lease::{LeaseSource, outdated_variables};
+pub(crate) use self::lease::{LeaseSource, has_leased_aws_keys};
 use self::secrets::Secrets;
 pub(crate) use self::secrets::{Version, Versions};
 pub(crate) use self::values::{Naming, Value, Values};

@@ -8,22 +8,25 @@ use hyperion_vault_platform::process::{self, ForwardedSignals, Program, Signal, 
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::RunArgs;
+use super::{RunArgs, aws};
 use crate::failure::SpawnError;
 use crate::remote::CREDENTIAL_VARIABLES;
-use crate::sources::{Value, outdated_variables};
+use crate::sources::{Value, has_leased_aws_keys};
 
 pub(super) const WAIT_FAILED: &str = "failed to wait for the program";
 
-pub(super) fn spawn(args: &RunArgs, environment: &[Value]) -> anyhow::Result<Program> {
+pub(super) async fn spawn(args: &RunArgs, environment: &[Value]) -> anyhow::Result<Program> {
     let (program, rest) = args.program.split_first().context("no program specified")?;
     let mut command = Command::from(process::command(program));
     command.args(rest);
-    for name in CREDENTIAL_VARIABLES.iter().chain(outdated_variables(environment)) {
+    for name in CREDENTIAL_VARIABLES {
         command.env_remove(name);
     }
     for Value { name, bytes, .. } in environment {
         command.env(name, process::variable_value(bytes)?);
+    }
+    if has_leased_aws_keys(environment) {
+        aws::prefer_leased_keys(&mut command, environment).await;
     }
     Program::spawn(&mut command).map_err(SpawnError).with_context(|| program.to_string_lossy().into_owned())
 }
@@ -58,7 +61,7 @@ pub(super) async fn restart(
     if is_terminating {
         return Ok(Some(status));
     }
-    *program = spawn(args, environment)?;
+    *program = spawn(args, environment).await?;
     Ok(None)
 }
 

@@ -88,7 +88,7 @@ impl<'a> Runner<'a> {
         files.write(values.iter())?;
         Ok(Runner {
             args,
-            program: child::spawn(args, &environment)?,
+            program: child::spawn(args, &environment).await?,
             poller: (follows && !sources.names().is_empty()).then(|| {
                 Poller::start(
                     args,

@@ -84,8 +84,7 @@ impl LeaseSource {
     }
 }
 
-/// Returns the inherited variables that the SDKs would apply to leased AWS keys, if `values` has such keys.
-pub(crate) fn outdated_variables(values: &[Value]) -> &'static [&'static str] {
-    let is_leased = values.iter().any(|value| value.is_engine_login && value.name == "AWS_ACCESS_KEY_ID");
-    if is_leased { &["AWS_ACCOUNT_ID", "AWS_CREDENTIAL_EXPIRATION", "AWS_SECURITY_TOKEN"] } else { &[] }
+/// Whether a lease sets the standard variables of AWS.
+pub(crate) fn has_leased_aws_keys(values: &[Value]) -> bool {
+    values.iter().any(|value| value.is_engine_login && value.name == "AWS_ACCESS_KEY_ID")
 }
