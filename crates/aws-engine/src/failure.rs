@@ -72,6 +72,10 @@ impl Failure {
                  and external ID"
             }
             (ACCESS_DENIED, "GetSessionToken") => "check the MFA device and its code",
+            (ACCESS_DENIED, "CreateUser") => {
+                "allow this action for the mount's identity, on a resource that matches the role's user_path and the \
+                 mount's username_template"
+            }
             (ACCESS_DENIED, _) => "allow this action for the mount's identity",
             _ if self.refuses_key() => "check the access key and region in config/root, and the node's clock",
             ("ValidationError", "AssumeRole") => {

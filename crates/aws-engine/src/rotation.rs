@@ -29,6 +29,8 @@ use crate::{Context, user};
 const ATTEMPT_MAX: Seconds = Seconds::new(WORK_MAX.get() + 10);
 /// AWS accepts requests from a clock that is this far off.
 const CLOCK_SKEW_MAX: Seconds = Seconds::new(300);
+/// IAM does not tell who created a key, so one from this long after the start of an unanswered attempt counts as its result.
+const LOST_KEY_WINDOW: Seconds = Seconds::new(ATTEMPT_MAX.get() + CLOCK_SKEW_MAX.get());
 const DELETED_KEYS_MAX: usize = 64;
 /// Only a key in the node's variables or profile can be that of a mount, and those load at once.
 const NODE_KEY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -183,10 +185,14 @@ async fn create(client: &Client<'_>, stored: &mut Stored<Config>) -> Result<(), 
     stored.save(host, Transaction::default()).await?;
     match user::create_key(client, Call::iam("CreateAccessKey").at_most_once()).await {
         Ok(key) => advance(host, stored, Some(Step::Testing(key))).await,
+        Err(failure) if client.is_in_doubt => Err(EngineError::External(format!(
+            "{}; the access key is unchanged. AWS may have created a second key, which the vault will delete, so \
+             create no key for this IAM user in the next {} minutes",
+            EngineError::from(failure),
+            LOST_KEY_WINDOW.get().div_ceil(60)
+        ))),
         Err(failure) => {
-            if !client.is_in_doubt {
-                advance(host, stored, None).await?;
-            }
+            advance(host, stored, None).await?;
             Err(EngineError::External(format!("{}; the access key is unchanged", EngineError::from(failure))))
         }
     }
@@ -200,11 +206,16 @@ async fn resume(client: &Client<'_>, stored: &mut Stored<Config>) -> Result<Prog
         let client = &mut client.with_key(key_of(config)?);
         let next = match step {
             Step::Creating { began_ms } => {
-                // Someone may have created a key by hand long after the attempt.
-                let latest = Timestamp::from_unix_ms(began_ms).plus(ATTEMPT_MAX).plus(CLOCK_SKEW_MAX);
+                let latest = Timestamp::from_unix_ms(began_ms).plus(LOST_KEY_WINDOW);
                 let other = other_key(client, config).await?;
                 let lost = other.filter(|[_, created]| parse_time(created).is_some_and(|at| at <= latest));
-                lost.map(|[id, _]| Step::Deleting { id, is_supplied: false })
+                lost.map(|[id, _]| {
+                    tracing::warn!(
+                        access_key = id,
+                        "deleting an access key that appeared during an interrupted rotation"
+                    );
+                    Step::Deleting { id, is_supplied: false }
+                })
             }
             Step::Testing(key) => match test(&mut client.with_key(&key)).await {
                 Ok(()) => {

@@ -4,6 +4,7 @@
 
 mod config;
 mod fixture;
+mod guide;
 mod roles;
 mod rotation;
 mod sessions;

@@ -137,13 +137,37 @@ async fn an_old_key_that_cannot_be_deleted_still_counts_as_current() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_a_person_created_is_never_deleted() {
+async fn a_second_key_stops_a_rotation_and_is_kept() {
     let fixture = Fixture::new().await;
-    fixture.interrupt(1, Fault::CrashBefore, fixture.call(Write, ROTATE, Value::Null)).await;
-    fixture.iam().attach(ROOT_USER, "AccessKeyId", "AKIALATER");
-    fixture.host.advance(&fixture.engine, Seconds::new(3_600)).await.unwrap();
-    fixture.refuses(Write, ROTATE, Value::Null, "also has the access key AKIALATER").await;
-    assert_eq!(fixture.iam().keys_of(ROOT_USER), ["AKIALATER", ROOT_KEY]);
+    fixture.write(ROTATE, Value::Null).await;
+    let now = fixture.iam().last("DeleteAccessKey").time;
+    fixture.iam().add_key(ROOT_USER, "AKIAPERSON", now);
+    for _ in 0..2 {
+        fixture.refuses(Write, ROTATE, Value::Null, "also has the access key AKIAPERSON").await;
+        fixture.wait_a_minute().await.unwrap();
+    }
+    assert!(fixture.iam().owner_of("AKIAPERSON").is_some());
+}
+
+/// IAM does not tell who created a key, so the manual and the error name this exception.
+#[tokio::test(start_paused = true)]
+async fn a_persons_key_is_deleted_only_within_six_minutes_of_an_unanswered_attempt() {
+    for (fault, seconds_later, is_kept) in
+        [(Fault::CrashBefore, 10, false), (Fault::CrashBefore, 360, true), (Fault::Throttling, 10, true)]
+    {
+        let fixture = Fixture::new().await;
+        fixture.write("config/root", json!({"max_retries": 0})).await;
+        assert!(fixture.interrupt(1, fault, fixture.call(Write, ROTATE, Value::Null)).await);
+        let began = fixture.iam().last("ListAccessKeys").time;
+        fixture.iam().add_key(ROOT_USER, "AKIAPERSON", began + Duration::from_secs(seconds_later));
+        fixture.host.advance(&fixture.engine, Seconds::new(3_600)).await.unwrap();
+        assert_eq!(fixture.iam().owner_of("AKIAPERSON").is_some(), is_kept, "{fault:?}, {seconds_later} s");
+    }
+    let fixture = Fixture::new().await;
+    fixture.inject(1, Fault::LostResponse);
+    fixture
+        .refuses(Write, ROTATE, Value::Null, "create no key for this IAM user in the next 6 minutes")
+        .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,11 @@ use hyperion_vault_engine::secret_json;
 use hyperion_vault_platform::SystemClock;
 use serde::Serialize;
 
-use crate::output::secret_line;
+use crate::output::{report_error, secret_line};
+
+/// boto3 and the AWS CLI run the command before every call once the keys have under 15 minutes left. Keys that last less
+/// than this are reused for under five minutes.
+const REUSABLE_SECONDS_MIN: u64 = 20 * 60;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -35,6 +39,17 @@ pub(super) async fn print(admin: &Admin, response: &Response) -> anyhow::Result<
             _ => lease.ttl_secs,
         },
     };
+    if ttl_secs < REUSABLE_SECONDS_MIN {
+        let advice = match keys.ttl {
+            Some(_) => "ask for ttl=1h, and raise the role's max_sts_ttl if it is lower",
+            None => "use a session role, or lengthen the mount's config/lease and the token's lifetime",
+        };
+        report_error(&format!(
+            "warning: these keys last {} min, and boto3 and the AWS CLI fetch new ones for every call in the last \
+             15 min; {advice}",
+            ttl_secs.div_ceil(60)
+        ));
+    }
     secret_line(&secret_json::to_vec(&ProcessCredentials {
         version: 1,
         access_key_id: &keys.access_key,

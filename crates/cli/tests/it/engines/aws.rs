@@ -1,11 +1,12 @@
 //! The AWS engine in a running server. `vault-client-tests/aws` uses boto3 and moto.
 
 use hyperion_vault_fixtures::faketime;
-use hyperion_vault_fixtures::iam::{Hold, IamServer, ROOT_USER};
+use hyperion_vault_fixtures::iam::{Hold, IamServer, Policy, ROOT_KEY, ROOT_SECRET, ROOT_USER};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{create_token, mount, send, token_with, wait_until};
+use crate::docs::document;
 use crate::terminal::{command, expect_code, run};
 use crate::vault::{ADMIN, Vault, expect};
 
@@ -245,6 +246,60 @@ async fn run_replaces_every_inherited_aws_credential() {
         0,
         "AWS_SECRET_ACCESS_KEY",
     );
+}
+
+/// Regression test: with `AWS_PROFILE`, the JavaScript SDK ignored the leased keys.
+#[tokio::test]
+async fn run_keeps_a_profiles_settings_but_not_its_identity() {
+    let (vault, _server) = start().await;
+    let config = vault.home().join("aws-config");
+    std::fs::write(&config, "[profile work]\nregion = eu-north-1\nuse_fips_endpoint = true\n").unwrap();
+    let script = r#"echo "[$AWS_PROFILE] [$AWS_DEFAULT_PROFILE] [$AWS_REGION] [$AWS_USE_FIPS_ENDPOINT]""#;
+    for (source, variable, expected) in [
+        ("/aws/creds/session", None, "[] [work] [eu-north-1] [true]"),
+        ("/aws/creds/session", Some(("AWS_REGION", "us-west-2")), "[] [work] [us-west-2] [true]"),
+        ("/aws/creds/session", Some(("AWS_DEFAULT_REGION", "us-west-2")), "[] [work] [us-west-2] [true]"),
+        ("OTHER=/aws/creds/session", None, "[work] [] [] []"),
+    ] {
+        let mut run = command(&vault, &["run", "--lease", source, "--", "sh", "-c", script]);
+        run.env("AWS_CONFIG_FILE", &config).env("AWS_PROFILE", "work").envs(variable);
+        expect_code(&run.output().unwrap(), 0, expected);
+    }
+}
+
+/// Only the key, the endpoints and the program differ from the page.
+#[test]
+fn the_guides_commands_work_with_its_policy() {
+    let guide = document("docs/guides/aws-credentials.md");
+    let vault = Vault::start(&[]);
+    let server = IamServer::start();
+    server.iam().policy = Some(Policy::printed_in(&guide));
+    let secret = vault.home().join("secret-key");
+    std::fs::write(&secret, ROOT_SECRET).unwrap();
+    let execute = |line: &str| {
+        let mut command = command(&vault, &Vec::from_iter(line.split(' ')));
+        let output = command.stdin(std::fs::File::open(&secret).unwrap()).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        output
+    };
+    let key = format!("{ROOT_KEY} iam_endpoint={0} sts_endpoint={0}", server.url);
+    let guide = guide.replace("AKIAIOSFODNN7EXAMPLE", &key).replace("aws sts get-caller-identity", "true");
+    let lines = guide.lines().filter_map(|line| line.strip_prefix("hyperion-vault "));
+    for line in lines.filter(|line| !line.contains("use_node_identity")) {
+        execute(line);
+    }
+    execute("run --lease /aws/creds/reports -- true");
+    assert_eq!(server.iam().issued_users(), [""; 0]);
+    assert_eq!(server.iam().owner_of(ROOT_KEY), None);
+
+    let process =
+        guide.lines().find_map(|line| line.strip_prefix("credential_process = hyperion-vault ")).unwrap();
+    let keys = [("", false), (" ttl=15m", true), (" ttl=15m", true)].map(|(ttl, is_short)| {
+        let output = execute(&format!("{process}{ttl}"));
+        assert_eq!(String::from_utf8_lossy(&output.stderr).contains("for every call"), is_short);
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["AccessKeyId"].take()
+    });
+    assert_ne!(keys[1], keys[2]);
 }
 
 /// Regression test: the access record kept a row for each lease, because audit records name those by their IDs.
