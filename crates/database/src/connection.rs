@@ -1,5 +1,6 @@
 //! Connections: the address of a database server and the account that manages its users.
 
+pub(crate) mod logging;
 pub(crate) mod plugin;
 pub(crate) mod root;
 pub(crate) mod write;

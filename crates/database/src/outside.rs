@@ -4,7 +4,8 @@ use async_trait::async_trait;
 use hyperion_vault_core::rotation::RotationFault;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_engine::{
-    CallOutcome, CredentialTable, EngineError, Host, OutsideService, Replacement, Table, Verdict,
+    CallOutcome, CredentialTable, EngineError, Host, OutsideService, PasswordLogging, Replacement, Table,
+    Verdict,
 };
 use hyperion_vault_sql::DatabaseError;
 
@@ -43,6 +44,10 @@ impl OutsideService for Database {
         let accounts = self.context(host).accounts()?;
         let logins = connection::load(host, name)?.value.logins()?;
         Ok(outcome(&logins.call(|login| accounts.verify_connection(login)).await))
+    }
+
+    async fn password_logging(&self, host: &dyn Host, name: &str) -> Result<PasswordLogging, EngineError> {
+        connection::logging::check(self.context(host), name).await
     }
 
     async fn try_credential(

@@ -51,6 +51,26 @@ pub enum Verdict {
     Unanswered(String),
 }
 
+/// Whether a service writes the new passwords that a connection sends to its log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PasswordLogging {
+    /// The connection's own settings rule it out, so the service was not asked.
+    Impossible,
+    Off,
+    On {
+        cause: String,
+        /// As sentences.
+        advice: String,
+        /// The `KEY=VALUE` that ends it when it is written to the connection.
+        assignment: &'static str,
+    },
+    /// The service was asked, but did not tell.
+    Unknown {
+        cause: String,
+        is_login_refused: bool,
+    },
+}
+
 /// A table in which each row has a credential that the engine can rotate at the outside service.
 pub struct CredentialTable {
     pub table: &'static Table,
@@ -84,6 +104,15 @@ pub trait OutsideService: Send + Sync {
 
     /// Finds out whether this node can reach the service and log in.
     async fn probe(&self, host: &dyn Host, connection: &str) -> Result<CallOutcome, EngineError>;
+
+    /// Asked only of engines that [use accounts](crate::Engine::uses_accounts).
+    async fn password_logging(
+        &self,
+        _: &dyn Host,
+        _connection: &str,
+    ) -> Result<PasswordLogging, EngineError> {
+        Ok(PasswordLogging::Impossible)
+    }
 
     /// A credential that the engine has rotated after `since` may count as working without a call.
     async fn try_credential(

@@ -38,6 +38,15 @@ pub struct Inspection {
     pub missing_privileges: Vec<&'static str>,
 }
 
+/// A setting with which a server logs the text of statements that succeed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogSetting {
+    /// Such as `log_statement=ddl`.
+    pub assignment: String,
+    /// The statement with which a superuser turns it off for the connection's account alone.
+    pub remedy: String,
+}
+
 /// An idle session, which ends on drop.
 #[async_trait]
 pub trait OpenSession: Send {
@@ -92,6 +101,10 @@ pub trait Passwords: Send + Sync + 'static {
 pub trait Accounts: Passwords {
     /// Logs in with the connection's own account and finds the primary.
     async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError>;
+
+    /// Returns the settings with which the primary would log a plaintext password that this connection sends. Only
+    /// PostgreSQL is asked.
+    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError>;
 
     /// Runs the creation statements. After an error, call [`Accounts::revoke`]: MySQL cannot roll them back.
     /// Returns a warning for each grant that PostgreSQL accepted without carrying it out.

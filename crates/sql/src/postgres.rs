@@ -37,6 +37,7 @@ mod change;
 mod channel;
 mod channel_binding;
 mod fault;
+mod logging;
 mod login_watch;
 mod primary;
 mod privileges;
@@ -48,5 +49,6 @@ mod terminate;
 mod tls;
 mod transaction;
 
+pub(crate) use self::logging::log_settings;
 pub(crate) use self::privileges::inspect;
 pub(crate) use self::revoke::revoke;

@@ -12,6 +12,7 @@ use hyperion_vault_engine::Table;
 use parking_lot::Mutex;
 
 use super::host::MountHost;
+use super::logged_passwords::LoggedPasswords;
 use super::overdue::{OVERDUE_AFTER, REPORTED_ROWS_MAX, scan_due};
 use super::store::LEASES;
 use super::{EngineMount, Engines, RowId};
@@ -37,6 +38,7 @@ impl Engines {
         let own: Vec<Arc<dyn Source>> = vec![
             Arc::new(Deadlines(Arc::clone(self))),
             Arc::new(PostponedWork { engines: Arc::clone(self), known: Mutex::default() }),
+            Arc::new(LoggedPasswords(Arc::clone(self))),
             Arc::new(Issuers { engines: Arc::clone(self), checked: Mutex::default() }),
         ];
         [own, outside::sources(self, node)].concat()

@@ -124,6 +124,13 @@ impl<Id: Clone + Ord> Calls<Id> {
         operation.set(state, at);
     }
 
+    /// Returns a number that changes with each successful call, or `None` unless the connection works.
+    pub(crate) fn last_success(&self, connection: &Id) -> Option<u64> {
+        let entries = self.0.lock();
+        let own = entries.get(&(Kind::Connection, connection.clone()))?;
+        (own.state == State::Working).then_some(own.updates)
+    }
+
     /// Takes note that the connection's own credential works. A failing connection still has to pass a probe.
     pub(crate) fn record_accepted_credential(&self, connection: &Id, at: Timestamp) {
         let entries = &mut *self.0.lock();

@@ -33,7 +33,7 @@ impl Topic {
                 "revocation_overdue" | "engines_paused" | "connection_failing" | "issuing_refused",
                 _,
             )
-            | (Topic::Leases, "credential_rejected" | "credential_unverified", _)
+            | (Topic::Leases, "credential_rejected" | "credential_unverified" | "passwords_logged", _)
             | (Topic::Leases, "rotation_overdue" | "rotation_failing", "engine_item") => true,
             (Topic::Keys, "job_failing", _) => KEY_JOBS.contains(&problem.subject.as_str()),
             (Topic::Leases, "job_failing", kind) => kind == "engine_item" || problem.subject == "engines",

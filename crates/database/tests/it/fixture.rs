@@ -13,7 +13,7 @@ use hyperion_vault_engine::{EngineError, Response, Verb};
 use hyperion_vault_fixtures::entropy::TestEntropy;
 use hyperion_vault_fixtures::postgres_server;
 use hyperion_vault_sql::accounts::{
-    Accounts, Connection, DatabaseServers, Inspection, OpenSession, Passwords, Statements,
+    Accounts, Connection, DatabaseServers, Inspection, LogSetting, OpenSession, Passwords, Statements,
 };
 use hyperion_vault_sql::{DatabaseError, Verification};
 use parking_lot::Mutex;
@@ -227,6 +227,10 @@ impl Passwords for FaultyServers {
 impl Accounts for FaultyServers {
     async fn verify_connection(&self, server: &Connection) -> Changed {
         self.real.verify_connection(server).await
+    }
+
+    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError> {
+        self.real.log_settings(connection).await
     }
 
     async fn create(

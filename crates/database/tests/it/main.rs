@@ -8,6 +8,7 @@ extern crate hyperion_vault_harness as tokio;
 mod connections;
 mod dynamic_roles;
 mod fixture;
+mod logging;
 mod managed;
 mod production;
 mod recovery;

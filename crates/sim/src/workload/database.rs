@@ -34,6 +34,7 @@ impl Database {
             "username": ROOT_ACCOUNT,
             "password": INITIAL_PASSWORD,
             "allowed_roles": "*",
+            "password_authentication": "password",
         });
         client.set_up("POST /v1/sys/mounts/database", json!({"type": "database"})).await;
         client.set_up("POST /v1/database/config/main", connection).await;

@@ -11,7 +11,7 @@ use hyperion_vault_core::target::DatabaseIdentifier;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_crypto::Plaintext;
 use hyperion_vault_sql::accounts::{
-    Accounts, CALL_SECONDS_MAX, Connection, Inspection, OpenSession, Passwords, Statements,
+    Accounts, CALL_SECONDS_MAX, Connection, Inspection, LogSetting, OpenSession, Passwords, Statements,
 };
 use hyperion_vault_sql::{DatabaseError, Verification};
 use parking_lot::Mutex;
@@ -169,6 +169,10 @@ impl Passwords for DatabaseServer {
 impl Accounts for DatabaseServer {
     async fn verify_connection(&self, connection: &Connection) -> Result<(), DatabaseError> {
         self.execute("connection verified", connection, |_| true).await
+    }
+
+    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError> {
+        self.execute("log settings read", connection, |_| true).await.map(|()| Vec::new())
     }
 
     async fn create(

@@ -19,7 +19,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::Instrument;
 
 use super::{
-    Accounts, CALL_SECONDS_MAX, Connection, Dialect, Inspection, OpenSession, Passwords, Statements,
+    Accounts, CALL_SECONDS_MAX, Connection, Dialect, Inspection, LogSetting, OpenSession, Passwords,
+    Statements,
 };
 use crate::authorities::{self, CaFileError, Certificates};
 use crate::{DatabaseError, Verification, mysql, postgres};
@@ -233,6 +234,11 @@ impl Accounts for DatabaseServers {
             mysql::accounts::verify_connection(turn.endpoint()).boxed(),
         )
         .await
+    }
+
+    async fn log_settings(&self, connection: &Connection) -> Result<Vec<LogSetting>, DatabaseError> {
+        let turn = self.turn(connection, Queue::Requests).await?;
+        turn.run(postgres::log_settings(turn.endpoint()).boxed(), async { Ok(Vec::new()) }.boxed()).await
     }
 
     async fn create(

@@ -52,6 +52,31 @@ pub(super) async fn stale_password() -> Stage {
     stage
 }
 
+/// Terraform's default for `password_authentication` meets a server that logs statements.
+pub(super) async fn logged_passwords() -> Stage {
+    const CODE: Code = Code::PasswordsLogged;
+    let postgres = rotation::server();
+    let mut stage = Stage::prepare(1);
+    stage.start().await;
+    let mut connection = superuser_connection(&postgres);
+    connection["password_authentication"] = "password".into();
+    mount(stage.vault(), "db", "database").await;
+    stage.call("POST db/config/main", connection.clone()).await;
+    stage.begins(&[(CODE, "/db/config/main")]).await;
+    stage.outlasts(&[CODE]).await;
+    stage.run_fix(CODE, "");
+    stage.ends(&[CODE]).await;
+
+    stage.call("POST db/config/main", connection).await;
+    stage.begins(&[(CODE, "/db/config/main")]).await;
+    let statement = "ALTER ROLE postgres IN DATABASE postgres SET log_statement = 'none';";
+    stage.advises(CODE, statement);
+    postgres.sql(statement);
+    stage.call("POST db/reset/main", Value::Null).await;
+    stage.ends(&[CODE]).await;
+    stage
+}
+
 /// AWS does not know the identity of node 3, and denies all nodes an action that one role needs.
 pub(super) async fn refusals_by_aws() -> Stage {
     let account = IamServer::start();

@@ -1,0 +1,216 @@
+//! Lists the connections whose database logs the passwords that the vault sends.
+//!
+//! Only the database knows its settings, so the leader asks it. The answers are not stored: an open problem stays
+//! until a new leader has its own answer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use hyperion_vault_core::state::table::{engine_rows, leases};
+use hyperion_vault_core::time::Timestamp;
+use hyperion_vault_engine::{Engine, PAGE_ROWS_MAX, PasswordLogging};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{Engines, RowId};
+use crate::error::AppError;
+use crate::jobs::{Job, RunsOn};
+use crate::outside::{Found, Lanes};
+use crate::problem::{Code, Findings, Problem, Scope, Source};
+
+const NAME: &str = "database logs";
+const ROUND_PAUSE: Duration = Duration::from_secs(2);
+/// The least time between checks that this node's own use of a connection causes.
+const AFTER_USE: Duration = Duration::from_secs(10);
+const OFTEN: Duration = Duration::from_secs(60);
+/// A check wakes a database that sleeps while it is idle, and a refused login may count towards a lockout.
+const RARELY: Duration = Duration::from_secs(3_600);
+
+/// The latest check of each connection, while this node leads.
+pub(super) type Checks = Mutex<BTreeMap<RowId, Check>>;
+
+#[derive(Clone)]
+pub(super) struct Check {
+    occasion: Occasion,
+    at: Instant,
+    /// `None` if the vault could not ask, for example without the KMS or as a paused copy. Those have their own problems.
+    answer: Option<PasswordLogging>,
+}
+
+/// What is known about a connection without decrypting it.
+#[derive(Clone, Copy)]
+struct Occasion {
+    revision: u64,
+    last_success: Option<u64>,
+    is_leased: bool,
+}
+
+impl Check {
+    fn is_outdated(&self, present: Occasion) -> bool {
+        if present.revision != self.occasion.revision {
+            return true;
+        }
+        let was_used = present.last_success.is_some() && present.last_success != self.occasion.last_success;
+        let lifetime = match self.answer {
+            Some(PasswordLogging::Impossible) => return false,
+            _ if was_used => AFTER_USE,
+            Some(PasswordLogging::Off) if !present.is_leased => RARELY,
+            Some(PasswordLogging::Unknown { is_login_refused: true, .. }) => RARELY,
+            Some(PasswordLogging::Off | PasswordLogging::On { .. } | PasswordLogging::Unknown { .. })
+            | None => OFTEN,
+        };
+        self.at.elapsed() >= lifetime
+    }
+}
+
+impl Engines {
+    /// Returns the job that asks databases whether they log passwords.
+    #[must_use]
+    pub fn log_checker(self: &Arc<Self>) -> Arc<dyn Job> {
+        Arc::new(Checker { engines: Arc::clone(self), lanes: Lanes::new() })
+    }
+}
+
+struct Checker {
+    engines: Arc<Engines>,
+    lanes: Lanes<RowId, Occasion>,
+}
+
+impl Checker {
+    fn connections(&self) -> Result<BTreeMap<RowId, Occasion>, AppError> {
+        let engines = &*self.engines;
+        let view = engines.replica.view();
+        let mut found = BTreeMap::new();
+        for mount in engines.secret_mounts.all_enabled()?.iter().filter_map(|record| engines.describe(record))
+        {
+            let engine = engines.of_kind(mount.kind).filter(|engine| engine.uses_accounts());
+            let Some(service) = engine.and_then(Engine::outside_service) else { continue };
+            let table = service.connections().id;
+            for key in engine_rows::keys(&*view, (&mount.id, table), "", None, PAGE_ROWS_MAX)? {
+                let Some(stored) = engine_rows::get(&*view, &mount.id, table, &key)? else { continue };
+                let is_leased = leases::is_leased(&*view, &mount.id, &key)?;
+                let row = (mount.id, table, key);
+                let last_success = engines.calls.last_success(&row);
+                found.insert(row, Occasion { revision: stored.revision, last_success, is_leased });
+            }
+        }
+        Ok(found)
+    }
+
+    async fn ask(&self, (mount, _, connection): &RowId) -> Result<PasswordLogging, AppError> {
+        let (host, service) = self.engines.open_service(mount).await?;
+        service.password_logging(&host, connection).await.map_err(|error| host.app_error(error))
+    }
+
+    async fn check(&self, row: RowId, occasion: Occasion) {
+        let asked = self.ask(&row).await;
+        let answer =
+            asked.inspect_err(|error| tracing::debug!("cannot ask a database about its log: {error}")).ok();
+        self.engines.log_checks.lock().insert(row, Check { occasion, at: Instant::now(), answer });
+    }
+}
+
+#[async_trait]
+impl Job for Checker {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn runs_on(&self) -> RunsOn {
+        RunsOn::Leader
+    }
+
+    async fn round(&self) -> Duration {
+        match self.connections() {
+            Ok(mut connections) => {
+                let mut checks = self.engines.log_checks.lock();
+                checks.retain(|row, _| connections.contains_key(row));
+                connections
+                    .retain(|row, present| checks.get(row).is_none_or(|check| check.is_outdated(*present)));
+                self.lanes.offer(connections);
+            }
+            // The check of engine rotations reads the same rows, and lists the error.
+            Err(error) => tracing::debug!("cannot list the database connections: {error}"),
+        }
+        ROUND_PAUSE
+    }
+
+    async fn run_queued(&self, term: &CancellationToken) {
+        self.lanes.run(term, |row, occasion| self.check(row, occasion)).await;
+        self.engines.log_checks.lock().clear();
+    }
+}
+
+pub(super) struct LoggedPasswords(pub(super) Arc<Engines>);
+
+#[async_trait]
+impl Source for LoggedPasswords {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::State
+    }
+
+    async fn check(&self, now: Timestamp, findings: &mut Findings) -> Result<(), AppError> {
+        let engines = &*self.0;
+        let checks = engines.log_checks.lock().clone();
+        let answers =
+            BTreeMap::from_iter(checks.into_iter().filter_map(|(row, check)| Some((row, check.answer?))));
+        findings.unchecked(|open| match engines.identify_item(&open.subject) {
+            Ok(row) => row.is_some_and(|row| !answers.contains_key(&row)),
+            Err(_) => true,
+        });
+        for (row, answer) in answers {
+            match answer {
+                PasswordLogging::Impossible | PasswordLogging::Off => {}
+                PasswordLogging::On { cause, advice, assignment } => {
+                    let Some(Found { subject, .. }) = engines.find_item(&row)? else { continue };
+                    let path = subject.name();
+                    let problem = Problem::new(Code::PasswordsLogged, subject, now, cause, advice);
+                    findings.add(problem.with_command(&["write", path.trim_start_matches('/'), assignment]));
+                }
+                PasswordLogging::Unknown { cause, .. } => {
+                    let Some(Found { subject, .. }) = engines.find_item(&row)? else { continue };
+                    let cause = format!("failed to find out whether the database logs passwords: {cause}");
+                    findings.failed(subject, now, cause);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_databases_and_refused_logins_are_tried_rarely() {
+        let idle = Occasion { revision: 1, last_success: Some(1), is_leased: false };
+        let leased = Occasion { is_leased: true, ..idle };
+        let used = Occasion { last_success: Some(2), ..idle };
+        let unknown = |is_login_refused| PasswordLogging::Unknown { cause: String::new(), is_login_refused };
+        let on = PasswordLogging::On { cause: String::new(), advice: String::new(), assignment: "" };
+        for (answer, present, lifetime) in [
+            (on, idle, OFTEN),
+            (PasswordLogging::Off, idle, RARELY),
+            (PasswordLogging::Off, leased, OFTEN),
+            (PasswordLogging::Off, used, AFTER_USE),
+            (unknown(false), idle, OFTEN),
+            (unknown(true), Occasion { last_success: None, ..leased }, RARELY),
+            (unknown(true), used, AFTER_USE),
+        ] {
+            let check = Check { occasion: idle, at: Instant::now(), answer: Some(answer) };
+            assert!(check.is_outdated(Occasion { revision: 2, ..present }));
+            tokio::time::advance(lifetime / 2).await;
+            assert!(!check.is_outdated(present), "{:?}", check.answer);
+            tokio::time::advance(lifetime / 2).await;
+            assert!(check.is_outdated(present), "{:?}", check.answer);
+        }
+    }
+}
