@@ -5,6 +5,8 @@ use std::sync::Arc;
 use super::feature_level::UnsupportedLevel;
 use super::row::CorruptRow;
 use super::sealed::RowKeys;
+use super::table_revisions::TableRevisions;
+use super::token_index::TokenIndex;
 
 /// A storage failure. Fatal to the node, because its state can no longer be trusted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -34,8 +36,18 @@ pub trait Rows {
         None
     }
 
+    /// When each table last changed. Only a view of the stored state knows, and wrappers must not pass it on.
+    fn table_revisions(&self) -> Option<&TableRevisions> {
+        None
+    }
+
     /// The shared rows to which these only add keys. Caches recognize a state by their address.
     fn without_keys(&self) -> Option<&Arc<dyn Rows + Send + Sync>> {
+        None
+    }
+
+    /// An index that has every service token of these rows, and possibly later ones.
+    fn token_index(&self) -> Option<Arc<TokenIndex>> {
         None
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use hyperion_vault_core::state::{self, Overlay, Proposal, RowsMut};
+use hyperion_vault_core::state::{self, Overlay, Proposal, RowsMut, TableRevisions};
 
 use super::changes::{Changes, Revision};
 use super::file::DurableState;
@@ -22,6 +22,7 @@ pub(crate) struct LiveState {
     /// Changes applied since the last flush started.
     changes: Arc<Changes>,
     changes_bytes: usize,
+    revisions: TableRevisions,
     stats: Arc<StorageStats>,
 }
 
@@ -33,9 +34,10 @@ pub(super) struct FlushBatch {
 
 impl LiveState {
     pub(crate) fn new(durable: DurableState, stats: Arc<StorageStats>) -> Result<LiveState, Fault> {
-        let view = Arc::new(ArcSwap::from_pointee(durable.view()?));
+        let view = Arc::new(ArcSwap::from_pointee(durable.view()?.indexed(None)));
         let changes = Arc::default();
-        Ok(LiveState { view, durable, flushing: None, changes, changes_bytes: 0, stats })
+        let revisions = TableRevisions::starting_at(Revision::after(durable.applied).into());
+        Ok(LiveState { view, durable, flushing: None, changes, changes_bytes: 0, revisions, stats })
     }
 
     /// The view that readers share; it is replaced after each batch.
@@ -74,11 +76,16 @@ impl LiveState {
             }
             applied = Some(entry.log_id);
         }
-        let bytes = self.changes.add(Revision::after(applied), rows.into_changes());
+        let revision = Revision::after(applied);
+        self.revisions.advance(revision.into(), rows.changed_keys());
+        let changed = Vec::from_iter(rows.into_changes());
+        // The index reads the earlier rows, which it could not do while the changes are being added.
+        changed.iter().for_each(|row| before.index_change(row, revision));
+        let bytes = self.changes.add(revision, changed);
         self.changes_bytes = self.changes_bytes.saturating_add(bytes);
         self.stats.batches_applied.increment();
         self.stats.entries_applied.add(entries.len() as u64);
-        self.publish(applied, membership)?;
+        self.publish(applied, membership, Some(&before))?;
         Ok(responses)
     }
 
@@ -95,7 +102,7 @@ impl LiveState {
     pub(super) fn complete_flush(&mut self, durable: DurableState) -> Result<(), Fault> {
         (self.durable, self.flushing) = (durable, None);
         let view = self.view.load_full();
-        self.publish(view.applied(), view.membership().clone())
+        self.publish(view.applied(), view.membership().clone(), Some(&view))
     }
 
     /// Switches to an installed snapshot and drops all changes in memory.
@@ -104,7 +111,7 @@ impl LiveState {
         let membership = durable.membership.clone();
         (self.durable, self.flushing) = (durable, None);
         (self.changes, self.changes_bytes) = (Arc::default(), 0);
-        self.publish(applied, membership)
+        self.publish(applied, membership, None)
     }
 
     /// Releases the file. Subsequent reads fail.
@@ -113,10 +120,20 @@ impl LiveState {
         self.view.store(Arc::new(closed));
     }
 
-    fn publish(&self, applied: Option<LogId>, membership: StoredMembership) -> Result<(), Fault> {
+    fn publish(
+        &mut self,
+        applied: Option<LogId>,
+        membership: StoredMembership,
+        previous: Option<&StateView>,
+    ) -> Result<(), Fault> {
         let changes = self.flushing.iter().chain([&self.changes]).cloned().collect();
         let rows = StoredRows { table: Some(Arc::clone(&self.durable.table)), changes };
-        self.view.store(Arc::new(StateView::new(rows, applied, membership)?));
+        let view = StateView::new(rows, applied, membership)?.indexed(previous);
+        // A snapshot or a restore replaces tables without a change to each of their rows.
+        if previous.is_none_or(|previous| previous.slot() != view.slot()) {
+            self.revisions = TableRevisions::starting_at(Revision::after(applied).into());
+        }
+        self.view.store(Arc::new(view.with_revisions(&self.revisions)));
         self.stats.views_published.increment();
         Ok(())
     }

@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
-use hyperion_vault_core::state::{RawRow, Rows, Slot, StateFault, StorageFault, scan_changed};
+use hyperion_vault_core::state::token_index::TokenIndex;
+use hyperion_vault_core::state::{
+    ChangedRow, RawRow, Rows, Slot, StateFault, StorageFault, TableRevisions, scan_changed,
+};
 
 use super::changes::{Changes, Revision};
 use super::file_rows::FileRows;
+use super::token_index::SharedTokenIndex;
 use crate::fault::Fault;
 use crate::types::{LogId, StoredMembership};
 
@@ -18,6 +22,8 @@ pub struct StateView {
     slot: Slot,
     applied: Option<LogId>,
     membership: StoredMembership,
+    tokens: Option<Arc<SharedTokenIndex>>,
+    revisions: Option<Box<TableRevisions>>,
 }
 
 /// The raw rows of both slots: the file plus unflushed changes.
@@ -36,13 +42,41 @@ impl StateView {
     ) -> Result<StateView, Fault> {
         let slot = Slot::in_use(&rows.as_of(applied));
         let slot = slot.map_err(|fault: StateFault| Fault::State(fault.to_string()))?;
-        Ok(StateView { rows, slot, applied, membership })
+        Ok(StateView { rows, slot, applied, membership, tokens: None, revisions: None })
+    }
+
+    /// Shares the token index of `previous`, which must have followed all changes since. Builds one if that cannot be done.
+    pub(super) fn indexed(self, previous: Option<&StateView>) -> StateView {
+        let shared = previous.filter(|view| view.slot == self.slot).and_then(|view| view.tokens.clone());
+        StateView { tokens: Some(shared.unwrap_or_else(|| SharedTokenIndex::build(&self))), ..self }
+    }
+
+    /// Tells the token index of a row that the next batch changes.
+    pub(super) fn index_change(&self, row: &ChangedRow, revision: Revision) {
+        if let Some(tokens) = self.tokens.as_ref().filter(|_| TokenIndex::covers(self.slot, &row.0)) {
+            tokens.follow(self, row, revision);
+        }
+    }
+
+    pub(super) fn with_revisions(self, revisions: &TableRevisions) -> StateView {
+        StateView { revisions: Some(Box::new(revisions.clone())), ..self }
+    }
+
+    pub(super) fn slot(&self) -> Slot {
+        self.slot
     }
 
     /// Returns a view with the same metadata but no rows, so that it doesn't keep the file open.
     pub(super) fn closed(&self) -> StateView {
         let rows = StoredRows { table: None, changes: Vec::new() };
-        StateView { rows, slot: self.slot, applied: self.applied, membership: self.membership.clone() }
+        StateView {
+            rows,
+            slot: self.slot,
+            applied: self.applied,
+            membership: self.membership.clone(),
+            tokens: None,
+            revisions: None,
+        }
     }
 
     /// Returns the raw rows, without slot translation.
@@ -74,6 +108,14 @@ impl Rows for StateView {
         let end = to.map(|to| self.slot.stored_end(from, to));
         let found = self.stored().scan(&self.slot.stored_key(from), end.as_deref(), limit)?;
         Ok(self.slot.visible_rows(found))
+    }
+
+    fn table_revisions(&self) -> Option<&TableRevisions> {
+        self.revisions.as_deref()
+    }
+
+    fn token_index(&self) -> Option<Arc<TokenIndex>> {
+        self.tokens.as_ref()?.as_of(Revision::after(self.applied))
     }
 }
 

@@ -1,0 +1,110 @@
+//! Finds the service tokens that refer to a person, login, role or policy without reading the others.
+//!
+//! The index groups tokens by [`TokenProfile`], which repeated logins of one client share. Each node derives it from its
+//! stored rows and keeps it in memory. It only names candidates: callers read and verify their rows.
+
+mod groups;
+mod profile;
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub use groups::{TokenGroup, TokenGroups};
+pub use profile::TokenProfile;
+
+use super::content::PAGE_ROWS;
+use super::slot::{OTHER_SLOT, Slot};
+use super::table::{Tag, after};
+use super::{Rows, StateFault, row};
+use crate::service_token::Accessor;
+
+/// Enough for about 70,000 profiles. The tokens with further profiles are read by every search.
+const PROFILES_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// Estimated memory per group, excluding its profile.
+const GROUP_OVERHEAD_BYTES: usize = 320;
+
+/// Shared, so that copying the index copies no accessors.
+type Members = Arc<BTreeSet<Accessor>>;
+
+#[derive(Debug, Clone, Default)]
+pub struct TokenIndex {
+    by_profile: BTreeMap<Arc<[u8]>, Members>,
+    /// The tokens whose row is damaged, or whose profile did not fit.
+    ungrouped: Members,
+    profiles_bytes: usize,
+}
+
+impl TokenIndex {
+    /// Scans all service tokens.
+    pub fn build(rows: &dyn Rows) -> Result<TokenIndex, StateFault> {
+        let mut index = TokenIndex::default();
+        let mut from = vec![Tag::ServiceTokens as u8];
+        let end = [Tag::ServiceTokens as u8 + 1];
+        loop {
+            let page = rows.scan(&from, Some(&end), PAGE_ROWS)?;
+            let Some((last, _)) = page.last() else { return Ok(index) };
+            from = after(last.clone());
+            for (key, value) in &page {
+                let accessor = accessor_in(key).ok_or(row::corrupt(key, "record does not match its key"))?;
+                index.insert(accessor, profile::encoded(key, value).as_deref());
+            }
+        }
+    }
+
+    /// Whether the index of `slot` depends on the row with this physical key.
+    #[must_use]
+    #[inline]
+    pub fn covers(slot: Slot, stored_key: &[u8]) -> bool {
+        let slot_bit = if slot == Slot::Second { OTHER_SLOT } else { 0 };
+        stored_key.first() == Some(&(Tag::ServiceTokens as u8 | slot_bit))
+    }
+
+    /// Follows the change of the row with a logical key. Returns whether a token has left its group, so that the index no
+    /// longer describes earlier states.
+    pub fn update(&mut self, key: &[u8], old: Option<&[u8]>, new: Option<&[u8]>) -> bool {
+        let Some(accessor) = accessor_in(key) else { return false };
+        let [old, new] = [old, new].map(|value| value.map(|value| profile::encoded(key, value)));
+        if old == new {
+            return false;
+        }
+        if let Some(profile) = &old {
+            self.remove(accessor, profile.as_deref());
+        }
+        if let Some(profile) = &new {
+            self.insert(accessor, profile.as_deref());
+        }
+        old.is_some()
+    }
+
+    fn insert(&mut self, accessor: Accessor, profile: Option<&[u8]>) {
+        if let Some(members) = profile.and_then(|profile| self.by_profile.get_mut(profile)) {
+            Arc::make_mut(members).insert(accessor);
+        } else if let Some(profile) = profile.filter(|_| self.profiles_bytes < PROFILES_BYTES_MAX) {
+            self.profiles_bytes += profile.len() + GROUP_OVERHEAD_BYTES;
+            self.by_profile.insert(profile.into(), Arc::new([accessor].into()));
+        } else {
+            Arc::make_mut(&mut self.ungrouped).insert(accessor);
+        }
+    }
+
+    fn remove(&mut self, accessor: Accessor, profile: Option<&[u8]>) {
+        if self.ungrouped.contains(&accessor) {
+            Arc::make_mut(&mut self.ungrouped).remove(&accessor);
+        } else if let Some(profile) = profile
+            && let Some(members) = self.by_profile.get_mut(profile)
+        {
+            Arc::make_mut(members).remove(&accessor);
+            if members.is_empty() {
+                self.by_profile.remove(profile);
+                self.profiles_bytes -= profile.len() + GROUP_OVERHEAD_BYTES;
+            }
+        }
+    }
+}
+
+fn accessor_in(key: &[u8]) -> Option<Accessor> {
+    key.strip_prefix(&[Tag::ServiceTokens as u8])?.try_into().ok().map(Accessor::from_bytes)
+}

@@ -1,0 +1,105 @@
+//! Searches the index.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Members, TokenIndex, TokenProfile};
+use crate::limits::TOKEN_ANCESTORS_MAX;
+use crate::service_token::{Accessor, ServiceToken, TokenParent};
+use crate::state::sealed::AsStored;
+use crate::state::table::service_tokens;
+use crate::state::{Rows, StateFault};
+
+/// Service tokens with one profile. They need not be valid, and some may be newer than the rows that were searched.
+pub struct TokenGroup {
+    pub profile: TokenProfile,
+    members: Members,
+}
+
+impl TokenGroup {
+    pub fn accessors(&self) -> impl Iterator<Item = Accessor> {
+        self.members.iter().copied()
+    }
+
+    pub fn tokens(&self, rows: &dyn Rows) -> impl Iterator<Item = Result<ServiceToken, StateFault>> {
+        self.accessors().filter_map(move |accessor| service_tokens::get(rows, &accessor).transpose())
+    }
+}
+
+/// Every service token of one state, each in one group.
+#[derive(Default)]
+pub struct TokenGroups {
+    groups: Vec<TokenGroup>,
+    /// For each token that has children, the position of its group.
+    parents: BTreeMap<Accessor, Option<usize>>,
+}
+
+impl TokenGroups {
+    /// Scans the table if the rows have no index. A view loses its index when a token is removed, so call this early.
+    pub fn read(rows: &dyn Rows) -> Result<TokenGroups, StateFault> {
+        let kept = rows.token_index().or_else(|| rows.without_keys()?.token_index());
+        let index = kept.map_or_else(|| TokenIndex::build(rows).map(Arc::new), Ok)?;
+        let mut groups = Vec::with_capacity(index.by_profile.len());
+        let mut ungrouped = vec![&index.ungrouped];
+        for (encoded, members) in &index.by_profile {
+            match minicbor::decode(encoded) {
+                Ok(profile) => groups.push(TokenGroup { profile, members: Arc::clone(members) }),
+                Err(_) => ungrouped.push(members),
+            }
+        }
+        for accessor in ungrouped.into_iter().flat_map(|members| members.iter()) {
+            if let Some(token) = service_tokens::get(&AsStored(rows), accessor)? {
+                let members = Arc::new([*accessor].into());
+                groups.push(TokenGroup { profile: TokenProfile::of(&token.grant), members });
+            }
+        }
+        Ok(TokenGroups { parents: locate_parents(&groups), groups })
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &TokenGroup> {
+        self.groups.iter()
+    }
+
+    /// Reads the tokens whose profile is selected.
+    pub fn tokens(
+        &self,
+        rows: &dyn Rows,
+        is_selected: impl Fn(&TokenProfile) -> bool,
+    ) -> impl Iterator<Item = Result<ServiceToken, StateFault>> {
+        self.iter().filter(move |group| is_selected(&group.profile)).flat_map(move |group| group.tokens(rows))
+    }
+
+    /// Iterates over the profile of a group, and those of the service tokens from which it descends, the oldest last.
+    pub fn lineage<'a>(&'a self, group: &'a TokenGroup) -> impl Iterator<Item = &'a TokenProfile> {
+        let parent = |child: &&'a TokenProfile| {
+            let position = (*self.parents.get(&service_parent(child)?)?)?;
+            Some(&self.groups.get(position)?.profile)
+        };
+        std::iter::successors(Some(&group.profile), parent).take(TOKEN_ANCESTORS_MAX + 1)
+    }
+
+    /// Iterates over the groups whose profile is selected, and those of their descendants.
+    pub fn with_descendants(
+        &self,
+        is_selected: impl Fn(&TokenProfile) -> bool,
+    ) -> impl Iterator<Item = &TokenGroup> {
+        self.iter().filter(move |group| self.lineage(group).any(&is_selected))
+    }
+}
+
+fn service_parent(profile: &TokenProfile) -> Option<Accessor> {
+    if let Some(TokenParent::Service(accessor)) = profile.parent { Some(accessor) } else { None }
+}
+
+fn locate_parents(groups: &[TokenGroup]) -> BTreeMap<Accessor, Option<usize>> {
+    let named = groups.iter().filter_map(|group| service_parent(&group.profile));
+    let mut parents = BTreeMap::from_iter(named.map(|accessor| (accessor, None)));
+    for (position, group) in groups.iter().enumerate() {
+        for accessor in group.members.iter() {
+            if let Some(found) = parents.get_mut(accessor) {
+                *found = Some(position);
+            }
+        }
+    }
+    parents
+}
