@@ -3,10 +3,12 @@
 //! Every decision comes from the ACL that authorizes requests. `question.rs` interprets the path, `directory.rs`
 //! collects the subjects, `decision.rs` decides for one of them, and `reasons.rs` explains that.
 
+mod concern;
 mod decision;
 mod deleted;
 mod directory;
 mod effective;
+mod focus;
 pub(crate) mod kept;
 pub(crate) mod layers;
 mod namesakes;
@@ -31,9 +33,11 @@ use hyperion_vault_core::policy::ReviewPermit;
 
 pub use directory::{Directory, Scope};
 pub use effective::Effective;
+use focus::Focus;
 pub use question::{FixedRoutes, Question, Questions, RouteRule};
 pub use reasons::{Reason, Verdict};
 pub(crate) use resolve::only;
+use subject::Rights;
 pub use subject::{Grant, Subject, SubjectKind};
 
 /// The decision for one subject.
@@ -73,6 +77,15 @@ impl AccessReview {
         self.blocking(move |review| review.load(scope)).await
     }
 
+    /// Lists a person with the rights of their tokens, and those of their roles and policies that exist.
+    pub async fn around(&self, _: impl Into<ReviewPermit>, person: &Subject) -> Result<Directory, AppError> {
+        let name = person.name.clone();
+        let grants = person.grants();
+        let is_held =
+            move |it: &Subject| grants.iter().any(|own| own.kind() == it.kind && own.name() == it.name);
+        self.blocking(move |review| review.load_named_and(Scope::Everything, &name, &is_held)).await
+    }
+
     /// Decides the question for the subjects named `who`. See [`Subject::is_named`]. It also asks the directories.
     ///
     /// # Errors
@@ -83,7 +96,8 @@ impl AccessReview {
         who: &str,
         question: Question,
     ) -> Result<Findings, AppError> {
-        let directory = self.blocking(|review| review.load(Scope::Everything)).await?;
+        let name = who.to_owned();
+        let directory = self.blocking(move |review| review.load_named(Scope::Everything, &name)).await?;
         let mut subjects = self.named(&directory, who, |_| true).await?.subjects;
         let who = who.to_owned();
         self.blocking(move |review| {
@@ -118,12 +132,17 @@ impl AccessReview {
         scope: Scope,
     ) -> Result<Findings, AppError> {
         self.blocking(move |review| {
-            let Directory { subjects, is_partial } = review.load(scope)?;
-            let mut findings = Vec::from_iter(reasons::tokenless_reader(&question));
             let projects = review.projects_of(&question)?;
+            let concerned = review.concerned(&[&question])?;
+            let may_have_access = |subject: &Subject, rights: &Rights| {
+                Ok(concerned.has_rights(rights) || projects.iter().any(|project| subject.owns(project)))
+            };
+            let Directory { subjects, is_partial, .. } =
+                review.load_for(scope, Focus::rights(&may_have_access))?;
+            let mut findings = Vec::from_iter(reasons::tokenless_reader(&question));
             for subject in subjects {
                 let ownership = subject.ownership(&projects);
-                if review.allowing(&subject, &question)?.is_some() {
+                if concerned.has_subject(&subject) && review.allowing(&subject, &question)?.is_some() {
                     let mut finding = review.decide(subject, &question)?;
                     finding.reasons.retain(|reason| reason.verdict != Verdict::Irrelevant);
                     finding.reasons.extend(ownership);
@@ -140,12 +159,15 @@ impl AccessReview {
     }
 
     /// Returns the subjects that hold a role or policy, directly or through a group or an earlier login.
-    pub async fn holders(
-        &self,
-        permit: impl Into<ReviewPermit>,
-        grant: &Grant,
-    ) -> Result<Directory, AppError> {
-        let mut directory = self.directory(permit, Scope::Everything).await?;
+    pub async fn holders(&self, _: impl Into<ReviewPermit>, grant: &Grant) -> Result<Directory, AppError> {
+        let sought = grant.clone();
+        let load = move |review: &AccessReview| {
+            review.load_for(
+                Scope::Everything,
+                Focus::rights(&|_, rights| Ok(rights.grants().contains(&sought))),
+            )
+        };
+        let mut directory = self.blocking(load).await?;
         let exists = directory
             .subjects
             .iter()
@@ -158,7 +180,7 @@ impl AccessReview {
     }
 
     /// Scans can take a second in a large vault.
-    async fn blocking<T: Send + 'static>(
+    pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&AccessReview) -> Result<T, AppError> + Send + 'static,
     ) -> Result<T, AppError> {

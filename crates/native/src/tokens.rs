@@ -33,9 +33,14 @@ pub(crate) async fn issue(tokens: &Tokens, call: &mut Call) -> HandlerResult {
 
 pub(crate) async fn list(tokens: &Tokens, call: &mut Call) -> HandlerResult {
     let permit = call.admin_with_query()?;
-    let [given, kind, limit, after] = call.query(["given", "kind", "limit", "after"])?;
+    let [given, kind, limit, after, identity] =
+        call.query(["given", "kind", "limit", "after", "identity"])?;
     let is_given = parse_flag("given", given.as_deref())?;
-    let Some(kinds) = parse_kinds(is_given, kind.as_deref())? else {
+    let kinds = parse_kinds(is_given, kind.as_deref())?;
+    if identity.is_some() && kinds != Some(TokenKinds::Service) {
+        return Err(AppError::Invalid("identity requires given=true or kind=service".to_owned()).into());
+    }
+    let Some(kinds) = kinds else {
         if limit.is_some() || after.is_some() {
             return Err(AppError::Invalid("limit and after require given=true or kind".to_owned()).into());
         }
@@ -43,7 +48,11 @@ pub(crate) async fn list(tokens: &Tokens, call: &mut Call) -> HandlerResult {
         return Ok(respond::json(StatusCode::OK, &listed.iter().map(TokenInfo::from).collect::<Vec<_>>()));
     };
     let limit = parse_limit(limit.as_deref(), PAGE_TOKENS_MAX, PAGE_TOKENS_MAX)?;
-    let page = tokens.page(permit, kinds, parse_after(after.as_deref())?.as_ref(), limit)?;
+    let after = parse_after(after.as_deref())?;
+    let page = match identity {
+        Some(text) => tokens.page_by_identity(permit, &text, after.as_ref(), limit)?,
+        None => tokens.page(permit, kinds, after.as_ref(), limit)?,
+    };
     let mut response = if is_given {
         respond::json(StatusCode::OK, &page.tokens.iter().filter_map(given_info).collect::<Vec<_>>())
     } else {

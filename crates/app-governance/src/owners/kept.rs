@@ -58,7 +58,9 @@ impl Owners {
             Taken::Rights { caller, .. } if caller.acl.is_admin() => Viewer::Admin,
             Taken::Rights { caller, .. } => caller.authorize_review().map(|_| Viewer::Reviewer)?,
         };
-        let directory = self.review.with_tokens().await?;
+        let person = grantee.filter(|it| it.kind == SubjectKind::Person).map(|it| it.name.clone());
+        let roles = if let Taken::Rights { roles, .. } = taken { roles.to_vec() } else { Vec::new() };
+        let directory = self.review.with_tokens(person, roles).await?;
         let Some(grantee) = grantee else {
             let loss = Box::pin(self.loss(&directory, None, taken)).await?;
             let (ways, is_partial) = self.review.ways_after_deletion(directory, loss).await?;

@@ -1,6 +1,6 @@
 //! Finds the tokens, secret IDs and second factors that a person created for others, and that outlive the person's logins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_app::access::app_role_paths::AppRolePaths;
 use hyperion_vault_app::access::token_selection::TokenSelection;
@@ -14,6 +14,7 @@ use hyperion_vault_core::state::command::{
     BOOTSTRAP_TOKEN_NAME, RemoveSecretId, RevokeServiceToken, RevokeToken,
 };
 use hyperion_vault_core::state::table::tokens;
+use hyperion_vault_core::state::token_index::{TokenGroups, TokenProfile};
 use hyperion_vault_core::state::{
     Bearer, Command, Rows, StateFault, ancestors, find_bearer, service_token_live,
 };
@@ -140,13 +141,21 @@ impl People {
         };
         let recorded = evidence.recorded.clone();
         let since = period.start;
-        let found = TokenSelection::find(&self.replica, move |grant| {
-            grant.parent.is_none()
-                && !grant.is_login
-                && period.contains(&grant.created_at)
-                && !has_creator(&recorded, &Credential::Token(grant.accessor.to_string()))
-        })
-        .await?;
+        let view = self.replica.view();
+        let find = move || {
+            let mut orphans = BTreeSet::new();
+            for token in TokenGroups::read(&*view)?.tokens(&*view, TokenProfile::is_orphan) {
+                let grant = token?.grant;
+                if period.contains(&grant.created_at)
+                    && !has_creator(&recorded, &Credential::Token(grant.accessor.to_string()))
+                {
+                    orphans.insert(grant.accessor);
+                }
+            }
+            Ok::<_, StateFault>(orphans)
+        };
+        let orphans = tokio::task::spawn_blocking(find).await.map_err(AppError::internal)??;
+        let found = TokenSelection::of(&self.replica, orphans).await?;
         let items = found.accessors.iter().map(|accessor| {
             let verdict = (State::Unverified, Step::Manual, UNTRACED);
             Item::new(Place::Token(accessor.to_string()), "service token".to_owned(), since, verdict)

@@ -1,8 +1,11 @@
 //! Finds the tokens that stem from a person's credentials. The access record has no row for a single login.
 
+use std::collections::BTreeSet;
+
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::state::scan::scan_table;
-use hyperion_vault_core::service_token::{ServiceToken, TokenGrant};
+use hyperion_vault_core::service_token::{TokenGrant, TokenParent};
+use hyperion_vault_core::state::table::{service_tokens, token_fingerprints};
+use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups, TokenProfile};
 use hyperion_vault_core::state::{Bearer, Rows, ancestors};
 
 use super::holdings::{Holding, Holdings};
@@ -13,8 +16,10 @@ pub(super) fn hold(rows: &dyn Rows, holdings: &mut Holdings) -> Result<(), AppEr
     if holdings.is_empty() {
         return Ok(());
     }
-    for token in scan_table::<ServiceToken>(rows) {
-        let token = token?;
+    let groups = TokenGroups::read(rows)?;
+    let candidates = groups.with_descendants(|token| may_stem_from(rows, token, holdings));
+    for accessor in BTreeSet::from_iter(candidates.flat_map(TokenGroup::accessors)) {
+        let Some(token) = service_tokens::get(rows, &accessor)? else { continue };
         let Some(chain) = ancestors(rows, token.grant.parent)? else { continue };
         let inherited = chain.iter().filter_map(|bearer| of_ancestor(bearer, holdings));
         let found =
@@ -27,6 +32,32 @@ pub(super) fn hold(rows: &dyn Rows, holdings: &mut Holdings) -> Result<(), AppEr
     Ok(())
 }
 
+/// Whether they have ever held the token's parent, or a credential for its login.
+fn may_stem_from(rows: &dyn Rows, token: &TokenProfile, holdings: &Holdings) -> bool {
+    let parent = match token.parent {
+        Some(TokenParent::Service(accessor)) => Some(accessor.to_string()),
+        Some(TokenParent::Named(fingerprint)) => match token_fingerprints::get(rows, &fingerprint) {
+            Ok(name) => name.map(|name| name.to_string()),
+            // Reading the token's ancestors reports the fault.
+            Err(_) => return true,
+        },
+        None => None,
+    };
+    let secret_id = token.secret_id.map(|accessor| Credential::SecretId(accessor.to_string()));
+    let logins = token.is_login.then(|| login_credentials(token.identity.as_str())).flatten();
+    let mut sources = logins.into_iter().flatten().chain(secret_id).chain(parent.map(Credential::Token));
+    sources.any(|source| holdings.occasions(&source).next().is_some())
+}
+
+fn login_credentials(identity: &str) -> Option<[Credential; 3]> {
+    let (method, name) = identity.rsplit_once('/')?;
+    Some([
+        Credential::Setting(format!("/auth/{method}/users/{name}")),
+        Credential::Setting(format!("/auth/{method}/role/{name}/role-id")),
+        Credential::Login(identity.to_owned()),
+    ])
+}
+
 fn of_ancestor(bearer: &Bearer, holdings: &Holdings) -> Option<Holding> {
     match bearer {
         Bearer::Named(token) => holdings.of_named(token),
@@ -36,16 +67,11 @@ fn of_ancestor(bearer: &Bearer, holdings: &Holdings) -> Option<Holding> {
 }
 
 fn of_login(grant: &TokenGrant, holdings: &Holdings) -> Option<Holding> {
-    let (method, name) = grant.identity.as_str().rsplit_once('/').filter(|_| grant.is_login)?;
+    let candidates = login_credentials(grant.identity.as_str()).filter(|_| grant.is_login)?;
     if let Some(accessor) = &grant.secret_id {
         let source = Credential::SecretId(accessor.to_string());
         return holdings.now(&source).map(|holding| Holding { source: Some(source), ..holding });
     }
-    let candidates = [
-        Credential::Setting(format!("/auth/{method}/users/{name}")),
-        Credential::Setting(format!("/auth/{method}/role/{name}/role-id")),
-        Credential::Login(grant.identity.to_string()),
-    ];
     let source = candidates
         .into_iter()
         .find(|source| holdings.could_log_in(source, grant.created_at, grant.created_at))?;

@@ -14,7 +14,7 @@ use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::meta;
 
 use super::People;
-use crate::review::{Directory, Scope, Subject, SubjectKind};
+use crate::review::{AccessReview, Directory, Scope, Subject, SubjectKind};
 
 /// The most names of one person that each directory is asked about.
 const LOOKUPS_MAX: usize = 8;
@@ -31,7 +31,8 @@ pub struct Lookalikes {
 impl People {
     /// Needs an admin.
     pub async fn lookalikes(&self, caller: &Principal, person: &Subject) -> Result<Lookalikes, AppError> {
-        let listed = self.review.directory(caller.authorize_admin()?, Scope::People).await?;
+        caller.authorize_admin()?;
+        let listed = self.similar_logins(person.clone()).await?;
         let own = Profile::of(person);
         let path_of = |subject: &Subject| subject.method.as_ref().map(|(path, _)| path.clone());
         let mut found = Lookalikes::default();
@@ -65,6 +66,18 @@ impl People {
             found.doubts.extend(doubt.and_then(|doubt| doubt.warning(mounted.name())));
         }
         Ok(found)
+    }
+
+    /// Lists everyone who may resemble the person, or is known by one of their names.
+    async fn similar_logins(&self, person: Subject) -> Result<Directory, AppError> {
+        let load = move |review: &AccessReview| {
+            let own = Profile::of(&person);
+            review.load_logins(Scope::People, &|method, login| {
+                own.is_similar(&Profile::new(login.name, login.record))
+                    || (method.has_shared_roles() && own.names.iter().any(|name| login.fit(name).is_some()))
+            })
+        };
+        self.review.blocking(load).await
     }
 
     /// Adds the similar accounts that a directory has now. Returns the reason if it did not answer.
@@ -274,8 +287,13 @@ impl<'a> Profile<'a> {
         let is_decided = self.entity.zip(other.entity).is_some_and(|(one, other)| {
             one.id == other.id || is_retired(other, one) || is_distinct(one, other) || is_distinct(other, one)
         });
-        let is_similar = !self.stems.is_disjoint(&other.stems) || !self.accounts.is_disjoint(&other.accounts);
-        is_similar && !is_decided && other.entity.is_none_or(|entity| entity.is_offboarded.is_none())
+        self.is_similar(other)
+            && !is_decided
+            && other.entity.is_none_or(|entity| entity.is_offboarded.is_none())
+    }
+
+    fn is_similar(&self, other: &Profile<'_>) -> bool {
+        !self.stems.is_disjoint(&other.stems) || !self.accounts.is_disjoint(&other.accounts)
     }
 }
 

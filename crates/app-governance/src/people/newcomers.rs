@@ -18,7 +18,9 @@ impl People {
     /// # Errors
     /// [`AppError::NotFound`] if there is nobody, or the error of a directory that could know them.
     pub async fn named(&self, caller: &Principal, name: &str) -> Result<Vec<Subject>, AppError> {
-        let listed = self.review.directory(caller.authorize_review()?, Scope::People).await?;
+        let permit = caller.authorize_review()?;
+        let who = name.to_owned();
+        let mut listed = self.review.blocking(move |review| review.load_named(Scope::People, &who)).await?;
         let mut named =
             self.review.named(&listed, name, |subject| subject.kind == SubjectKind::Person).await?;
         let indirect = if named.is_indirect { std::mem::take(&mut named.subjects) } else { Vec::new() };
@@ -33,6 +35,9 @@ impl People {
                 let declared = self.logins.declaration(method.mount.method);
                 named.subjects.extend(self.find_sso_user(&listed, declared, (&method.name, name)).await?);
             }
+        }
+        if named.subjects.is_empty() {
+            listed = self.review.directory(permit, Scope::People).await?;
         }
         if named.subjects.is_empty() && named.warnings().is_empty() {
             named.subjects = self.find_deleted(&listed, name).await?;

@@ -43,6 +43,9 @@ impl Holders {
             Holder::Identity(identity) => {
                 let kind = if identity.kind == IdentityKind::Group { "group" } else { "person" };
                 let roles = holders::referenced_roles(identity, now);
+                if roles.is_empty() {
+                    return;
+                }
                 found.add(
                     &roles,
                     identity.created_at,

@@ -3,22 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hyperion_vault_app::access::identity::{IdentityReader, Login, ResolveError, RightsReader};
+use hyperion_vault_app::access::identity::{IdentityReader, Login, RightsReader};
 use hyperion_vault_app::access::service_tokens::role_offers;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::{scan_identities, scan_table};
-use hyperion_vault_core::auth::{AuthMethod, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping};
+use hyperion_vault_core::auth::{
+    AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping,
+};
 use hyperion_vault_core::identity::{
     Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
 };
 use hyperion_vault_core::policy_name::PolicyName;
+use hyperion_vault_core::state::sealed::{AsStored, Sealable};
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
 use hyperion_vault_core::state::table::{roles, tokens};
+use hyperion_vault_core::state::token_index::TokenGroups;
 use hyperion_vault_core::time::Timestamp;
 
 use super::AccessReview;
+use super::focus::{Focus, LeftOut};
 use super::resolve::assign_labels;
 use super::subject::{Grant, Rights, Subject, SubjectKind};
 
@@ -26,23 +31,30 @@ use super::subject::{Grant, Rights, Subject, SubjectKind};
 pub(super) const ROWS_MAX: usize = 100_000;
 
 /// The subjects to collect. Each scope includes the previous one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    RolesAndPolicies,
-    /// Adds people, groups and login roles.
+    /// People, groups and login roles.
+    #[default]
     People,
-    /// Adds named tokens.
+    /// Adds roles, policies and named tokens.
     Configured,
     /// Adds the machines that have logged in, and the rights of all service tokens.
     Everything,
 }
 
-#[derive(Debug, Clone)]
+impl Scope {
+    fn includes(self, entity: &Identity) -> bool {
+        self == Scope::Everything || !entity.expires || entity.aliases.iter().any(|it| it.account.is_some())
+    }
+}
+
+#[derive(Debug, Clone, Default)]
 pub struct Directory {
     /// Sorted by kind and name.
     pub subjects: Vec<Subject>,
     /// Whether there are more than 100,000 entities or service tokens, so that some were not examined.
     pub is_partial: bool,
+    pub(super) scope: Scope,
 }
 
 pub(super) struct Collector<'a> {
@@ -53,6 +65,11 @@ pub(super) struct Collector<'a> {
     /// The position in `subjects` of each entity's alias at an auth method.
     pub by_alias: BTreeMap<(IdentityId, AuthName), usize>,
     pub rights: RightsReader<'a>,
+    pub focus: Focus<'a>,
+    pub left_out: LeftOut,
+    /// The positions of the subjects that exist only if one of their tokens turns out to be valid.
+    pub unconfirmed: BTreeSet<usize>,
+    pub is_partial: bool,
 }
 
 impl AccessReview {
@@ -64,78 +81,127 @@ impl AccessReview {
             subjects: Vec::new(),
             by_alias: BTreeMap::new(),
             rights: RightsReader::new(IdentityReader::new(view, &self.grants))?,
+            focus: Focus::default(),
+            left_out: LeftOut::default(),
+            unconfirmed: BTreeSet::new(),
+            is_partial: false,
         })
     }
 
     pub(super) fn load(&self, scope: Scope) -> Result<Directory, AppError> {
+        self.load_for(scope, Focus::default())
+    }
+
+    pub(super) fn load_for(&self, scope: Scope, focus: Focus<'_>) -> Result<Directory, AppError> {
         let view = self.replica.view();
-        let mut collector = self.collector(&view)?;
-        let mut is_complete = true;
-        collector.add_roles_and_policies()?;
+        let mut collector = Collector { focus, ..self.collector(&view)? };
+        let groups = collector.token_groups(scope)?;
         if scope >= Scope::Configured {
+            collector.add_roles_and_policies()?;
             collector.add_named_tokens()?;
         }
-        if scope >= Scope::People {
-            for row in scan_table::<StoredSetting>(&*view) {
-                collector.add_setting(row?)?;
-            }
-            for kind in [IdentityKind::Group, IdentityKind::Entity] {
-                let extent = scan_identities(&*view, kind).visit_up_to(
-                    ROWS_MAX,
-                    |StoredIdentity { identity, .. }| match kind {
-                        IdentityKind::Group => collector.add_group(&identity),
-                        IdentityKind::Entity
-                            if identity.expires
-                                && scope < Scope::Everything
-                                && identity.aliases.iter().all(|alias| alias.account.is_none()) =>
-                        {
-                            Ok(())
-                        }
-                        IdentityKind::Entity => collector.add_entity(identity.id),
-                    },
-                )?;
-                is_complete &= extent.is_complete();
-            }
+        collector.add_logins_and_groups(scope)?;
+        let mut sessions = collector.find_sessions(&groups, scope)?;
+        if scope >= Scope::Configured && focus.has_rights_test() {
+            self.add_previews(&view, &mut collector.subjects)?;
         }
-        // The people of a federation are known only by their tokens.
-        let rights = &collector.rights;
-        let has_federation =
-            rights.mounts().values().any(|mount| rights.declaration(mount).federation.is_some());
-        if scope == Scope::Everything || (scope >= Scope::People && has_federation) {
-            is_complete &= collector.add_sessions(scope)?.is_complete();
-        }
+        let in_focus = collector.in_focus(&sessions)?;
+        sessions.retain(|session| in_focus.contains(&session.holder));
+        collector.add_sessions(&sessions)?;
+        assign_labels(&mut collector.subjects);
+        collector.retain_verified(&in_focus)?;
         collector.describe_second_factors()?;
         let mut subjects = collector.subjects;
         self.add_temporary(&view, &mut subjects)?;
-        if scope >= Scope::People {
+        if scope >= Scope::Configured {
             self.add_previews(&view, &mut subjects)?;
         }
-        assign_labels(&mut subjects);
         subjects.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
-        Ok(Directory { subjects, is_partial: !is_complete })
+        Ok(Directory { subjects, is_partial: collector.is_partial, scope })
     }
 }
 
 impl Collector<'_> {
-    fn add_roles_and_policies(&mut self) -> Result<(), AppError> {
-        let mut grants = Vec::new();
-        for role in roles::all(&**self.view)? {
-            grants.extend(self.review.grants.authentic(role)?.map(|role| Grant::Role(role.name)));
+    fn token_groups(&self, scope: Scope) -> Result<TokenGroups, AppError> {
+        // The people of a federation are known only by their tokens.
+        let has_federation =
+            self.rights.mounts().values().any(|mount| self.rights.declaration(mount).federation.is_some());
+        if scope == Scope::Everything || has_federation {
+            return Ok(TokenGroups::read(&**self.view)?);
         }
-        for policy in scan_table::<StoredPolicy>(&**self.view) {
-            let name = policy?.name;
-            grants.extend((!name.is_built_in()).then_some(Grant::Policy(name)));
-        }
-        let built_in = PolicyName::BUILT_IN.into_iter().filter_map(|name| PolicyName::parse(name).ok());
-        for grant in grants.into_iter().chain(built_in.map(Grant::Policy)) {
-            self.subjects.push(Subject::new(grant.kind(), &grant.name(), Rights::of_grant(&grant)));
+        Ok(TokenGroups::default())
+    }
+
+    fn retain_verified(&mut self, in_focus: &BTreeSet<usize>) -> Result<(), AppError> {
+        for (position, subject) in std::mem::take(&mut self.subjects).into_iter().enumerate() {
+            let named = subject.rights.first().and_then(|rights| rights.named.as_deref());
+            if in_focus.contains(&position)
+                && !self.unconfirmed.contains(&position)
+                && named.map_or(Ok(true), |token| self.review.grants.is_authentic(token))?
+            {
+                self.subjects.push(subject);
+            }
         }
         Ok(())
     }
 
+    fn add_logins_and_groups(&mut self, scope: Scope) -> Result<(), AppError> {
+        let entities = self.entities(scope)?;
+        let rows = &**self.view;
+        for row in scan_table::<StoredSetting>(&AsStored(rows)) {
+            self.add_stored_setting(row?)?;
+        }
+        let groups = scan_identities(rows, IdentityKind::Group);
+        let extent = groups.visit_up_to(ROWS_MAX, |stored| self.add_group(&stored.identity))?;
+        self.is_partial |= !extent.is_complete();
+        let shared = self.accessors(AuthMethod::has_shared_roles);
+        for resolved in entities.iter().filter(|resolved| scope.includes(&resolved.entity)) {
+            if shared.iter().any(|accessor| resolved.entity.alias_at(accessor).is_some()) {
+                self.add_entity(&resolved.entity)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn accessors(&self, is_selected: fn(AuthMethod) -> bool) -> Vec<String> {
+        let selected = self.rights.mounts().values().filter(|mount| is_selected(mount.method));
+        selected.map(AuthMount::api_accessor).collect()
+    }
+
+    fn entities(&mut self, scope: Scope) -> Result<Vec<Arc<ResolvedEntity>>, AppError> {
+        let users = self.accessors(|method| method == AuthMethod::UserPass);
+        let mut rows = Vec::<StoredIdentity>::new();
+        let extent = scan_identities(&**self.view, IdentityKind::Entity).visit_up_to(ROWS_MAX, |stored| {
+            let has_user = users.iter().any(|accessor| stored.identity.alias_at(accessor).is_some());
+            rows.extend((has_user || scope.includes(&stored.identity)).then_some(stored));
+            Ok(())
+        })?;
+        self.is_partial |= !extent.is_complete();
+        self.narrow_entities(&mut rows);
+        rows.into_iter().filter_map(|stored| self.rights.resolve_row(stored).transpose()).collect()
+    }
+
+    fn add_roles_and_policies(&mut self) -> Result<(), AppError> {
+        let subject_of = |grant: Grant| Subject::new(grant.kind(), &grant.name(), Rights::of_grant(&grant));
+        for role in roles::all(&**self.view)? {
+            let subject = subject_of(Grant::Role(role.name.clone()));
+            if self.is_in_focus(&subject)? && self.review.grants.is_authentic(&role)? {
+                self.subjects.push(subject);
+            }
+        }
+        let mut grants = Vec::new();
+        for policy in scan_table::<StoredPolicy>(&AsStored(&**self.view)) {
+            let name = policy?.name;
+            grants.extend((!name.is_built_in()).then_some(Grant::Policy(name)));
+        }
+        let built_in = PolicyName::BUILT_IN.into_iter().filter_map(|name| PolicyName::parse(name).ok());
+        self.subjects.extend(grants.into_iter().chain(built_in.map(Grant::Policy)).map(subject_of));
+        Ok(())
+    }
+
+    /// [`Collector::retain_verified`] verifies those that are in focus.
     fn add_named_tokens(&mut self) -> Result<(), AppError> {
         for token in tokens::all(&**self.view)?.into_iter().filter(|token| token.is_live(self.now)) {
-            let Some(token) = self.review.grants.authentic(token)? else { continue };
             let rights = Rights {
                 named: Some(Arc::new(token.clone())),
                 roles: token.permissions.roles,
@@ -159,17 +225,25 @@ impl Collector<'_> {
             .collect()
     }
 
-    fn add_setting(&mut self, row: StoredSetting) -> Result<(), AppError> {
-        let Some(StoredSetting { mount: path, name, setting, .. }) = self.review.grants.authentic(row)?
-        else {
-            return Ok(());
-        };
-        let method = match self.rights.mounts().get(&path) {
+    /// Opens and verifies a row only if it can be a subject.
+    fn add_stored_setting(&mut self, mut row: StoredSetting) -> Result<(), AppError> {
+        let method = match self.rights.mounts().get(&row.mount) {
             Some(mount) => mount.method,
-            None if setting.kind() == SettingKind::TokenRole => AuthMethod::Token,
-            // The method is being disabled.
+            None if row.setting.kind() == SettingKind::TokenRole => AuthMethod::Token,
+            // It belongs to no auth method, or to one that is being disabled.
             None => return Ok(()),
         };
+        if row.setting.kind() == SettingKind::User && self.leaves_out_user(&row.mount, &row.name) {
+            return Ok(());
+        }
+        if let Some(keys) = self.view.row_keys() {
+            row.open(keys);
+        }
+        self.review.grants.authentic(row)?.map_or(Ok(()), |row| self.add_setting(row, method))
+    }
+
+    fn add_setting(&mut self, row: StoredSetting, method: AuthMethod) -> Result<(), AppError> {
+        let StoredSetting { mount: path, name, setting, .. } = row;
         let mut rights = setting.token_settings().map(Rights::of_login).unwrap_or_default();
         let kind = match &setting {
             ClusterSetting::UserMapping(user) => return self.add_user_mapping((path, method), &name, user),
@@ -229,8 +303,7 @@ impl Collector<'_> {
         let Some(id) = groups.first().copied() else { return Ok(None) };
         let entity =
             Identity { groups, ..Identity::new(IdentityKind::Entity, id, IdentityName::default(), self.now) };
-        Ok(usable(self.reader().groups_of(&entity))?
-            .map(|groups| Arc::new(ResolvedEntity { entity, groups })))
+        Ok(self.rights.resolved(entity)?.map(Arc::new))
     }
 
     /// Only the directory knows which person has the name, so the mapping is a subject of its own.
@@ -268,9 +341,9 @@ impl Collector<'_> {
     }
 
     /// Adds a subject for each alias that is not a user or an `AppRole`, with the login role and groups of its last login.
-    fn add_entity(&mut self, id: IdentityId) -> Result<(), AppError> {
-        let Some(resolved) = self.resolve(id)? else { return Ok(()) };
-        for login in self.rights.logins(&resolved.entity)? {
+    fn add_entity(&mut self, entity: &Identity) -> Result<(), AppError> {
+        let id = entity.id;
+        for login in self.rights.logins(entity)? {
             let Login { path, mount, alias, role, .. } = &login;
             if !mount.method.has_shared_roles() {
                 continue;
@@ -294,18 +367,11 @@ impl Collector<'_> {
 
     /// Returns `None` if the entity's tokens would be refused.
     pub(super) fn resolve(&self, id: IdentityId) -> Result<Option<Arc<ResolvedEntity>>, AppError> {
-        Ok(usable(self.reader().resolve(id))?.map(Arc::new))
+        self.rights.resolve(id)
     }
 
     pub(super) fn reader(&self) -> IdentityReader<'_> {
         IdentityReader::new(self.view, &self.review.grants)
-    }
-}
-
-fn usable<T>(resolved: Result<T, ResolveError>) -> Result<Option<T>, AppError> {
-    match resolved {
-        Err(ResolveError::Failed(error)) => Err(error),
-        other => Ok(other.ok()),
     }
 }
 

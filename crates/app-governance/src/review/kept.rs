@@ -20,6 +20,7 @@ use hyperion_vault_core::state::table::tokens;
 pub(crate) use issued::IssuedTokens;
 pub(crate) use loss::Loss;
 
+use super::focus::Focus;
 use super::reasons::alone;
 use super::subject::Rights;
 use super::{AccessReview, Directory, Grant, Scope, Subject, SubjectKind};
@@ -60,9 +61,25 @@ pub(crate) enum Source {
 }
 
 impl AccessReview {
-    /// The caller must authorize whatever it shows of the result.
-    pub(crate) async fn with_tokens(&self) -> Result<Directory, AppError> {
-        self.blocking(|review| review.load(Scope::Everything)).await
+    /// Lists what is needed to examine one `person`, or else anyone, after the loss of `roles`. The caller must authorize
+    /// whatever it shows of the result.
+    pub(crate) async fn with_tokens(
+        &self,
+        person: Option<String>,
+        roles: Vec<String>,
+    ) -> Result<Directory, AppError> {
+        let is_needed = move |subject: &Subject| match subject.kind {
+            SubjectKind::Role => roles.contains(&subject.name),
+            kind => !matches!(kind, SubjectKind::Person | SubjectKind::Machine | SubjectKind::LoginRole),
+        };
+        self.blocking(move |review| match person {
+            Some(who) => review.load_named_and(Scope::Everything, &who, &is_needed),
+            None => {
+                let test = |it: &Subject, _: &Rights| Ok(it.kind == SubjectKind::Person || is_needed(it));
+                review.load_for(Scope::Everything, Focus::rights(&test))
+            }
+        })
+        .await
     }
 
     /// Covers the linked logins of a person, and a group's members if `with_members`. Also returns whether the list is partial.
@@ -80,6 +97,12 @@ impl AccessReview {
                 covered: BTreeSet::new(),
                 is_deletion: false,
                 ways: Vec::new(),
+            };
+            let is_listed = |id: &IdentityId| directory.subjects.iter().any(|it| it.id == Some(*id));
+            // The linked logins of someone who was renamed in their directory were not found by name.
+            let directory = match subject.id.filter(|id| !is_listed(id)) {
+                Some(id) => review.load_named(Scope::Everything, &id.to_string())?,
+                None => directory,
             };
             let subject = Arc::new(subject);
             search.examine(&subject)?;
@@ -156,7 +179,7 @@ impl Search<'_> {
         }
         let Some((record, resolved)) = holder.record().zip(holder.entity()) else { return Ok(()) };
         let memberships = self.memberships(record, resolved);
-        for project in &self.loss.projects {
+        for project in self.loss.projects.iter() {
             let owning = memberships.iter().filter(|(_, giver)| is_owner(project, giver));
             let inherited = owning.map(|(direct, giver)| membership(direct, giver, None));
             let is_listed = is_owner(project, record) && !self.loss.is_ownership;

@@ -49,7 +49,8 @@ impl AccessReview {
             named.subjects.retain(|subject| {
                 !is_person_at(subject, &mounted) || fold_case(subject.short_name()) != fold_case(name)
             });
-            named.subjects.extend(self.subjects_of(listed, &mounted, &found)?);
+            let people = self.people_of(listed, &mounted, &found).await?;
+            named.subjects.extend(self.subjects_of(&people, &mounted, &found)?);
             named.doubts.extend(found.doubt.map(|doubt| (mounted.name().clone(), doubt)));
         }
         if named.subjects.is_empty() {
@@ -63,19 +64,39 @@ impl AccessReview {
         Ok(named)
     }
 
-    fn subjects_of(
+    /// After a rename in the directory, a person is not among those who were listed for the name.
+    async fn people_of(
         &self,
         listed: &Directory,
         mounted: &MountedAuthMethod,
         found: &Namesakes,
     ) -> Result<Vec<Subject>, AppError> {
-        let known = |id| {
-            listed
-                .subjects
-                .iter()
-                .find(|subject| subject.id == Some(id) && is_person_at(subject, mounted))
-                .cloned()
-        };
+        let stored = found.stored.as_ref().map(|holder| holder.stored.identity.id);
+        let current =
+            found.current.as_ref().filter(|account| account.is_stored).map(|account| account.entity.id);
+        let scope = listed.scope;
+        let mut people = Vec::new();
+        for id in stored.into_iter().chain(current) {
+            let has_id = move |subject: &Subject| subject.id == Some(id);
+            let find = |all: &Directory| {
+                all.subjects.iter().find(|it| has_id(it) && is_person_at(it, mounted)).cloned()
+            };
+            let load = move |review: &AccessReview| review.load_named_and(scope, &id.to_string(), &has_id);
+            match find(listed) {
+                Some(person) => people.push(person),
+                None => people.extend(find(&self.blocking(load).await?)),
+            }
+        }
+        Ok(people)
+    }
+
+    fn subjects_of(
+        &self,
+        people: &[Subject],
+        mounted: &MountedAuthMethod,
+        found: &Namesakes,
+    ) -> Result<Vec<Subject>, AppError> {
+        let known = |id| people.iter().find(|person| person.id == Some(id)).cloned();
         let mut stored = found.stored.as_ref().and_then(|holder| known(holder.stored.identity.id));
         if let Some(next) = stored.as_mut().and_then(|person| person.rights.first_mut()) {
             next.condition = found.doubt.is_none().then_some(GONE);

@@ -101,7 +101,7 @@ impl Subject {
         self.fit(who) >= Some(Fit::Direct)
     }
 
-    fn fit(&self, who: &str) -> Option<Fit> {
+    pub(super) fn fit(&self, who: &str) -> Option<Fit> {
         let fit = |who: &str| match self.kind {
             SubjectKind::Person | SubjectKind::Group => self.naming().fit(who),
             _ if self.method.is_some() && self.name == who => Some(Fit::Exact),

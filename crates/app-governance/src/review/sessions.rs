@@ -1,19 +1,28 @@
 //! Adds the rights of existing service tokens to their holders. They can differ from those of the next login.
 
-use std::collections::{BTreeMap, HashSet};
+mod holders;
+
 use std::sync::Arc;
 
-use hyperion_vault_app::access::identity::SsoUser;
 use hyperion_vault_app::access::previews::PreviewRules;
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::state::scan::{Extent, scan_table};
-use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenGrant};
+use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::table::service_tokens;
-use hyperion_vault_core::state::{Bearer, ancestors, login_mount, login_sources_valid};
+use hyperion_vault_core::state::token_index::TokenGroup;
+use hyperion_vault_core::state::{Bearer, ancestors, login_sources_valid};
 
 use super::AccessReview;
-use super::directory::{Collector, ROWS_MAX, Scope};
+use super::directory::{Collector, ROWS_MAX};
 use super::subject::{Rights, Subject, SubjectKind};
+
+/// Tokens with one holder and the same rights. Verifying one of them is enough.
+pub(super) struct Session<'a> {
+    /// The position among the subjects.
+    pub holder: usize,
+    pub group: &'a TokenGroup,
+    /// Set if each token of the group is a subject of its own.
+    only: Option<Accessor>,
+}
 
 impl AccessReview {
     /// Returns the valid service token with the accessor `who` as a subject of its own.
@@ -22,7 +31,7 @@ impl AccessReview {
         let view = self.replica.view();
         let Some(token) = service_tokens::get(&*view, &accessor)? else { return Ok(None) };
         let grant = token.grant.clone();
-        let Some((rights, _)) = self.collector(&view)?.valid_rights(token)? else { return Ok(None) };
+        let Some(rights) = self.collector(&view)?.valid_rights(token)? else { return Ok(None) };
         let previews = PreviewRules::of_token(&view, &self.grants, &grant)?;
         let rights = self.with_temporary(&view, Rights { previews, ..rights })?;
         Ok(Some(Subject::new(SubjectKind::ServiceToken, &accessor, rights)))
@@ -30,47 +39,60 @@ impl AccessReview {
 }
 
 impl Collector<'_> {
-    /// Below [`Scope::Everything`], only the logins of a federation count.
-    pub(super) fn add_sessions(&mut self, scope: Scope) -> Result<Extent, AppError> {
-        let is_holder = |subject: &Subject| subject.method.is_some() || subject.kind == SubjectKind::Token;
-        let holders = self.subjects.iter().enumerate().filter(|(_, subject)| is_holder(subject));
-        let mut by_name: BTreeMap<_, _> =
-            holders.map(|(at, subject)| ((subject.kind, subject.name.clone()), at)).collect();
-        let view = self.view;
-        let mut seen = HashSet::new();
-        scan_table::<ServiceToken>(&**view).visit_up_to(ROWS_MAX, |token| {
-            let grant = &token.grant;
-            if scope < Scope::Everything && self.sso_user(grant).is_none() {
-                return Ok(());
+    pub(super) fn add_sessions(&mut self, sessions: &[Session<'_>]) -> Result<(), AppError> {
+        let mut examined = 0;
+        for Session { holder, group, only } in sessions {
+            if self.is_known(*holder, &self.claimed_rights(group)?) {
+                continue;
             }
-            // Repeated logins of one client, or children of one token, have the same rights. Verifying each would be slow.
-            let login = (
-                grant.identity.clone(),
-                grant.policies.clone(),
-                grant.roles.clone(),
-                grant.allowed_ips.clone(),
-            );
-            let parent = grant.parent.map(minicbor::to_vec).transpose().map_err(AppError::internal)?;
-            let login = (grant.is_login || parent.is_some())
-                .then(|| (login, grant.entity.map(|id| *id.as_bytes()), parent, grant.path.clone()));
-            if login.as_ref().is_some_and(|login| seen.contains(login)) {
-                return Ok(());
+            for accessor in only.iter().copied().chain(group.accessors().take_while(|_| only.is_none())) {
+                if examined == ROWS_MAX {
+                    self.is_partial = true;
+                    return Ok(());
+                }
+                examined += 1;
+                if let Some(token) = service_tokens::get(&**self.view, &accessor)?
+                    && let Some(rights) = self.valid_rights(token)?
+                {
+                    self.add_rights(*holder, rights);
+                    break;
+                }
             }
-            let Some((rights, origin)) = self.valid_rights(token)? else { return Ok(()) };
-            seen.extend(login);
-            let at = self.holder(&origin, &rights, &mut by_name);
-            let Some(holder) = self.subjects.get_mut(at) else { return Ok(()) };
+        }
+        Ok(())
+    }
+
+    fn add_rights(&mut self, position: usize, rights: Rights) {
+        let Some(holder) = self.subjects.get_mut(position) else { return };
+        if self.unconfirmed.remove(&position) && holder.kind != SubjectKind::Person {
+            holder.id = rights.entity.as_ref().map(|resolved| resolved.entity.id);
+            holder.rights.clear();
+        }
+        holder.rights.push(rights);
+    }
+
+    fn is_known(&self, position: usize, rights: &Rights) -> bool {
+        self.subjects.get(position).filter(|_| !self.unconfirmed.contains(&position)).is_some_and(|holder| {
             // A directory can take away the rights of a person's next login, but not those of their tokens.
             let replaceable = usize::from(holder.kind == SubjectKind::Person && holder.has_reported_groups);
-            if !holder.rights.iter().skip(replaceable).any(|known| known.is_equivalent(&rights)) {
-                holder.rights.push(rights);
-            }
-            Ok(())
+            holder.rights.iter().skip(replaceable).any(|known| known.is_equivalent(rights))
         })
     }
 
-    /// Returns the rights of a token that would be accepted, and its oldest ancestor.
-    fn valid_rights(&self, token: ServiceToken) -> Result<Option<(Rights, Bearer)>, AppError> {
+    /// Returns the most that the tokens have, if one of them is valid.
+    pub(super) fn claimed_rights(&self, group: &TokenGroup) -> Result<Rights, AppError> {
+        Ok(Rights {
+            roles: group.profile.roles.clone(),
+            policies: group.profile.policies.clone(),
+            entity: group.profile.entity.map(|id| self.resolve(id)).transpose()?.flatten(),
+            allowed_ips: group.profile.allowed_ips.clone(),
+            session: group.accessors().next(),
+            ..Rights::default()
+        })
+    }
+
+    /// Returns the rights of a token that would be accepted.
+    fn valid_rights(&self, token: ServiceToken) -> Result<Option<Rights>, AppError> {
         let grant = token.grant.clone();
         let Some(mut chain) = ancestors(&**self.view, grant.parent)? else { return Ok(None) };
         chain.insert(0, Bearer::Service(Box::new(token)));
@@ -99,57 +121,6 @@ impl Collector<'_> {
             session: Some(grant.accessor),
             ..Rights::default()
         };
-        Ok(chain.pop().map(|origin| (rights, origin)))
-    }
-
-    fn sso_user(&self, grant: &TokenGrant) -> Option<SsoUser> {
-        let mount = self.rights.mounts().get(&login_mount(grant)?)?;
-        SsoUser::of_login(self.rights.declaration(mount), grant.identity.as_str()).filter(|_| grant.is_login)
-    }
-
-    /// Returns the position of the subject that a token descends from, adding one if there is none.
-    fn holder(
-        &mut self,
-        origin: &Bearer,
-        rights: &Rights,
-        by_name: &mut BTreeMap<(SubjectKind, String), usize>,
-    ) -> usize {
-        if let Bearer::Service(token) = origin
-            && let Some(user) = self.sso_user(&token.grant)
-        {
-            let person = Subject::of_sso_user(&user);
-            return *by_name.entry((person.kind, person.name.clone())).or_insert_with(|| {
-                self.subjects.push(person);
-                self.subjects.len() - 1
-            });
-        }
-        let (kind, name, method) = match origin {
-            Bearer::Named(token) => (SubjectKind::Token, token.name.to_string(), None),
-            Bearer::Service(token) if !token.grant.is_login => {
-                (SubjectKind::ServiceToken, token.grant.accessor.to_string(), None)
-            }
-            Bearer::Service(token) => {
-                let path = login_mount(&token.grant).unwrap_or_default();
-                let name = token.grant.identity.to_string();
-                let alias = rights.entity.as_ref().map(|resolved| (resolved.entity.id, path.clone()));
-                // A token from before the upgrade to entities has only its name.
-                let named = [SubjectKind::Person, SubjectKind::LoginRole]
-                    .map(|kind| by_name.get(&(kind, name.clone())));
-                if let Some(at) = alias.and_then(|alias| self.by_alias.get(&alias)).or(named[0]).or(named[1])
-                {
-                    return *at;
-                }
-                (
-                    SubjectKind::Machine,
-                    name,
-                    self.rights.mounts().get(&path).map(|mount| (path, mount.method)),
-                )
-            }
-        };
-        *by_name.entry((kind, name.clone())).or_insert_with(|| {
-            let id = rights.entity.as_ref().map(|resolved| resolved.entity.id);
-            self.subjects.push(Subject { method, id, ..Subject::new(kind, &name, rights.clone()) });
-            self.subjects.len() - 1
-        })
+        Ok(Some(rights))
     }
 }

@@ -56,11 +56,18 @@ impl AccessReview {
     }
 
     pub(super) fn with_temporary(&self, view: &View, mut rights: Rights) -> Result<Rights, AppError> {
-        if let Some(entity) = &rights.entity {
+        if let Some(entity) = rights.entity.as_ref().filter(|_| rights.may_have_temporary()) {
             let moment = Moment::of(&self.replica, view)?;
             rights.temporary = IdentityReader::new(view, &self.grants).temporary_grants(entity, moment)?;
         }
         Ok(rights)
+    }
+}
+
+impl Rights {
+    pub(super) fn may_have_temporary(&self) -> bool {
+        let mut records = self.entity.iter().flat_map(|it| it.groups.iter().chain([&it.entity]));
+        records.any(|record| !record.temporary_grants().is_empty())
     }
 }
 

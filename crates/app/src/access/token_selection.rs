@@ -1,19 +1,20 @@
 //! Finds service tokens by a condition, and revokes them together.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::limits::COMMAND_ITEMS_MAX;
-use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenGrant};
+use hyperion_vault_core::service_token::{Accessor, TokenParent};
 use hyperion_vault_core::state::command::RevokeServiceToken;
 use hyperion_vault_core::state::held::Item;
 use hyperion_vault_core::state::table::{leases, meta};
-use hyperion_vault_core::state::{Bearer, Command, OWNERS_SINCE, Refusal, ancestors};
+use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups, TokenProfile};
+use hyperion_vault_core::state::{Command, OWNERS_SINCE, Refusal, service_token_live};
 
 use crate::error::AppError;
 use crate::limits::removal;
 use crate::state::replica::{ChangeError, Replica};
-use crate::state::scan::scan_table;
 
 /// Unexpired tokens that meet a condition, and their descendants.
 #[derive(Default)]
@@ -24,28 +25,39 @@ pub struct TokenSelection {
 }
 
 impl TokenSelection {
-    /// Scans all service tokens.
     pub async fn find(
         replica: &Replica,
-        is_selected: impl Fn(&TokenGrant) -> bool + Send + 'static,
+        is_selected: impl Fn(&TokenProfile) -> bool + Send + 'static,
+    ) -> Result<TokenSelection, AppError> {
+        TokenSelection::among(replica, |groups| {
+            groups.with_descendants(is_selected).flat_map(TokenGroup::accessors).collect()
+        })
+        .await
+    }
+
+    pub async fn of(replica: &Replica, accessors: BTreeSet<Accessor>) -> Result<TokenSelection, AppError> {
+        TokenSelection::among(replica, move |groups| {
+            let is_child = |token: &TokenProfile| {
+                matches!(token.parent, Some(TokenParent::Service(parent)) if accessors.contains(&parent))
+            };
+            let descendants = groups.with_descendants(is_child).flat_map(TokenGroup::accessors);
+            descendants.chain(accessors.iter().copied()).collect()
+        })
+        .await
+    }
+
+    async fn among(
+        replica: &Replica,
+        candidates: impl FnOnce(&TokenGroups) -> BTreeSet<Accessor> + Send + 'static,
     ) -> Result<TokenSelection, AppError> {
         let view = replica.view();
         let now = replica.now(&view)?;
         let find = move || {
             let mut found = TokenSelection::default();
-            for token in scan_table::<ServiceToken>(&*view) {
-                let token = token?;
-                let accessor = token.grant.accessor;
-                let fingerprint = token.grant.fingerprint;
-                let Some(mut chain) = ancestors(&*view, token.grant.parent)? else { continue };
-                chain.push(Bearer::Service(Box::new(token)));
-                if chain.iter().all(|bearer| bearer.is_live(now))
-                    && chain
-                        .iter()
-                        .any(|bearer| matches!(bearer, Bearer::Service(each) if is_selected(&each.grant)))
-                {
+            for accessor in candidates(&TokenGroups::read(&*view)?) {
+                if let Some(token) = service_token_live(&*view, &accessor, now)? {
                     found.accessors.push(accessor);
-                    found.leases += leases::count_owned(&*view, &fingerprint)?;
+                    found.leases += leases::count_owned(&*view, &token.grant.fingerprint)?;
                 }
             }
             Ok(found)

@@ -2,12 +2,16 @@
 
 use hyperion_vault_core::identity::{Identity, StoredIdentity};
 use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::policy_name::PolicyNames;
 use hyperion_vault_core::service_token::ServiceToken;
+use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
+use hyperion_vault_core::state::table::service_tokens;
+use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups};
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_core::token::Token;
 
-use super::scan::{Extent, visit_table};
+use super::scan::{Extent, PAGE_ROWS, visit_table};
 use crate::error::AppError;
 use crate::ports::View;
 
@@ -25,24 +29,32 @@ pub enum Order {
     SettingsFirst,
 }
 
+/// Skips the service tokens that have no role.
 pub async fn visit_all(
     view: &View,
     now: Timestamp,
     order: Order,
     visit: &mut (dyn FnMut(Holder<'_>) + Send),
 ) -> Result<(), AppError> {
-    visit_up_to(view, now, order, usize::MAX, visit).await.map(drop)
+    visit_up_to(view, now, order, usize::MAX, &|roles, _| !roles.is_empty(), visit).await.map(drop)
 }
 
-/// Examines up to `rows_max` rows of each table, and all named tokens, whose number is limited.
+/// Examines up to `rows_max` rows of each table, and all named tokens, whose number is limited. Service tokens are
+/// examined only if their roles and policies pass `is_sought`.
 pub(crate) async fn visit_up_to(
     view: &View,
     now: Timestamp,
     order: Order,
     rows_max: usize,
+    is_sought: &(dyn Fn(&[RoleName], &PolicyNames) -> bool + Sync),
     visit: &mut (dyn FnMut(Holder<'_>) + Send),
 ) -> Result<Extent, AppError> {
-    let mut extents = Vec::new();
+    let accessors: Vec<_> = TokenGroups::read(&**view)?
+        .iter()
+        .filter(|group| is_sought(&group.profile.roles, &group.profile.policies))
+        .flat_map(TokenGroup::accessors)
+        .collect();
+    let mut extents = Vec::from_iter((accessors.len() > rows_max).then_some(Extent::Truncated));
     for is_settings in [order == Order::SettingsFirst, order == Order::IdentitiesFirst] {
         extents.push(if is_settings {
             visit_table(view, rows_max, |row: StoredSetting| visit(Holder::Setting(&row))).await?
@@ -56,12 +68,14 @@ pub(crate) async fn visit_up_to(
         }
     };
     extents.push(visit_table(view, usize::MAX, named).await?);
-    let service = |token: ServiceToken| {
-        if token.is_live(now) {
+    for (visited, accessor) in accessors.iter().take(rows_max).enumerate() {
+        if visited % PAGE_ROWS == PAGE_ROWS - 1 {
+            tokio::task::yield_now().await;
+        }
+        if let Some(token) = service_tokens::get(&AsStored(&**view), accessor)?.filter(|it| it.is_live(now)) {
             visit(Holder::ServiceToken(&token));
         }
-    };
-    extents.push(visit_table(view, rows_max, service).await?);
+    }
     Ok(if extents.contains(&Extent::Truncated) { Extent::Truncated } else { Extent::Complete })
 }
 

@@ -1,10 +1,13 @@
 //! `hyperion-vault session` and `share`: lists and revokes what logins and one-time shares have left behind.
 
 use clap::{Args, Subcommand};
+use hyperion_vault_api::client::{Client, ClientError};
+use hyperion_vault_api::tokens::GivenTokenInfo;
 
 use super::{Confirmation, say};
 use crate::failure::with_hint;
 use crate::grants::service_tokens_table;
+use crate::http_status::INVALID;
 use crate::output::{self, Format, table, whole_secs};
 use crate::remote::{Remote, block_on};
 
@@ -48,14 +51,25 @@ fn parse_accessor(text: &str) -> Result<String, &'static str> {
     accessor.map(|accessor| accessor.to_string()).ok_or("must be 32 hexadecimal digits")
 }
 
+async fn sessions_of(client: &Client, who: Option<&str>) -> Result<Vec<GivenTokenInfo>, ClientError> {
+    let Some(who) = who.map(str::to_lowercase) else { return client.list_given_tokens().await };
+    match client.find_given_tokens(&who).await {
+        // An older server cannot search.
+        Err(error) if error.status() == Some(INVALID) => {
+            let mut sessions = client.list_given_tokens().await?;
+            sessions.retain(|session| session.identity.to_lowercase().contains(&who));
+            Ok(sessions)
+        }
+        found => found,
+    }
+}
+
 pub(super) fn run_session(args: &SessionArgs) -> anyhow::Result<()> {
     let client = args.remote.client()?;
     block_on(async {
         match &args.command {
             SessionCommand::List { who, format } => {
-                let mut sessions = client.list_given_tokens().await.map_err(with_hint)?;
-                let who = who.as_deref().unwrap_or_default().to_lowercase();
-                sessions.retain(|session| session.identity.to_lowercase().contains(&who));
+                let sessions = sessions_of(&client, who.as_deref()).await.map_err(with_hint)?;
                 output::print(format, &sessions, |sessions| service_tokens_table(sessions))
             }
             SessionCommand::Revoke { accessor, confirmation } => {

@@ -8,9 +8,10 @@ use hyperion_vault_core::identity::{Identity, IdentityId};
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_core::project::Project;
-use hyperion_vault_core::service_token::TokenGrant;
+use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::Command;
 use hyperion_vault_core::state::command::RevokeToken;
+use hyperion_vault_core::state::token_index::TokenProfile;
 
 use crate::owners::Owners;
 use crate::owners::members::{assignee, remove_grants};
@@ -42,7 +43,7 @@ impl Owners {
             && token.kind == SubjectKind::ServiceToken
         {
             let tokens =
-                TokenSelection::find(&self.replica, move |own| own.accessor.to_string() == name).await?;
+                TokenSelection::of(&self.replica, Accessor::parse(&name).into_iter().collect()).await?;
             return tokens.revoke(&self.replica, audit).await;
         }
         let plan = |view: &View| {
@@ -106,8 +107,9 @@ impl Owners {
     fn current(&self, view: &View, project: &Project) -> Result<Project, AppError> {
         self.projects
             .all(view)?
-            .into_iter()
+            .iter()
             .find(|found| found.id == project.id)
+            .cloned()
             .ok_or(AppError::NO_SUCH_PROJECT)
     }
 }
@@ -124,7 +126,7 @@ fn ids_of(holder: &Subject) -> Vec<IdentityId> {
     holder.record().into_iter().flat_map(|record| record.merged.iter().copied()).chain(holder.id).collect()
 }
 
-fn tokens_with(person: &Subject, grant: Grant) -> impl Fn(&TokenGrant) -> bool + Send + use<> {
+fn tokens_with(person: &Subject, grant: Grant) -> impl Fn(&TokenProfile) -> bool + Send + use<> {
     let ids = ids_of(person);
     let login = person.name.clone();
     move |token| {

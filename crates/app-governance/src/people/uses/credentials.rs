@@ -4,9 +4,8 @@ use hyperion_vault_app::access::app_role_paths::AppRolePaths;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::state::scan::scan_table;
 use hyperion_vault_core::auth::AppRoleSecretId;
-use hyperion_vault_core::service_token::ServiceToken;
-use hyperion_vault_core::state::Bearer;
 use hyperion_vault_core::state::table::tokens;
+use hyperion_vault_core::state::token_index::{TokenGroups, TokenProfile};
 use hyperion_vault_core::time::Timestamp;
 
 use super::{Place, Survey, UsedItem};
@@ -38,12 +37,11 @@ impl Survey {
                 items.push(UsedItem::new(Place::Token(name), "named token", token.created_at, last));
             }
         }
-        for token in scan_table::<ServiceToken>(&*self.view) {
+        for token in TokenGroups::read(&*self.view)?.tokens(&*self.view, TokenProfile::is_orphan) {
             let token = token?;
             let accessor = token.grant.accessor;
             let created_at = token.grant.created_at;
-            let is_orphan = !token.grant.is_login && token.grant.parent.is_none();
-            if is_orphan && created_at <= start && Bearer::Service(Box::new(token)).is_live(self.now) {
+            if created_at <= start && token.is_live(self.now) {
                 let last = self.last_use(&Credential::Token(accessor.to_string()))?;
                 items.push(UsedItem::new(
                     Place::Token(accessor.to_string()),

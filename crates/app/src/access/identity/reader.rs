@@ -61,22 +61,12 @@ impl<'a> IdentityReader<'a> {
 
     /// Returns the direct and inherited groups.
     pub fn groups_of(&self, member: &Identity) -> Result<Vec<Identity>, ResolveError> {
-        let mut seen = BTreeSet::new();
-        let mut groups = Vec::new();
-        let mut pending = Vec::from_iter(member.groups.iter().copied());
-        while let Some(id) = pending.pop() {
-            if seen.insert(id)
-                && let Some(stored) = identities::get(self.rows, IdentityKind::Group, id)?
-            {
-                let group = self.authentic(stored)?.identity;
-                pending.extend(&group.groups);
-                groups.push(group);
-            }
-            if groups.len() > IDENTITY_GROUPS_MAX {
-                return Err(ResolveError::Unusable("entity belongs to too many groups"));
-            }
-        }
-        Ok(groups)
+        inherited_groups(member, |id| self.authentic_group(id))
+    }
+
+    pub(super) fn authentic_group(&self, id: IdentityId) -> Result<Option<Identity>, ResolveError> {
+        let stored = identities::get(self.rows, IdentityKind::Group, id)?;
+        stored.map(|stored| Ok(self.authentic(stored)?.identity)).transpose()
     }
 
     fn authentic(&self, stored: StoredIdentity) -> Result<StoredIdentity, ResolveError> {
@@ -140,4 +130,25 @@ impl<'a> IdentityReader<'a> {
             |id: &IdentityId| Ok(identities::contains(self.rows, IdentityKind::Group, *id)?.then_some(*id));
         groups.iter().filter_map(|id| exists(id).transpose()).collect()
     }
+}
+
+pub(super) fn inherited_groups(
+    member: &Identity,
+    read: impl Fn(IdentityId) -> Result<Option<Identity>, ResolveError>,
+) -> Result<Vec<Identity>, ResolveError> {
+    let mut seen = BTreeSet::new();
+    let mut groups = Vec::new();
+    let mut pending = Vec::from_iter(member.groups.iter().copied());
+    while let Some(id) = pending.pop() {
+        if seen.insert(id)
+            && let Some(group) = read(id)?
+        {
+            pending.extend(&group.groups);
+            groups.push(group);
+        }
+        if groups.len() > IDENTITY_GROUPS_MAX {
+            return Err(ResolveError::Unusable("entity belongs to too many groups"));
+        }
+    }
+    Ok(groups)
 }

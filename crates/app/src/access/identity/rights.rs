@@ -4,6 +4,7 @@
 //! [`RightsReader::logins`] combines them. Guards, access reviews and offboarding all start from its result.
 
 mod admin;
+mod memo;
 mod named;
 mod sso_user;
 
@@ -27,8 +28,8 @@ pub(crate) use admin::Admin;
 pub use named::Candidate;
 pub use sso_user::SsoUser;
 
+use super::IdentityReader;
 use super::login::alias_name;
-use super::{IdentityReader, ResolveError};
 use crate::access::logins::{group_mappings, user_mapping, with_group_rights};
 use crate::error::AppError;
 use crate::state::scan::{scan_identities, scan_settings};
@@ -70,6 +71,7 @@ pub struct RightsReader<'a> {
     mounts: BTreeMap<AuthName, AuthMount>,
     settings: RefCell<BTreeMap<(AuthName, SettingKind), Rc<Settings>>>,
     external_groups: OnceCell<Vec<Identity>>,
+    memo: memo::Memo,
 }
 
 impl<'a> RightsReader<'a> {
@@ -89,6 +91,7 @@ impl<'a> RightsReader<'a> {
             mounts,
             settings: RefCell::default(),
             external_groups: OnceCell::new(),
+            memo: memo::Memo::default(),
         })
     }
 
@@ -146,6 +149,9 @@ impl<'a> RightsReader<'a> {
         let accessor = TokenText::parse(&mount.api_accessor()).map_err(AppError::internal)?;
         let name = alias_name(name)?;
         let key = UniqueKey::AliasName { mount_accessor: accessor.as_str(), name: name.as_str() };
+        if let Some(known) = self.memo.entity(key) {
+            return Ok(known.entity.clone());
+        }
         if let Some(stored) = identities::find(self.identities.rows, IdentityKind::Entity, key)? {
             return Ok(stored.identity);
         }
@@ -198,14 +204,6 @@ impl<'a> RightsReader<'a> {
         }
         entity.groups.extend(joined);
         self.mapped(path, token, &groups, user.as_ref())
-    }
-
-    fn resolved(&self, entity: Identity) -> Result<Option<ResolvedEntity>, AppError> {
-        match self.identities.groups_of(&entity) {
-            Ok(groups) => Ok(Some(ResolvedEntity { entity, groups })),
-            Err(ResolveError::Failed(error)) => Err(error),
-            Err(ResolveError::Missing | ResolveError::Unusable(_)) => Ok(None),
-        }
     }
 
     fn role_of(

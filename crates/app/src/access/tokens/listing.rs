@@ -4,9 +4,12 @@ use std::fmt;
 
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::policy::AdminPermit;
-use hyperion_vault_core::service_token::Accessor;
+use hyperion_vault_core::service_token::{Accessor, ServiceToken};
+use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::{service_tokens, tokens};
-use hyperion_vault_core::state::{Bearer, Refusal};
+use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups};
+use hyperion_vault_core::state::{Bearer, Refusal, Rows, ancestors, login_sources_valid};
+use hyperion_vault_core::time::Timestamp;
 
 use super::Tokens;
 use crate::access::service_tokens::TokenRef;
@@ -79,15 +82,63 @@ impl Tokens {
             }
         }
         if kinds != TokenKinds::Named && limit > 0 {
+            let now = self.replica.now(&view)?;
             for token in service_tokens::page(&*view, last_accessor, limit)? {
                 (page.after, limit) = (Some(TokenCursor::Service(token.grant.accessor)), limit - 1);
-                page.tokens.extend(
-                    TokenRef::Accessor(token.grant.accessor).find_valid(&self.replica, &self.grants)?,
-                );
+                page.tokens.extend(self.if_valid(&*view, token, now)?);
             }
         }
         page.after.take_if(|_| limit > 0);
         Ok(page)
+    }
+
+    /// Like [`Tokens::page`], for the service tokens whose identity contains `text` in any case.
+    pub fn page_by_identity(
+        &self,
+        _: AdminPermit,
+        text: &str,
+        after: Option<&TokenCursor>,
+        limit: usize,
+    ) -> Result<TokenPage, AppError> {
+        let view = self.replica.view();
+        let groups = TokenGroups::read(&*view)?;
+        let now = self.replica.now(&view)?;
+        let text = text.to_lowercase();
+        let matching = groups.iter().filter(|it| it.profile.identity.as_str().to_lowercase().contains(&text));
+        let mut accessors = Vec::from_iter(matching.flat_map(TokenGroup::accessors));
+        if let Some(TokenCursor::Service(last)) = after {
+            accessors.retain(|accessor| accessor > last);
+        }
+        let has_more = accessors.len() > limit;
+        if has_more {
+            accessors.select_nth_unstable(limit);
+            accessors.truncate(limit);
+        }
+        accessors.sort_unstable();
+        let mut tokens = Vec::new();
+        for accessor in &accessors {
+            let Some(token) = service_tokens::get(&*view, accessor)? else { continue };
+            tokens.extend(self.if_valid(&*view, token, now)?);
+        }
+        Ok(TokenPage { tokens, after: accessors.pop().filter(|_| has_more).map(TokenCursor::Service) })
+    }
+
+    /// Decides like [`TokenRef::find_valid`], for a row that was just read.
+    fn if_valid(
+        &self,
+        rows: &dyn Rows,
+        token: ServiceToken,
+        now: Timestamp,
+    ) -> Result<Option<Bearer>, AppError> {
+        // Neither ancestors nor login sources are judged by a sealed field.
+        let stored = &AsStored(rows);
+        let Some(ancestors) = ancestors(stored, token.grant.parent)? else { return Ok(None) };
+        let bearer = Bearer::Service(Box::new(token));
+        let chain = || [&bearer].into_iter().chain(&ancestors);
+        let is_valid = chain().all(|each| each.is_live(now))
+            && self.grants.is_authentic_bearer(&bearer)?
+            && login_sources_valid(stored, chain(), now)?;
+        Ok(is_valid.then_some(bearer))
     }
 
     /// Returns the listed token with this name or accessor.

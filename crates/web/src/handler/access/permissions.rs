@@ -64,7 +64,9 @@ pub(crate) fn table(
     grants: &[Grant],
     all: &[Subject],
 ) -> Result<Table, HandlerError> {
-    let roles = ui.roles.list(user.reviewer()?)?;
+    let roles = ui
+        .roles
+        .list_where(user.reviewer()?, |role| grants.iter().any(|it| it.name() == role.name.as_str()))?;
     let rows = grants.iter().zip(links::existing(user, grants, all)).map(|(grant, link)| {
         let rules = match grant {
             Grant::Role(name) => {

@@ -6,7 +6,7 @@ mod relink;
 mod second_factors;
 mod verdicts;
 
-use hyperion_vault_app_governance::review::{Scope, Subject};
+use hyperion_vault_app_governance::review::Subject;
 use hyperion_vault_audit::Action;
 use hyperion_vault_core::auth::SettingKind;
 use hyperion_vault_pipeline::Call;
@@ -69,7 +69,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
         Err(people) => return offer_choice(page_of(&user, call, &name), &people, call),
     };
     let mut page = page_about(&user, call, &person);
-    let existing = ui.access_review.directory(permit, Scope::Everything).await?.subjects;
+    let existing = ui.access_review.around(permit, &person).await?.subjects;
     let group = |name: String| {
         Link::optional(&name, user.manages(Area::Groups).then(|| links::address("group", &[("name", &name)])))
     };

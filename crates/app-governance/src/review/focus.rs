@@ -1,0 +1,166 @@
+//! Narrows a review to the subjects that a question concerns, so that the rows of the others need not be verified.
+//!
+//! A focus only leaves subjects out. Each one that remains is the same as in a complete review.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::auth::{AuthMethod, AuthName};
+use hyperion_vault_core::identity::{Alias, Identity, IdentityId, IdentityKind, Naming, StoredIdentity};
+use hyperion_vault_core::policy::fold_case;
+
+use super::directory::Collector;
+use super::sessions::Session;
+use super::subject::Rights;
+use super::{AccessReview, Directory, Scope, Subject};
+
+type LoginTest<'a> = &'a dyn Fn(AuthMethod, &Naming<'_>) -> bool;
+type RightsTest<'a> = &'a dyn Fn(&Subject, &Rights) -> Result<bool, AppError>;
+
+/// The tests see unverified rows. A login that is linked to one that passes remains too.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Focus<'a> {
+    /// Selects users and the aliases of entities.
+    logins: Option<LoginTest<'a>>,
+    /// Selects a subject of any kind, if it passes with its configured rights or those of a token.
+    rights: Option<RightsTest<'a>>,
+}
+
+impl<'a> Focus<'a> {
+    pub(super) fn rights(test: RightsTest<'a>) -> Focus<'a> {
+        Focus { logins: None, rights: Some(test) }
+    }
+
+    pub(super) fn has_rights_test(self) -> bool {
+        self.rights.is_some()
+    }
+}
+
+/// The logins that the focus has left out. Their tokens must not be taken for someone else's.
+#[derive(Default)]
+pub(super) struct LeftOut {
+    /// Each entity with the path of an auth method.
+    pub aliases: BTreeSet<(IdentityId, AuthName)>,
+    /// Each as `METHOD/NAME`.
+    pub names: BTreeSet<String>,
+    /// By `METHOD/NAME`, the entity of each user who has one, and whether it remains.
+    users: BTreeMap<String, (IdentityId, bool)>,
+}
+
+impl AccessReview {
+    /// Has the people and machines whose login passes `test`, and all other kinds of subjects.
+    pub(crate) fn load_logins(&self, scope: Scope, test: LoginTest<'_>) -> Result<Directory, AppError> {
+        self.load_for(scope, Focus { logins: Some(test), rights: None })
+    }
+
+    /// Has all subjects that `who` can mean.
+    pub(crate) fn load_named(&self, scope: Scope, who: &str) -> Result<Directory, AppError> {
+        self.load_named_and(scope, who, &|_| false)
+    }
+
+    /// Also has the subjects that pass `is_needed`. It does not see the people and machines with other names.
+    pub(crate) fn load_named_and(
+        &self,
+        scope: Scope,
+        who: &str,
+        is_needed: &dyn Fn(&Subject) -> bool,
+    ) -> Result<Directory, AppError> {
+        let without_kind = who.split_once(':').map(|(_, name)| name);
+        let logins =
+            |_, login: &Naming<'_>| [who].into_iter().chain(without_kind).any(|who| login.fit(who).is_some());
+        let rights = |subject: &Subject, _: &Rights| {
+            Ok(subject.sso_user.is_some() || is_needed(subject) || subject.fit(who).is_some())
+        };
+        self.load_for(scope, Focus { logins: Some(&logins), rights: Some(&rights) })
+    }
+}
+
+impl Collector<'_> {
+    /// Keeps the namesakes of the selected entities too, because a label must tell a person from them.
+    pub(super) fn narrow_entities(&mut self, entities: &mut Vec<StoredIdentity>) {
+        let Some(test) = self.focus.logins else { return };
+        let mounts = self.rights.mounts().iter();
+        let mounts = BTreeMap::from_iter(mounts.map(|(path, mount)| (mount.api_accessor(), (path, mount))));
+        let passes = |entity: &Identity, alias: &Alias| {
+            mounts.get(alias.mount_accessor.as_str()).is_some_and(|(path, mount)| {
+                let login = Naming::new(IdentityKind::Entity, Some(path.as_str()), alias.name.as_str());
+                // The people of a federation are not named like their aliases.
+                self.rights.declaration(mount).federation.is_some()
+                    || test(mount.method, &Naming { record: Some(entity), alias: Some(alias), ..login })
+            })
+        };
+        let label = |alias: &Alias| fold_case(alias.known_name());
+        let all = entities.iter().map(|stored| &stored.identity);
+        let selected = all.filter(|entity| entity.aliases.iter().any(|alias| passes(entity, alias)));
+        let labels = BTreeSet::from_iter(selected.flat_map(|entity| &entity.aliases).map(label));
+        entities.retain(|StoredIdentity { identity, .. }| {
+            let remains = identity.aliases.iter().any(|alias| labels.contains(&label(alias)));
+            for alias in &identity.aliases {
+                let Some((path, mount)) = mounts.get(alias.mount_accessor.as_str()) else { continue };
+                if mount.method == AuthMethod::UserPass {
+                    let name = format!("{path}/{}", alias.name.as_str().to_ascii_lowercase());
+                    self.left_out.users.insert(name, (identity.id, remains));
+                } else if mount.method.has_shared_roles() && !remains {
+                    self.left_out.aliases.insert((identity.id, (*path).clone()));
+                    self.left_out.names.insert(format!("{path}/{}", alias.name));
+                }
+            }
+            remains
+        });
+    }
+
+    /// Must follow [`Collector::narrow_entities`].
+    pub(super) fn leaves_out_user(&mut self, path: &AuthName, name: &AuthName) -> bool {
+        let Some(test) = self.focus.logins else { return false };
+        let login = Naming::new(IdentityKind::Entity, Some(path.as_str()), name.as_str());
+        let entity =
+            self.left_out.users.get(&format!("{path}/{}", name.as_str().to_ascii_lowercase())).copied();
+        if entity.map_or_else(|| test(AuthMethod::UserPass, &login), |(_, remains)| remains) {
+            return false;
+        }
+        self.left_out.aliases.extend(entity.map(|(id, _)| (id, path.clone())));
+        self.left_out.names.insert(format!("{path}/{name}"));
+        true
+    }
+
+    /// Whether a subject passes with the rights that it has so far.
+    pub(super) fn is_in_focus(&self, subject: &Subject) -> Result<bool, AppError> {
+        for rights in &subject.rights {
+            if self.passes(subject, rights)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the positions of the subjects that remain.
+    pub(super) fn in_focus(&self, sessions: &[Session<'_>]) -> Result<BTreeSet<usize>, AppError> {
+        let mut found = BTreeSet::new();
+        for (position, subject) in self.subjects.iter().enumerate() {
+            found.extend(self.is_in_focus(subject)?.then_some(position));
+        }
+        for session in sessions {
+            if !found.contains(&session.holder)
+                && let Some(holder) = self.subjects.get(session.holder)
+                && self.passes(holder, &self.claimed_rights(session.group)?)?
+            {
+                found.insert(session.holder);
+            }
+        }
+        let ids = BTreeSet::from_iter(found.iter().filter_map(|position| self.subjects.get(*position)?.id));
+        let linked =
+            self.subjects.iter().enumerate().filter(|(_, it)| it.id.is_some_and(|id| ids.contains(&id)));
+        found.extend(linked.map(|(position, _)| position));
+        Ok(found)
+    }
+
+    fn passes(&self, subject: &Subject, rights: &Rights) -> Result<bool, AppError> {
+        match self.focus.rights {
+            None => Ok(true),
+            Some(test) if rights.may_have_temporary() => {
+                test(subject, &self.review.with_temporary(self.view, rights.clone())?)
+            }
+            Some(test) => test(subject, rights),
+        }
+    }
+}
