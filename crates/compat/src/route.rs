@@ -412,7 +412,7 @@ pub fn resolve(method: &str, is_list: bool, path: &str, mounted: &Mounted) -> (&
     let mut is_known = false;
     for row in rows {
         let Some(parameter) = match_pattern(row.route.path, &listed_path) else { continue };
-        let has_method = method != "HEAD" || row.route.endpoint.operation == O::ReadHealth;
+        let has_method = method != "HEAD" || row.route.is_probe();
         if verb == Some(row.verb) && has_method {
             return (row, parameter.to_owned());
         }

@@ -17,8 +17,8 @@ use std::time::{Duration, SystemTime};
 use axum::body::{Body, HttpBody};
 use futures::FutureExt;
 use futures::future::{Either, pending, ready};
-use http::header::{CONNECTION, DATE};
-use http::{HeaderValue, Request, Response, Version};
+use http::header::{CONNECTION, CONTENT_LENGTH, DATE};
+use http::{HeaderValue, Method, Request, Response, Version};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::rt::Executor;
@@ -236,6 +236,15 @@ fn with_date(mut response: Response<Body>) -> Response<Body> {
     response
 }
 
+/// Turns a response into one to `HEAD`. hyper does that only for HTTP/1.
+fn without_body(response: Response<Body>) -> Response<Body> {
+    let (mut head, body) = response.into_parts();
+    if let Some(length) = body.size_hint().exact().filter(|length| *length > 0) {
+        head.headers.entry(CONTENT_LENGTH).or_insert(length.into());
+    }
+    Response::from_parts(head, Body::empty())
+}
+
 fn http_builder(limits: &ConnectionLimits, tasks: Tasks) -> auto::Builder<Tasks> {
     let mut builder = auto::Builder::new(tasks);
     builder
@@ -450,6 +459,7 @@ impl<A: Handler> Server<A> {
             if let Some(certificates) = &certificates {
                 request.extensions_mut().insert(certificates.clone());
             }
+            let is_head = request.method() == Method::HEAD;
             let admit = |permit| Admitted {
                 handler: handler.clone(),
                 activity: opened.clone(),
@@ -467,7 +477,10 @@ impl<A: Handler> Server<A> {
                 Ok(admitted) => Either::Left(tasks.begin_request(admitted.respond(request))),
                 Err(_) => Either::Right(ready(handler.overloaded()).boxed()),
             };
-            response.map(with_date).map(Ok::<_, Infallible>)
+            response
+                .map(move |response| if is_head { without_body(response) } else { response })
+                .map(with_date)
+                .map(Ok::<_, Infallible>)
         });
         let head = HeaderTimer::start(self.limits.headers_max, activity.clone());
         let stream = TimeoutStream::new(stream, head, self.limits.write_stall_max);

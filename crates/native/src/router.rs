@@ -3,6 +3,7 @@
 use hyperion_vault_pipeline::{MatchedRoute, RequestError, router};
 
 use crate::endpoints::{Endpoint, ROUTES};
+use crate::spec::Access;
 
 /// Matches the raw `path` to an endpoint. A secret name may contain `/` or `%2F`. A final segment such as `/rotate`
 /// selects an operation only if its slash is unescaped.
@@ -10,7 +11,13 @@ use crate::endpoints::{Endpoint, ROUTES};
 /// # Errors
 /// See [`router::resolve`].
 pub(crate) fn resolve(method: &str, path: &str) -> Result<MatchedRoute<Endpoint>, RequestError> {
-    router::resolve(&ROUTES, method, path, |endpoint: Endpoint| endpoint.spec().takes_slash)
+    router::resolve(
+        &ROUTES,
+        method,
+        path,
+        |endpoint| endpoint.spec().takes_slash,
+        |route| route.endpoint.spec().access == Access::Public,
+    )
 }
 
 #[cfg(test)]

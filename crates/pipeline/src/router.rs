@@ -10,7 +10,7 @@ use crate::route::{MatchedRoute, Route};
 pub const PARAMETER: &str = "{name}";
 
 /// Returns the first route that matches `method` and the raw `path`. `takes_slash` selects the endpoints whose
-/// parameter may contain an unescaped `/`.
+/// parameter may contain an unescaped `/`. The `GET` routes that `is_public` selects also answer `HEAD`.
 ///
 /// # Errors
 /// [`RequestError::NoSuchPath`], or [`RequestError::Method`] if the path does not support the method.
@@ -19,6 +19,7 @@ pub fn resolve<E: Copy>(
     method: &str,
     path: &str,
     takes_slash: fn(E) -> bool,
+    is_public: fn(&Route<E>) -> bool,
 ) -> Result<MatchedRoute<E>, RequestError> {
     let mut other_methods = Vec::new();
     for route in routes {
@@ -26,7 +27,7 @@ pub fn resolve<E: Copy>(
         if parameter.contains('/') && !takes_slash(route.endpoint) {
             continue;
         }
-        if route.method == method {
+        if route.method == method || (method == "HEAD" && route.method == "GET" && is_public(route)) {
             let decoded = percent_decode_str(parameter).decode_utf8();
             let parameter = decoded.map_err(|_| RequestError::NoSuchPath)?.into_owned();
             return Ok(MatchedRoute { route, parameter, mount: Mount::default() });

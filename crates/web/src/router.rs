@@ -1,6 +1,6 @@
 //! Resolves a method and path to an endpoint.
 
-use hyperion_vault_pipeline::{MatchedRoute, RequestError, router};
+use hyperion_vault_pipeline::{MatchedRoute, RequestError, Route, router};
 
 use crate::endpoints::{Endpoint, ROUTES};
 use crate::mount;
@@ -9,8 +9,8 @@ pub(crate) fn resolve(method: &str, path: &str) -> Result<MatchedRoute<Endpoint>
     // Bookmarks and health checks name the pages of Vault's UI.
     let path = if path.starts_with("/ui/vault/") { "/ui" } else { path };
     let in_mount = mount::split(path);
-    let matched =
-        router::resolve(&ROUTES, method, in_mount.as_ref().map_or(path, |(_, page)| page), |_| true)?;
+    let page = in_mount.as_ref().map_or(path, |(_, page)| page);
+    let matched = router::resolve(&ROUTES, method, page, |_| true, Route::is_probe)?;
     if in_mount.is_none() || mount::has_page(matched.route.endpoint) {
         Ok(matched)
     } else {

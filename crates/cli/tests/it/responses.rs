@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use hyperion_vault_fixtures::prerequisite::{self, require_program};
 use serde_json::Value;
 
 use crate::audit_log::find_record;
@@ -35,6 +36,32 @@ fn error_message(response: &RawResponse) -> String {
     let body: Value = serde_json::from_str(&response.body).unwrap();
     assert_eq!(body.as_object().unwrap().len(), 1, "{body}");
     body["error"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn head_gets_the_status_and_length_of_get_on_public_routes() {
+    require_program("curl");
+    let vault = Vault::start(&[]);
+    for protocol in ["--http1.1", "--http2-prior-knowledge"] {
+        let curl = |method: &str, path: &str| {
+            let output = prerequisite::command("curl")
+                .args(["--noproxy", "*", "--output", "/dev/null", protocol, method])
+                .args(["--write-out", "%{http_code} %header{content-length}"])
+                .arg(format!("http://{}{path}", vault.address()))
+                .output()
+                .unwrap();
+            assert!(output.status.success(), "{protocol} {method} {path}: {output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        for path in ["/healthz", "/readyz", "/servingz", "/v1/sys/health", "/v1/sys/init", "/ui/sign-in"] {
+            let answer = curl("--head", path);
+            assert!(answer.starts_with("200 "), "{protocol} {path}: {answer}");
+            assert_eq!(answer, curl("--get", path), "{protocol} {path}");
+        }
+        for (path, status) in [("/", "303"), ("/v1/secrets/a", "405"), ("/ui/signed-in", "405")] {
+            assert!(curl("--head", path).starts_with(status), "{protocol} {path}");
+        }
+    }
 }
 
 #[tokio::test]
