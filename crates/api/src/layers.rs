@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::projects::{EnvironmentRename, ProjectInfo};
+use crate::projects::ProjectInfo;
 
 /// Asks for the layers of the secret that a request reads. If it has any, the same header of the response has an
 /// [`EnvironmentLayers`] as JSON.
@@ -45,9 +45,6 @@ pub struct ProjectDetails {
     /// The listed environments that are layers or are shared, even if the caller cannot see what inherits them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inherited: Vec<String>,
-    /// How the environments came to their paths, oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub renames: Vec<EnvironmentRename>,
 }
 
 impl From<ProjectInfo> for ProjectDetails {
@@ -58,7 +55,6 @@ impl From<ProjectInfo> for ProjectDetails {
             shares: BTreeMap::new(),
             offered: Vec::new(),
             inherited: Vec::new(),
-            renames: Vec::new(),
         }
     }
 }

@@ -31,10 +31,7 @@ pub(crate) async fn read(projects: &Projects, call: &mut Call) -> HandlerResult 
     let caller = call.principal()?;
     call.no_query()?;
     let summary = projects.show(&caller, &call.parameter)?;
-    let renames = renames_of(projects, &caller, &summary)?;
-    let mut details = details(summary);
-    details.renames = renames;
-    Ok(respond::json(StatusCode::OK, &details))
+    Ok(respond::json(StatusCode::OK, &details(summary)))
 }
 
 pub(crate) async fn list_renames(projects: &Projects, call: &mut Call) -> HandlerResult {

@@ -173,8 +173,8 @@ async fn deleted_secrets_and_audit_history_follow_a_rename() {
     let records = ada.get("@/store/audit", 200).await.to_string();
     let seen = ["shop/earlier", "shop/dev", "store/local", "shop/later"].map(|name| records.contains(name));
     assert_eq!(seen, [false, true, true, false], "{records}");
-    let shown = admin.holder("shop-prod-read").await.get("@/store", 200).await;
-    assert_eq!(shown["renames"].as_array().unwrap().len(), 1, "{shown}");
+    let shown = admin.holder("shop-prod-read").await.get("admin/renames/secret/store", 200).await;
+    assert_eq!(shown.as_array().unwrap().len(), 1, "{shown}");
 }
 
 #[tokio::test]
