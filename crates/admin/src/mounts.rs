@@ -221,7 +221,11 @@ impl Admin {
     pub async fn check_removable_mount(&self, path: &str) -> Result<Option<Mount>> {
         match mount_path(path)? {
             BUILT_IN_MOUNT => Err(invalid(format!("the built-in mount {path} cannot be moved or disabled"))),
-            path => unless_denied(self.mount_entry(path).await),
+            path => match self.mount_entry(path).await {
+                // It is disabled but still has leases, for which another request waits again.
+                Err(error) if error.has_code(ErrorCode::Conflict) => Ok(None),
+                entry => unless_denied(entry),
+            },
         }
     }
 

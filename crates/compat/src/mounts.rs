@@ -11,12 +11,14 @@ use hyperion_vault_app::mounts::MountChange;
 use hyperion_vault_core::auth::{AuthMount, InertFields, KvMount, SecretsMount, TokenType};
 use hyperion_vault_core::error_code::ErrorCode;
 use hyperion_vault_core::mount::{self, BUILT_IN_MOUNT, CUBBYHOLE_MOUNT, FixedMount, MountId};
+use hyperion_vault_core::policy::Capability;
 use hyperion_vault_core::policy::call::{
     DisableAuthMethod, EnableAuthMethod, TuneAuthMethod, TuneMount, TuneRoute,
 };
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_core::token_limits::SYSTEM_TTL_MAX;
+use hyperion_vault_engine::nulls;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
 
@@ -84,6 +86,7 @@ struct MountConfig {
 }
 
 /// The mount that a `sys/` path refers to.
+#[derive(Clone, Copy)]
 enum MountPath<'a> {
     Secrets(&'a str),
     Auth(&'a str),
@@ -97,6 +100,43 @@ impl<'a> MountPath<'a> {
             Some(name) => MountPath::Auth(name),
             None => MountPath::Secrets(path.strip_prefix("sys/mounts/").unwrap_or(path)),
         }
+    }
+
+    /// As in Vault, a read of a path below a mount describes that mount, provided that the caller may know of it.
+    fn enclosing(self, api: &VaultApi, call: &mut Call) -> Result<MountPath<'a>, RequestError> {
+        if is_own_client(call) {
+            return Ok(self);
+        }
+        let (MountPath::Secrets(path) | MountPath::Auth(path)) = self;
+        for name in mount::enclosing_paths(path).filter(|name| *name != path) {
+            let (found, full) = match self {
+                MountPath::Secrets(_) if api.secret_mounts.any_at(name)?.is_some() => {
+                    (MountPath::Secrets(name), name.to_owned())
+                }
+                MountPath::Auth(_)
+                    if api.mounts.login(name)?.is_some() && api.mounts.login(path)?.is_none() =>
+                {
+                    (MountPath::Auth(name), format!("auth/{name}"))
+                }
+                _ => continue,
+            };
+            let acl = &call.principal()?.acl;
+            if acl.has_access_under(&format!("{full}/"))
+                || acl.permits(&format!("sys/mounts/{full}"), Capability::Read)
+            {
+                return Ok(found);
+            }
+        }
+        Ok(self)
+    }
+}
+
+/// Every release of our CLI reads a mount to learn whether it is at exactly that path, and would otherwise take a
+/// folder for a mount. The earliest releases send no user agent.
+fn is_own_client(call: &Call) -> bool {
+    match call.headers.get("user-agent") {
+        Some(agent) => agent.as_bytes().starts_with(b"hyperion-vault/"),
+        None => call.headers.contains_key("authorization"),
     }
 }
 
@@ -217,8 +257,13 @@ fn auth_mounts(api: &VaultApi) -> Result<BTreeMap<String, Mount>, RequestError> 
     Ok(mounts.iter().map(|NamedMount { name, mount }| (format!("{name}/"), auth_mount(mount))).collect())
 }
 
-pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
-    Ok(Reply::flattened(&secrets_mounts(api)?))
+pub(crate) async fn list_secrets(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let mut mounts = secrets_mounts(api)?;
+    // Every release of `migrate` copies only the listed mounts, and this one still serves its secrets.
+    if !is_own_client(call) && api.secret_mounts.is_built_in_disabled()? {
+        mounts.remove(&format!("{BUILT_IN_MOUNT}/"));
+    }
+    Ok(Reply::flattened(&mounts))
 }
 
 pub(crate) async fn list_auth_methods(api: &VaultApi, _: &RouteMatch, _: &mut Call) -> HandlerResult {
@@ -235,12 +280,18 @@ pub(crate) async fn list_visible(api: &VaultApi, _: &RouteMatch, call: &mut Call
     Ok(Reply::json(&BTreeMap::from([("auth", auth), ("secret", secret)])))
 }
 
-pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
+pub(crate) async fn read(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let named = MountPath::new(&matched.path);
+    let path = if matched.path.starts_with("sys/mounts/") { named.enclosing(api, call)? } else { named };
     // Terraform matches these messages to detect a removed mount.
-    match MountPath::new(&matched.path) {
+    match path {
         MountPath::Secrets(name) => match api.kv_mount_at(name)? {
             Some(mount) => Ok(Reply::flattened(&mount)),
-            None => Err(rejected(ErrorCode::MountNotFound, format!("No secret engine mount at {name}/"))),
+            None => {
+                // Otherwise a second `terraform destroy` would forget the mount, and delete the vault's own key.
+                api.engines.host.check_disable_finished(name.trim_matches('/')).await?;
+                Err(rejected(ErrorCode::MountNotFound, format!("No secret engine mount at {name}/")))
+            }
         },
         MountPath::Auth(name) => match api.mounts.login(name)? {
             Some(mount) => Ok(Reply::flattened(&auth_mount(&mount))),
@@ -285,8 +336,9 @@ struct Tuning {
     inert: inert::Values,
 }
 
-pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Call) -> HandlerResult {
-    let mount = match MountPath::new(&matched.path) {
+pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
+    let path = MountPath::new(&matched.path).enclosing(api, call)?;
+    let mount = match path {
         MountPath::Secrets(CUBBYHOLE_MOUNT) => {
             Some(secrets_mount(CUBBYHOLE_MOUNT, api.cluster_id()?, &SecretsMount::default()))
         }
@@ -296,7 +348,7 @@ pub(crate) async fn read_tuning(api: &VaultApi, matched: &RouteMatch, _: &mut Ca
     let mount = mount.ok_or_else(|| {
         rejected(ErrorCode::MountNotFound, "cannot fetch sysview for this path: nothing is mounted there")
     })?;
-    let inherited = match MountPath::new(&matched.path) {
+    let inherited = match path {
         MountPath::Auth(name) if name != TOKEN_MOUNT => LOGIN_TTL_DEFAULT,
         _ => SYSTEM_TTL_MAX,
     };
@@ -322,21 +374,33 @@ pub(crate) async fn tune(api: &VaultApi, matched: &RouteMatch, call: &mut Call) 
                 .ok_or_else(|| rejected(ErrorCode::MountNotFound, format!("no mount at {name}/")))?;
             let change = secret_mounts::change(&Fields::parse(&body)?)?;
             let warning = is_upgrade(&api.kv_mount(&mount)?, &change.options).then(|| UPGRADED.to_owned());
-            if warning.is_some() {
+            let kept = null_warnings(&body, Some(api.kv_mount(&mount)?))?;
+            if warning.is_some() || !kept.is_empty() {
                 call.audit.set_success_status(200);
             }
             api.secret_mounts.tune(&caller.permit(TuneMount(mount))?, &change, &mut call.audit).await?;
-            return Ok(Reply::no_content().with_warnings(warning));
+            Ok(Reply::no_content().with_warnings(warning).with_warnings(kept))
         }
         MountPath::Auth(name) => {
             let change = auth_mount_change(&Fields::parse(&body)?)?;
             let route =
                 if matched.path.starts_with("sys/auth/") { TuneRoute::Auth } else { TuneRoute::Mounts };
             let permit = caller.permit(TuneAuthMethod((route, auth_name(name)?)))?;
+            let kept = null_warnings(&body, api.mounts.login(name)?.as_ref().map(auth_mount))?;
+            if !kept.is_empty() {
+                call.audit.set_success_status(200);
+            }
             api.mounts.tune(&permit, &change, &mut call.audit).await?;
+            Ok(Reply::no_content().with_warnings(kept))
         }
     }
-    Ok(Reply::no_content())
+}
+
+fn null_warnings(body: &[u8], mount: Option<Mount>) -> Result<Vec<String>, RequestError> {
+    let Some(mount) = mount else { return Ok(Vec::new()) };
+    let mut kept = mount.config.inert;
+    kept.insert("description".to_owned(), mount.description.into());
+    Ok(nulls::warnings_among(&Fields::parse(body)?, &kept.into()))
 }
 
 fn is_upgrade(mount: &Mount, options: &[(String, String)]) -> bool {
@@ -407,6 +471,6 @@ pub(crate) async fn enable_auth_method(
 
 pub(crate) async fn disable_auth_method(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
     let permit = call.principal()?.permit(DisableAuthMethod(auth_name(&call.parameter)?))?;
-    api.mounts.disable(&permit, &mut call.audit).await?;
+    api.engines.host.disable_auth_method(&api.mounts, &permit, &mut call.audit).await?;
     Ok(Reply::no_content())
 }

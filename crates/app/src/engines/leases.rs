@@ -16,9 +16,11 @@ mod misdated;
 mod prefix;
 mod queue;
 mod record;
+mod removal;
 mod renew;
 mod revoke;
 mod status;
+mod wait;
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};

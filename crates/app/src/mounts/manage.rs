@@ -2,7 +2,7 @@
 //! leaves its contents alone.
 
 use hyperion_vault_audit::{AccessEffect, AuditContext};
-use hyperion_vault_core::auth::{AuthName, ClusterSetting, KvMount, SecretsMount, SettingKind};
+use hyperion_vault_core::auth::{AuthName, ClusterSetting, InertChange, KvMount, SecretsMount, SettingKind};
 use hyperion_vault_core::engine_row::EngineKind;
 use hyperion_vault_core::mount::{BUILT_IN_MOUNT, FixedMount, KvVersion, Mount, MountId, MountPath};
 use hyperion_vault_core::policy::{Permit, Principal, call};
@@ -21,6 +21,8 @@ use crate::state::scan::scan_table;
 
 /// The option that selects the KV version.
 const VERSION: &str = "version";
+/// The inert field that marks the built-in mount as disabled. It counts only until the mount is adopted.
+const DISABLED: &str = "disabled";
 
 /// An update to a mount. Options that it doesn't name stay.
 #[derive(Debug, Clone, Default)]
@@ -38,12 +40,14 @@ pub struct NewKvMount {
 }
 
 /// The result of disabling a mount.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disabled {
     /// The mount is gone, or didn't exist.
     Removed,
-    /// The built-in mount stays, with all its secrets.
+    /// The built-in mount is no longer listed, but still serves all its secrets.
     BuiltIn,
+    /// The mount is gone, but some leases are not revoked yet. The message says how to finish.
+    Unfinished(String),
 }
 
 impl KvMountChange {
@@ -263,11 +267,11 @@ impl SecretMounts {
     }
 
     /// Frees the path at once, and keeps the secrets or engine rows recoverable for the retention period. Leases are
-    /// revoked. For the built-in mount, it only ends the adoption.
+    /// left to the worker. The built-in mount only loses its adoption and its place in the list.
     ///
     /// # Errors
     /// [`AppError::Conflict`] if a secret in the mount rotates a database password.
-    pub async fn disable(
+    pub(crate) async fn disable(
         &self,
         permit: &Permit<call::DisableMount<'_>>,
         audit: &mut AuditContext,
@@ -288,6 +292,12 @@ impl SecretMounts {
         self.change_enabled(&mount, disable, audit).await.map(|()| Disabled::Removed)
     }
 
+    /// Whether the built-in mount was disabled, and has not been enabled since.
+    pub fn is_built_in_disabled(&self) -> Result<bool, AppError> {
+        let SecretsMount { options, inert, .. } = self.settings(&Mount::default())?;
+        Ok(options.is_none() && inert.is_some_and(|inert| inert.get(DISABLED).is_some()))
+    }
+
     /// Ends an adoption. Only a disable stores version 2 explicitly, which is how a later enable recognizes it.
     async fn disable_built_in(&self, audit: &mut AuditContext) -> Result<(), AppError> {
         let level = meta::feature_level(&*self.replica.view())?;
@@ -300,6 +310,8 @@ impl SecretMounts {
             if settings.options.is_some() {
                 end_adoption(settings);
             }
+            settings.inert =
+                InertChange(vec![(DISABLED, Some(true.to_string()))]).apply(settings.inert.take());
             Ok(())
         };
         self.change_built_in(disable, audit).await

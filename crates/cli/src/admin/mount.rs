@@ -144,7 +144,7 @@ struct MoveMount {
 /// Disable a mount recoverably.
 ///
 /// Its secrets become unavailable. The server deletes them after VAULT_DELETED_KEEP_SECS, 30 days by default. The
-/// leases of a database mount are revoked at once.
+/// command waits for the mount's leases to be revoked. If some are left, it fails and says how to finish.
 #[derive(Args)]
 #[command(after_help = "Example:
   hyperion-vault mount disable legacy --yes")]

@@ -11,7 +11,7 @@ use crate::input::{self, update};
 use crate::password::generate_password;
 use crate::static_role::claims;
 use crate::store::{CONNECTIONS, Stored};
-use crate::{Context, account_uses, rotation, username};
+use crate::{Context, account_uses, role, rotation, username};
 
 const ALLOWED_ROLES_MAX: usize = 1_000;
 

@@ -44,8 +44,23 @@ pub(super) async fn verify(client: &Client) -> Result<(), String> {
     loop {
         match check_final_state(client).await {
             Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-            result => return result,
+            Err(error) => return Err(error),
+            Ok(()) => return check_disable(client).await,
         }
+    }
+}
+
+/// Whichever node answers a disable, the users that were issued must be gone by then.
+async fn check_disable(client: &Client) -> Result<(), String> {
+    let (_, issued) = client.send(&Request::new("aws user", "GET /v1/cloud/creds/user", OUTCOMES)).await;
+    let key = issued.filter(|issued| issued.is_success()).map(|issued| issued.text("/data/access_key"));
+    let (_, answer) =
+        client.send(&Request::new("aws disable", "DELETE /v1/sys/mounts/cloud", OUTCOMES)).await;
+    match key.and_then(|key| client.cluster.aws.iam.lock().owner_of(&key)) {
+        Some(user) if answer.is_some_and(|answer| answer.is_success()) => {
+            Err(format!("the mount was disabled, but the key of {user} still works"))
+        }
+        _ => Ok(()),
     }
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_core::engine_row::LEASE_TABLE;
 use hyperion_vault_core::policy::{Capability, Principal, Requirement};
-use hyperion_vault_core::service_token::TokenGrant;
 use hyperion_vault_core::state::table::{engine_rows, leases};
+use hyperion_vault_core::state::token_index::TokenProfile;
 use hyperion_vault_engine::{Disclosure, Effect, Route};
 
 use super::queue::{Attempt, queued_error};
@@ -44,11 +44,15 @@ impl Engines {
             return self.revoke_leases_within(prefix, mode, audit).await;
         }
         let prefix = prefix.to_owned();
-        let is_selected = move |grant: &TokenGrant| {
-            is_within(&canonical_login(grant.path.as_str()), &canonical_login(&prefix))
+        let is_selected = move |token: &TokenProfile| {
+            is_within(&canonical_login(token.path.as_str()), &canonical_login(&prefix))
         };
         let selection = TokenSelection::find(&self.replica, is_selected).await?;
+        let before = self.replica.view();
         selection.revoke(&self.replica, audit).await?;
+        if mode != Revocation::Queued && selection.leases > 0 {
+            self.await_ended_tokens(before, audit).await?;
+        }
         Ok(Revoked {
             tokens: selection.accessors.len(),
             queued_leases: selection.leases,
@@ -69,8 +73,9 @@ impl Engines {
         for id in mounts {
             let mount = self.mount(&id)?;
             // A lease keeps its ID when its mount moves, so any lease of such a mount can be meant.
-            let is_addressed =
-                self.is_enabled(&id)? && (is_within(prefix, &mount.path) || is_within(&mount.path, prefix));
+            // A disabled mount answers to its last path until another mount takes that.
+            let has_path = self.is_enabled(&id)? || self.secret_mounts.any_containing(prefix)?.is_none();
+            let is_addressed = has_path && (is_within(prefix, &mount.path) || is_within(&mount.path, prefix));
             let start = if is_addressed { "" } else { prefix };
             let mut after = None::<String>;
             // Each further attempt would wait for the KMS again.

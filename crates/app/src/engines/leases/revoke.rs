@@ -20,7 +20,7 @@ use crate::state::replica::request;
 pub(super) const CONFLICTS_MAX: usize = 8;
 /// Leaves room in a transaction for the IDs and records of a batch.
 const BATCH_DATA_BYTES_MAX: usize = TRANSACTION_BYTES_MAX / 2;
-const CONCURRENT_REVOCATIONS: usize = 4;
+pub(super) const CONCURRENT_REVOCATIONS: usize = 4;
 /// How long the worker leaves a lease to the request that is revoking it.
 const WORKER_DELAY: Seconds = Seconds::new(5);
 

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::{mount, send, token_with, wait_until};
 use crate::backup::{backup, restore};
 use crate::postgres_server::Server;
+use crate::terminal::{expect_code, run};
 use crate::vault::{ADMIN, Vault};
 
 const NONE: Value = Value::Null;
@@ -66,8 +67,8 @@ async fn revoking_a_token_removes_its_account_and_sessions() {
     let _session = server.hold_as(username, password);
 
     send(&vault, ADMIN, "POST db/rotate-root/pg", NONE, 204).await;
-    send(&vault, ADMIN, "DELETE db/roles/app", NONE, 204).await;
     send(&vault, ADMIN, "DELETE db/config/pg", NONE, 400).await;
+    send(&vault, ADMIN, "DELETE db/roles/app", NONE, 204).await;
     send(&vault, &token, "POST auth/token/revoke-self", NONE, 204).await;
     let remains = format!(
         "SELECT rolname FROM pg_roles WHERE rolname = '{username}' UNION ALL \
@@ -106,6 +107,24 @@ async fn a_role_whose_statements_fail_is_listed_until_it_issues() {
     server.sql("ALTER ROLE vault RESET ALL");
     send(&vault, ADMIN, "GET db/creds/app", NONE, 200).await;
     wait_until("the problem ends again", async || !is_listed().await).await;
+}
+
+#[tokio::test]
+async fn logged_passwords_are_listed_with_a_fix_that_follows_the_mount() {
+    let server = Server::start();
+    let vault = start(&server).await;
+    let fix = async || {
+        let list = vault.expect(reqwest::Method::GET, "/v1/admin/problems", NONE, 200).await;
+        let found =
+            list["problems"].as_array().unwrap().iter().find(|problem| problem["code"] == "passwords_logged");
+        found.map(|problem| problem["command"].as_str().unwrap().to_owned())
+    };
+    send(&vault, ADMIN, "POST db/config/pg", json!({"password_authentication": "password"}), 200).await;
+    wait_until("the connection is listed", async || fix().await.is_some()).await;
+    send(&vault, ADMIN, "POST sys/remount", json!({"from": "db", "to": "moved"}), 200).await;
+    let line = fix().await.unwrap();
+    expect_code(&run(&vault, &Vec::from_iter(line.split(' ').skip(1))), 0, "moved/config/pg");
+    wait_until("the problem ends", async || fix().await.is_none()).await;
 }
 
 #[tokio::test]

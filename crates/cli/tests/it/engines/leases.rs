@@ -156,11 +156,29 @@ async fn check_leases_follow_their_mount(vault: &Vault, server: &Server, other: 
     send(vault, ADMIN, "PUT sys/leases/revoke-prefix/db/creds/app", NONE, 204).await;
     assert_eq!(accounts(server), 1);
     send(vault, ADMIN, "DELETE sys/mounts/moved", NONE, 204).await;
-    wait_for_leases(vault, 0).await;
     assert_eq!(accounts(server), 0);
     let revocations = audit_records(vault, "lease.revoke").await;
     let by_worker: Vec<_> = revocations.iter().filter(|record| record["actor"] == "system:engines").collect();
     assert_eq!(Vec::from_iter(by_worker.iter().map(|record| &record["name"])), [&json!(other)]);
+}
+
+/// Regression test: `terraform destroy` stopped at the connection, and its accounts stayed.
+#[tokio::test]
+async fn deleting_a_connection_without_roles_revokes_its_leases() {
+    let server = Server::start();
+    let vault = start(&server, &[]).await;
+    for _ in 0..5 {
+        issue(&vault, ADMIN, "app").await;
+    }
+    for role in ["app", "apples", "gated"] {
+        send(&vault, ADMIN, "DELETE db/config/pg", NONE, 400).await;
+        send(&vault, ADMIN, &format!("DELETE db/roles/{role}"), NONE, 204).await;
+    }
+    let limited = token_with(&vault, "limited", &[("db/*", "delete")]).await;
+    send(&vault, &limited, "DELETE db/config/pg", NONE, 400).await;
+    assert_eq!(accounts(&server), 5);
+    send(&vault, ADMIN, "DELETE db/config/pg", NONE, 204).await;
+    assert_eq!(accounts(&server), 0);
 }
 
 #[tokio::test]

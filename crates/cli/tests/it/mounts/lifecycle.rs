@@ -1,8 +1,11 @@
 //! Enabling, upgrading, moving, disabling and recovering mounts.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{limited, start, value, wait_for_secrets};
+use crate::engines::{send, token_with};
+use crate::terminal::{expect_code, run};
+use crate::vault::ADMIN;
 
 #[tokio::test]
 async fn reserved_and_overlapping_paths_are_refused_with_the_cause() {
@@ -74,7 +77,7 @@ async fn restore_restarts_the_retention_of_a_disabled_mount() {
     vault.unset("VAULT_DELETED_KEEP_SECS");
     vault.resume();
     assert_eq!(crate::backup::restore(&vault, "", file).await.status(), 204);
-    let admin = super::Caller::sign_in(&vault, super::ADMIN).await;
+    let admin = super::Caller::sign_in(&vault, ADMIN).await;
     let id = admin.json("LIST /v1/sys/deleted-mounts").await["data"]["keys"][0].take();
     admin.json(&format!("POST /v1/sys/deleted-mounts/{}", id.as_str().unwrap())).await;
     assert_eq!(value(&admin, "old").await, "in-old");
@@ -82,10 +85,12 @@ async fn restore_restarts_the_retention_of_a_disabled_mount() {
 
 #[tokio::test]
 async fn built_in_mount_is_adopted_once_and_never_emptied() {
-    let (_vault, admin) = start(&[]).await;
+    let (vault, admin) = start(&[]).await;
+    let is_listed = async || admin.json("GET /v1/sys/mounts").await["data"]["secret/"].is_object();
     let enable = r#"POST /v1/sys/mounts/secret {"type":"kv","description":"ours","options":{"version":"2"}}"#;
     for _ in 0..2 {
         admin.expect(enable, 204).await;
+        assert!(is_listed().await);
         admin.expect(enable, 400).await;
         assert_eq!(admin.json("GET /v1/sys/mounts/secret").await["data"]["description"], "ours");
         assert!(
@@ -95,7 +100,29 @@ async fn built_in_mount_is_adopted_once_and_never_emptied() {
                 .contains("none of its secrets was deleted")
         );
         assert_eq!(value(&admin, "secret").await, "in-secret");
+        assert!(!is_listed().await);
     }
+    // `migrate` reads the same list, and would otherwise leave these secrets behind.
+    expect_code(&run(&vault, &["mount", "list"]), 0, "key/value secret storage");
+}
+
+#[tokio::test]
+async fn path_below_a_mount_describes_it_to_those_who_may_know() {
+    let (vault, _) = start(&[]).await;
+    let read = async |token: &str, path: &str, status| {
+        send(&vault, token, &format!("GET sys/mounts/{path}"), Value::Null, status).await["data"].take()
+    };
+    for (below, mount) in
+        [("team/kv/data/a", "team/kv"), ("old/a/tune", "old/tune"), ("auth/token/a", "auth/token")]
+    {
+        assert_eq!(read(ADMIN, below, 200).await, read(ADMIN, mount, 200).await);
+    }
+    let rules = [("sys/mounts/old/a", "read"), ("sys/mounts/secret/a", "read"), ("old/a", "read")];
+    let token = token_with(&vault, "app", &rules).await;
+    read(&token, "old/a", 200).await;
+    read(&token, "secret/a", 400).await;
+    read(ADMIN, "older", 400).await;
+    assert!(!run(&vault, &["mount", "disable", "old/a", "--yes"]).status.success());
 }
 
 /// The settings of KV mounts are stored next to those of auth methods, and were deleted with one of the same name.

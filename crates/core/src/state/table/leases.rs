@@ -153,6 +153,11 @@ pub fn count_owned(rows: &dyn Rows, owner: &TokenFingerprint) -> Result<usize, S
     Ok(owned_by(rows, owner, usize::try_from(count(rows)?).unwrap_or(usize::MAX))?.len())
 }
 
+/// Returns up to `limit` unreleased leases of a token.
+pub fn of_owner(rows: &dyn Rows, owner: &TokenFingerprint, limit: usize) -> Result<Vec<RowId>, StateFault> {
+    Ok(owned_by(rows, owner, limit)?.into_iter().map(|entry| entry.lease).collect())
+}
+
 fn owned_by(rows: &dyn Rows, owner: &TokenFingerprint, limit: usize) -> Result<Vec<OwnedLease>, StateFault> {
     records(rows, &key(Tag::LeaseOwners, &[owner.as_bytes()]), &[], limit)
 }

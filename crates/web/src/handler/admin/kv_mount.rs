@@ -2,7 +2,8 @@
 //! restores or deletes a disabled one.
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::mounts::{KvMountChange, MountChange, NewKvMount};
+use hyperion_vault_app::mounts::{Disabled, KvMountChange, MountChange, NewKvMount};
+use hyperion_vault_app::state::replica::request;
 use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_core::auth::KvMount;
 use hyperion_vault_core::mount::{KvVersion, Mount, MountPath};
@@ -167,7 +168,10 @@ async fn apply(
         }
         Target::Enabled(mount) if form.button("disable").is_some() => {
             record(Action::MountDisable, mount.path());
-            mounts.disable(&caller.permit(call::DisableMount(mount.path()))?, audit).await?;
+            let permit = caller.permit(call::DisableMount(mount.path()))?;
+            if let Disabled::Unfinished(message) = ui.engines.disable(&permit, audit).await? {
+                request::notify(message);
+            }
             NoticeKind::Disabled
         }
         Target::Enabled(mount) if form.button("move").is_some() => {
