@@ -12,8 +12,10 @@ use crate::token_input::{policies, roles};
 use crate::{AuthError, Request, Response, Verb, name, token_fields};
 
 pub(crate) const GROUP_FIELDS: &[Field] = &[
-    Field::new("policies", List, "The policies that the mapping adds to a login.").api_only(),
-    Field::new("token_policies", List, "").api_only(),
+    Field::new("policies", List, "The policies that the mapping adds to a login.")
+        .cleared_by_null()
+        .api_only(),
+    Field::new("token_policies", List, "").cleared_by_null().api_only(),
     Field::new("token_roles", List, "The roles that the mapping adds to a login.").api_only(),
 ];
 pub(crate) const USER_FIELDS: &[Field] = join!(UserFields::FIELDS, GROUP_FIELDS);

@@ -14,7 +14,7 @@ use crate::{AuthError, TokenSettingsInput};
 /// What [`read`] takes. The fields without help are deprecated or have no effect.
 pub const FIELDS: &[Field] = &[
     Field::new("token_roles", List, "Roles. Only admins can assign an admin role.").api_only(),
-    Field::new("token_policies", List, "Policies.").api_only(),
+    Field::new("token_policies", List, "Policies.").cleared_by_null().api_only(),
     Field::new("token_no_default_policy", Flag, "Omits the `default` policy.").api_only(),
     Field::new("token_ttl", Duration, "The initial TTL. Defaults to the mount's tuning, or 1 hour.")
         .api_only(),
@@ -45,7 +45,7 @@ pub const FIELDS: &[Field] = &[
     Field::new("max_ttl", Duration, "").api_only(),
     Field::new("num_uses", Number, "").api_only(),
     Field::new("period", Duration, "").api_only(),
-    Field::new("policies", List, "").api_only(),
+    Field::new("policies", List, "").cleared_by_null().api_only(),
     Field::new("ttl", Duration, "").api_only(),
 ];
 

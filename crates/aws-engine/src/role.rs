@@ -62,9 +62,9 @@ inputs! {
         /// The IAM groups that a user joins, or whose policies limit a session.
         iam_groups: Option<Vec<String>> => labeled("IAM groups"),
         /// The lifetime of a session, at least 15 minutes. The default is one hour.
-        default_sts_ttl: Span => labeled("Default session lifetime"),
+        default_sts_ttl: Span => labeled("Default session lifetime") kept_by_null,
         /// The longest session that a client can ask for. The default is the limit of the mount.
-        max_sts_ttl: Span => labeled("Longest session"),
+        max_sts_ttl: Span => labeled("Longest session") kept_by_null,
         /// For assumed_role: the external ID that the IAM role's trust policy requires.
         external_id: String,
         /// For assumed_role: the tags of the session, as KEY=VALUE.
@@ -77,9 +77,9 @@ inputs! {
         /// For iam_user: the path of the user, such as /vault/.
         user_path: String,
         /// For iam_user: the ARN of the user's permissions boundary.
-        permissions_boundary_arn: String => labeled("Permissions boundary"),
+        permissions_boundary_arn: String => labeled("Permissions boundary") kept_by_null,
         /// For session_token: the MFA device of the mount's IAM user. Clients must then send mfa_code.
-        mfa_serial_number: String => labeled("MFA device"),
+        mfa_serial_number: String => labeled("MFA device") kept_by_null,
     }
 }
 

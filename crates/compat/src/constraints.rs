@@ -114,6 +114,9 @@ impl SubmittedValue for Submitted<'_> {
     }
 
     fn may_mean(&self, denied: &ParameterValue) -> bool {
+        if matches!(self, Submitted::Json(json) if json.get() == "null") && is_empty(denied) {
+            return true;
+        }
         match denied {
             ParameterValue::Text(scalar) | ParameterValue::Literal(scalar) => match self.items() {
                 Some(items) => items.iter().any(|item| item.may_mean_scalar(scalar)),
@@ -128,6 +131,15 @@ impl SubmittedValue for Submitted<'_> {
                 all.iter().all(has) && (!all.is_empty() || members.iter().next().is_none())
             }),
         }
+    }
+}
+
+/// Whether this is a value that a field can have once `null` has cleared it.
+fn is_empty(value: &ParameterValue) -> bool {
+    match value {
+        ParameterValue::Text(scalar) | ParameterValue::Literal(scalar) => is_equivalent("", scalar),
+        ParameterValue::List(all) => all.is_empty(),
+        ParameterValue::Object(all) => all.is_empty(),
     }
 }
 
@@ -214,6 +226,15 @@ mod tests {
             ],
         );
         check(&[r#"denied_parameters = { "*" = [] }"#], &["{}"], &[r#"{"a":1}"#]);
+    }
+
+    #[test]
+    fn null_cannot_stand_in_for_a_forbidden_empty_value() {
+        for empty in ["[]", "{}", r#""""#, "false", "0"] {
+            let rule = format!(r#"denied_parameters = {{ a = [{empty}], b = ["x"] }}"#);
+            check(&[&rule], &[r#"{"a":"x","b":null}"#], &[r#"{"a":null}"#]);
+        }
+        check(&[r#"allowed_parameters = { a = ["n*", ["x"]] }"#], &[r#"{"a":["x"]}"#], &[r#"{"a":null}"#]);
     }
 
     #[test]

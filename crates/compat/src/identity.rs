@@ -11,6 +11,7 @@ use hyperion_vault_core::policy::call::{
     WriteIdentity,
 };
 use hyperion_vault_core::state::table::identities::UniqueKey;
+use hyperion_vault_engine::nulls;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde_json::json;
 
@@ -75,6 +76,10 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     let fields = Fields::parse(&body)?;
     let input = input(kind, &fields)?;
     let mut warnings = unknown_fields::check(&fields, &[])?;
+    if fields.is_null("disabled") {
+        let kept = json!({"disabled": api.identities.is_write_to_disabled(&permit, &input)?});
+        warnings.extend(nulls::warnings_among(&fields, &kept));
+    }
     if warnings.is_empty() && api.identities.exists(&permit, &input)? {
         call.audit.set_success_status(204);
     }

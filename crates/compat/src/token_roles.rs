@@ -1,5 +1,7 @@
 //! `auth/token/roles/…`: token roles, which constrain the tokens created with them.
 
+use std::sync::OnceLock;
+
 use hyperion_vault_app::access::auth_mounts::TOKEN_MOUNT;
 use hyperion_vault_app::cluster_settings::auth_name;
 use hyperion_vault_app::error::AppError;
@@ -9,8 +11,10 @@ use hyperion_vault_core::policy::call::{DeleteSetting, ListSettings, ReadSetting
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
 use hyperion_vault_core::service_token::TokenText;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_engine::{Field, FieldKind, nulls};
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
+use serde_json::json;
 
 use crate::VaultApi;
 use crate::error::invalid;
@@ -24,6 +28,12 @@ use crate::{inert, unknown_fields};
 const IGNORED_FIELDS: [&str; 3] = ["token_max_ttl", "token_policies", "token_ttl"];
 /// Releases stored this list without applying it. It is read back from there, and takes effect when it is written.
 const INERT: &inert::Table = &[("allowed_entity_aliases", inert::Kind::List)];
+/// A role without allowed policies and roles passes on all of its caller's, so those lists are restrictions.
+const GRANTS: &[Field] = &[
+    Field::new("allowed_entity_aliases", FieldKind::List, "").cleared_by_null(),
+    Field::new("orphan", FieldKind::Flag, "").cleared_by_null(),
+    Field::new("renewable", FieldKind::Flag, "").cleared_by_null(),
+];
 
 #[derive(Serialize)]
 struct RoleResponse {
@@ -101,11 +111,13 @@ pub(crate) async fn read(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Han
 pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call) -> HandlerResult {
     let (caller, body) = matched.body(call).await?;
     let permit = api.cluster_settings.permit_write(&caller, role_name(call)?)?;
-    let fields = Fields::parse(&body)?;
+    let fields = nulls::clear(Fields::parse(&body)?, GRANTS);
     let inert = inert::read(INERT, &fields)?;
+    let kept = OnceLock::new();
     let change = |role: Option<TokenRole>| {
         let mut role = apply_fields(role.unwrap_or_else(TokenRole::unrestricted), &fields)?;
         role.token.inert = inert.apply(role.token.inert);
+        kept.get_or_init(|| null_warnings(&fields, role.clone()));
         Ok(role)
     };
     // A dry run validates the fields and marks them as read before the check for unknown ones.
@@ -115,7 +127,16 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
         call.audit.set_success_status(200);
     }
     api.cluster_settings.write(&permit, &mut call.audit, change).await?;
-    Ok(Reply::no_content().with_warnings(warnings))
+    Ok(Reply::no_content().with_warnings(warnings).with_warnings(kept.into_inner().unwrap_or_default()))
+}
+
+/// Leaves out the durations, for which Vault ignores `null` too.
+fn null_warnings(fields: &Fields<'_>, role: TokenRole) -> Vec<String> {
+    let shown = RoleResponse::new(&AuthName::default(), role);
+    nulls::warnings_among(
+        fields,
+        &json!(RoleResponse { token_explicit_max_ttl: 0, token_period: 0, ..shown }),
+    )
 }
 
 pub(crate) async fn delete(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {

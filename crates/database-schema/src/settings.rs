@@ -28,7 +28,7 @@ inputs! {
         max_ttl: Span => common,
         /// SQL that creates an account and grants its privileges. In PostgreSQL, start with CREATE ROLE "{{name}}"
         /// LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}'.
-        creation_statements: Sql => common,
+        creation_statements: Sql => common cleared_by_null,
         /// SQL that extends an account to {{expiration}}.
         renew_statements: Sql,
         /// SQL for the end of a lease. The account stays if it disables the login, and is otherwise dropped.
@@ -67,7 +67,7 @@ inputs! {
         /// Its current password. Rotate it afterwards.
         password: WriteOnly => common,
         /// The roles that may use the connection. * matches any characters.
-        allowed_roles: Option<Vec<String>> => common,
+        allowed_roles: Option<Vec<String>> => common cleared_by_null,
         /// The password policy for every password that the vault generates.
         password_policy: Option<String>,
         /// SQL that changes the connection's own password.
@@ -95,9 +95,9 @@ inputs! {
         /// For MySQL: the name in the server's certificate.
         tls_server_name: Option<String>,
         /// For MySQL: accepts any certificate.
-        tls_skip_verify: Option<bool>,
+        tls_skip_verify: Option<bool> => cleared_by_null,
         /// For MySQL: accepts any certificate from the CA. Cloud SQL's have no host name.
-        tls_skip_host_name: Option<bool> => since(16),
+        tls_skip_host_name: Option<bool> => since(16) cleared_by_null,
         /// Stored for Vault clients, but has no effect.
         max_open_connections: Option<i64> => api_only,
         /// Stored for Vault clients, but has no effect.

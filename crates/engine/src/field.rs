@@ -6,6 +6,7 @@ use hyperion_vault_core::state::FIRST_FEATURE_LEVEL;
 
 use crate::duration;
 use crate::fields::Fields;
+use crate::nulls::OnNull;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldKind {
@@ -82,6 +83,7 @@ pub struct Field {
     /// The feature level at which every member knows the field. Below it, the host accepts only the default.
     pub since: u32,
     pub prominence: Prominence,
+    pub on_null: OnNull,
     /// Whether [`Inputs`](crate::Inputs) rejects text that does not fit the kind. Otherwise the handler does.
     pub(crate) is_checked: bool,
     pub form: FormDetails,
@@ -121,6 +123,7 @@ impl Field {
             is_credential: false,
             since: FIRST_FEATURE_LEVEL,
             prominence: Prominence::Optional,
+            on_null: OnNull::Blank,
             is_checked: false,
             form: FormDetails { key: name, initial: "", choice_labels: &[], zero_label: "" },
         }
@@ -167,6 +170,18 @@ impl Field {
     #[must_use]
     pub const fn not_credential(self) -> Field {
         Field { is_credential: false, ..self }
+    }
+
+    /// For a grant. See [`OnNull::Clears`].
+    #[must_use]
+    pub const fn cleared_by_null(self) -> Field {
+        Field { on_null: OnNull::Clears, ..self }
+    }
+
+    /// For a restriction in a struct that is patched. See [`OnNull::Keeps`].
+    #[must_use]
+    pub const fn kept_by_null(self) -> Field {
+        Field { on_null: OnNull::Keeps, ..self }
     }
 
     /// Every new field needs this. Its default must mean what a node without the field does.

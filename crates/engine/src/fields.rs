@@ -41,6 +41,19 @@ struct Field<'a> {
     name: Cow<'a, str>,
     value: &'a RawValue,
     is_known: AtomicBool,
+    /// Whether an empty value has replaced `null`.
+    is_cleared: bool,
+}
+
+impl Clone for Fields<'_> {
+    fn clone(&self) -> Self {
+        let fields = self.fields.iter().map(|field| Field {
+            name: field.name.clone(),
+            is_known: AtomicBool::new(field.is_known.load(Ordering::Relaxed)),
+            ..*field
+        });
+        Fields { fields: fields.collect(), known: Mutex::new(self.known.lock().clone()) }
+    }
 }
 
 impl<'a> Fields<'a> {
@@ -81,6 +94,30 @@ impl<'a> Fields<'a> {
     #[must_use]
     pub fn has(&self, name: &str) -> bool {
         self.fields.iter().any(|field| field.name == name)
+    }
+
+    #[must_use]
+    pub fn has_nulls(&self) -> bool {
+        self.fields.iter().any(|field| field.value.get() == "null")
+    }
+
+    /// Does not mark the field as read.
+    #[must_use]
+    pub fn is_null(&self, name: &str) -> bool {
+        self.fields.iter().rfind(|field| field.name == name).is_some_and(|field| field.value.get() == "null")
+    }
+
+    /// Whether the field was `null` before [`nulls::clear`](crate::nulls::clear) emptied it.
+    #[must_use]
+    pub fn is_cleared(&self, name: &str) -> bool {
+        self.fields.iter().any(|field| field.is_cleared && field.name == name)
+    }
+
+    pub(crate) fn clear(&mut self, name: &str, empty: &'static RawValue) {
+        for field in self.fields.iter_mut().filter(|field| field.name == name) {
+            field.value = empty;
+            field.is_cleared = true;
+        }
     }
 
     /// # Errors
@@ -285,7 +322,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for FieldList<'a> {
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<FieldList<'de>, A::Error> {
                 let mut fields = Vec::new();
                 while let Some((name, value)) = map.next_entry::<Cow<'de, str>, &'de RawValue>()? {
-                    fields.push(Field { name, value, is_known: AtomicBool::new(false) });
+                    fields.push(Field { name, value, is_known: AtomicBool::new(false), is_cleared: false });
                     // One extra field is enough to detect that the limit is exceeded.
                     if fields.len() > FIELDS_MAX {
                         while map.next_entry::<serde::de::IgnoredAny, serde::de::IgnoredAny>()?.is_some() {}

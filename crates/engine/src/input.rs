@@ -4,6 +4,7 @@ mod types;
 
 pub use self::types::{Span, WriteOnly};
 use crate::fields::Fields;
+use crate::nulls::OnNull;
 use crate::{EngineError, Field, FieldKind};
 
 /// Declares a struct that implements [`Inputs`] and `Default`.
@@ -25,7 +26,7 @@ use crate::{EngineError, Field, FieldKind};
 /// - The type implements [`Input`], which parses the field.
 /// - The optional default is written as a user would type it.
 /// - The optional words after `=>` are methods of [`Field`]. A field is advanced unless one of them says otherwise.
-///   A new field needs [`since`](Field::since()).
+///   A new field needs [`since`](Field::since()), and a grant [`cleared_by_null`](Field::cleared_by_null).
 #[macro_export]
 macro_rules! inputs {
     (
@@ -155,7 +156,7 @@ pub fn update<T: Input>(
 
 fn is_blank(field: &Field, fields: &Fields<'_>) -> bool {
     match fields.raw(field.name) {
-        None => fields.has(field.name),
+        None => fields.has(field.name) && field.on_null != OnNull::Keeps,
         // For these two, an empty string is a value: no items, or false.
         Some(_) if matches!(field.kind, FieldKind::List | FieldKind::Flag) => false,
         Some(json) => json.get() == r#""""#,

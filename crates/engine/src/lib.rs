@@ -18,6 +18,7 @@ mod listing;
 #[cfg(feature = "memory")]
 pub mod memory;
 mod mounts;
+pub mod nulls;
 mod outside;
 pub mod pem;
 mod request;
@@ -45,7 +46,9 @@ pub use input::{Input, Inputs, Span, WriteOnly};
 pub use lease::{LEASE_SETUP_MAX, Lease, LeaseLimits, NewLease};
 pub use listing::{list_described, list_names};
 pub use mounts::{FoundRow, Mounts, copy_revocations};
-pub use outside::{CallOutcome, CredentialTable, Outside, OutsideService, Replacement, Verdict};
+pub use outside::{
+    CallOutcome, CredentialTable, Outside, OutsideService, PasswordLogging, Replacement, Verdict,
+};
 pub use request::{Header, MediaType, Request, Response, Status};
 pub use resource::{CLOCK_SKEW_MAX, Disclosure, Exposure, Remedy, Resource};
 pub use route::{Access, Effect, Placement, Publication, Route, Verb, resolve};

@@ -393,7 +393,7 @@ impl Route {
     /// Splits a body into the fields and the raw body of a request, of which one is empty.
     pub fn parse_body<'a>(&self, body: &'a [u8]) -> Result<(Fields<'a>, &'a [u8]), InvalidFields> {
         let (json, raw): (&[u8], &[u8]) = if self.takes_raw_body { (&[], body) } else { (body, &[]) };
-        Ok((Fields::parse(json)?, raw))
+        Ok((crate::nulls::clear(Fields::parse(json)?, self.fields), raw))
     }
 
     /// Returns the path parameters if `path` matches. It is decoded, and has no leading or trailing slash.

@@ -25,9 +25,9 @@ inputs! {
         /// Most verifiers accept RS256. A change takes effect at the next rotation.
         algorithm: String = "RS256" => common one_of(ALGORITHMS) since(FEATURE_LEVEL),
         /// How long each version signs. At least one minute.
-        rotation_period: Span = "24h" => common since(FEATURE_LEVEL),
+        rotation_period: Span = "24h" => common since(FEATURE_LEVEL) kept_by_null,
         /// How long a version stays published after it was replaced. At most ten rotation periods.
-        verification_ttl: Span = "24h" => common since(FEATURE_LEVEL),
+        verification_ttl: Span = "24h" => common since(FEATURE_LEVEL) kept_by_null,
         /// The client IDs of the roles that may sign with this key, or * for all. If empty, none may.
         allowed_client_ids: Vec<String> => common labeled("Allowed client IDs") since(FEATURE_LEVEL),
     }

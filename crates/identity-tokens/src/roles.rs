@@ -32,7 +32,7 @@ inputs! {
         /// How long a token is valid. At most the verification_ttl of the key.
         ttl: Span = "24h" => common since(FEATURE_LEVEL),
         /// Additional claims: a JSON object, or its base64, in which a placeholder can stand for a value.
-        template: String => common shown_as(Lines) since(FEATURE_LEVEL),
+        template: String => common shown_as(Lines) since(FEATURE_LEVEL) cleared_by_null,
     }
 }
 

@@ -25,9 +25,9 @@ inputs! {
         /// A name to use instead of the ID.
         issuer_name: String => common,
         /// What happens to a certificate that would outlast the issuer.
-        leaf_not_after_behavior: String = "err" => one_of(&["err", "always_enforce_err", "truncate", "permit"]),
+        leaf_not_after_behavior: String = "err" => one_of(&["err", "always_enforce_err", "truncate", "permit"]) kept_by_null,
         /// What the issuer may sign. Remove issuing-certificates to retire it.
-        usage: Vec<String> = "crl-signing,issuing-certificates,ocsp-signing,read-only" => common,
+        usage: Vec<String> = "crl-signing,issuing-certificates,ocsp-signing,read-only" => common kept_by_null,
         /// The issuers to return as the chain, starting with self. By default, the chain follows the signatures.
         manual_chain: Vec<String>,
         /// How an RSA key signs CRLs and OCSP responses, such as SHA384WithRSA or SHA256WithRSAPSS.

@@ -29,17 +29,17 @@ inputs! {
         /// Has no effect, because users choose the display names of their tokens.
         allow_token_displayname: bool => api_only,
         /// Allows names such as *.example.com.
-        allow_wildcard_certificates: bool = "true" => common,
+        allow_wildcard_certificates: bool = "true" => common cleared_by_null,
         /// Allows localhost and localdomain, regardless of the allowed domains.
-        allow_localhost: bool = "true" => common,
+        allow_localhost: bool = "true" => common cleared_by_null,
         /// Allows every DNS name and email address.
         allow_any_name: bool,
         /// Requires names to be valid host names or email addresses.
         enforce_hostnames: bool = "true",
         /// Allows IP addresses, regardless of the allowed domains.
-        allow_ip_sans: bool = "true" => common labeled("Allow IP addresses"),
+        allow_ip_sans: bool = "true" => common labeled("Allow IP addresses") cleared_by_null,
         /// Limits IP addresses to these ranges.
-        allowed_ip_sans_cidr: Vec<String> => labeled("Allowed IP ranges"),
+        allowed_ip_sans_cidr: Vec<String> => labeled("Allowed IP ranges") kept_by_null,
         /// The allowed URIs, in which * matches any text.
         allowed_uri_sans: Vec<String> => labeled("Allowed URIs"),
         /// Fills in identity placeholders in the allowed URIs.
@@ -49,47 +49,47 @@ inputs! {
         /// Patterns for the serialNumber attribute of the subject.
         allowed_serial_numbers: Vec<String>,
         /// Whether that attribute may come from a CSR, or only from the request.
-        serial_number_source: String = "json-csr" => api_only one_of(&["json-csr", "json"]),
+        serial_number_source: String = "json-csr" => api_only one_of(&["json-csr", "json"]) kept_by_null,
         /// Patterns for the UID attributes of the subject.
         allowed_user_ids: Vec<String> => labeled("Allowed user IDs"),
         /// Refuses a request without a common name.
         require_cn: bool = "true" => labeled("Require a common name"),
         /// What a common name may be: email, hostname or both. With disabled, it can be any text.
-        cn_validations: Vec<String> = "email,hostname" => labeled("Common name types"),
+        cn_validations: Vec<String> = "email,hostname" => labeled("Common name types") kept_by_null,
         /// Prefers the common name of a CSR to that of the request.
-        use_csr_common_name: bool = "true" => labeled("Use the CSR's common name"),
+        use_csr_common_name: bool = "true" => labeled("Use the CSR's common name") kept_by_null,
         /// Takes the alternative names from a CSR instead of the request.
-        use_csr_sans: bool = "true" => labeled("Use the CSR's alternative names"),
+        use_csr_sans: bool = "true" => labeled("Use the CSR's alternative names") kept_by_null,
         /// The type of the keys that the role generates and accepts.
-        key_type: String = "rsa" => common one_of(&["rsa", "ec", "ed25519", "any"]),
+        key_type: String = "rsa" => common one_of(&["rsa", "ec", "ed25519", "any"]) kept_by_null,
         /// The size of generated keys, and the minimum in a CSR. The default is 2048 for rsa and 256 for ec.
         key_bits: i64,
         /// The default lifetime. Without it, that of the mount applies.
-        ttl: Span => common,
+        ttl: Span => common kept_by_null,
         /// The longest lifetime. Without it, that of the mount applies.
-        max_ttl: Span => common,
+        max_ttl: Span => common kept_by_null,
         /// How early validity starts, to allow for slow clocks.
-        not_before_duration: Span = "30s",
+        not_before_duration: Span = "30s" => kept_by_null,
         /// A fixed start of validity, in RFC 3339.
         not_before: String => api_only,
         /// Whether a request may set not_before. With duration, not_before_duration limits it.
-        not_before_bound: String = "permit" => api_only one_of(&["permit", "duration", "forbid"]),
+        not_before_bound: String = "permit" => api_only one_of(&["permit", "duration", "forbid"]) kept_by_null,
         /// A fixed end of validity, in RFC 3339.
-        not_after: String => api_only,
+        not_after: String => api_only kept_by_null,
         /// Whether a request may set not_after: permit, ttl-limited, forbid, or the latest time.
-        not_after_bound: String = "permit" => api_only,
+        not_after_bound: String = "permit" => api_only kept_by_null,
         /// The name or ID of the issuer.
         issuer_ref: String = "default" => labeled("Issuer"),
         /// Makes certificates valid for TLS servers.
-        server_flag: bool = "true",
+        server_flag: bool = "true" => kept_by_null,
         /// Makes certificates valid for TLS clients.
-        client_flag: bool = "true",
+        client_flag: bool = "true" => kept_by_null,
         /// Makes certificates valid for signing code.
         code_signing_flag: bool,
         /// Makes certificates valid for S/MIME.
         email_protection_flag: bool,
         /// The key usages. Those that don't suit the key's type are left out.
-        key_usage: Vec<String> = "DigitalSignature,KeyAgreement,KeyEncipherment",
+        key_usage: Vec<String> = "DigitalSignature,KeyAgreement,KeyEncipherment" => kept_by_null,
         /// Further extended key usages, such as TimeStamping.
         ext_key_usage: Vec<String> => labeled("Extended key usage"),
         /// Further extended key usages, as OIDs.

@@ -135,6 +135,9 @@ impl Engines {
         };
         let handled = match is_kept(route, call.body) {
             true => Box::pin(self.handle_and_keep(&host, &request, call.path.trim_end_matches('/'))).await.0,
+            false if route.effect == Effect::Change && fields.has_nulls() => {
+                Box::pin(self.handle_with_nulls(&host, &request)).await
+            }
             false => self.handle(&host, &request).await,
         };
         let (mut response, lease) = match host.take_begun_lease() {

@@ -147,8 +147,8 @@ impl Secrets {
     }
 
     /// Returns the history settings of a secret that the caller has just written.
-    pub fn history_settings(&self, secret: &Secret) -> Result<HistorySettings, AppError> {
-        Ok(histories::settings(&*self.replica.view(), &secret.name)?)
+    pub fn history_settings(&self, name: &SecretName) -> Result<HistorySettings, AppError> {
+        Ok(histories::settings(&*self.replica.view(), name)?)
     }
 
     /// Soft-deletes the current version, if there is one.

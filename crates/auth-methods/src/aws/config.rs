@@ -53,7 +53,7 @@ inputs! {
         /// The region of `sts_endpoint`.
         sts_region: String => api_only,
         /// Additional headers that clients may sign.
-        allowed_sts_header_values: Vec<String> => api_only,
+        allowed_sts_header_values: Vec<String> => api_only cleared_by_null,
     }
 }
 

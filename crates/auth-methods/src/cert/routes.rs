@@ -19,7 +19,9 @@ pub(crate) static DECLARATION: Declaration = Declaration {
 };
 
 const CONFIG: &[Field] = &[
-    Field::new("disable_binding", Flag, "Allows a renewal without the certificate of the login.").api_only(),
+    Field::new("disable_binding", Flag, "Allows a renewal without the certificate of the login.")
+        .cleared_by_null()
+        .api_only(),
     Field::new("enable_identity_alias_metadata", Flag, "Copies the token's metadata to the entity's alias.")
         .api_only(),
 ];

@@ -76,8 +76,19 @@ pub(super) fn apply(old: Option<KubernetesRole>, fields: &Fields<'_>) -> Result<
         inert: old.inert,
     };
     ALIAS_SOURCE.set(&mut role.inert, &new.alias_name_source);
+    clear_null_namespaces(&mut role, fields);
     check(&role)?;
     Ok(role)
+}
+
+/// The list and the selector each admit namespaces, so `null` takes one away, provided that the other remains.
+fn clear_null_namespaces(role: &mut KubernetesRole, fields: &Fields<'_>) {
+    let list = fields.is_null("bound_service_account_namespaces");
+    match (list, fields.is_null("bound_service_account_namespace_selector")) {
+        (true, false) if role.namespace_selector.is_some() => role.namespaces.clear(),
+        (false, true) if !role.namespaces.is_empty() => role.namespace_selector = None,
+        _ => {}
+    }
 }
 
 fn check(role: &KubernetesRole) -> Result<(), AuthError> {

@@ -27,7 +27,7 @@ inputs! {
         starttls: bool => labeled("StartTLS") initially("true"),
         /// In PEM, for a private CA.
         certificate: String => labeled("CA certificate") shown_as(Lines),
-        insecure_tls: bool => api_only,
+        insecure_tls: bool => api_only cleared_by_null,
         tls_min_version: String = "tls12" => api_only,
         /// The time limit for connecting to a server.
         connection_timeout: Span = "30s" => api_only,
@@ -54,7 +54,7 @@ inputs! {
         userfilter: String = "({{.UserAttr}}={{.Username}})" => labeled("User filter"),
         /// Finds users by the userPrincipalName USERNAME@DOMAIN.
         upndomain: String => labeled("UPN domain"),
-        enable_samaccountname_login: bool => api_only,
+        enable_samaccountname_login: bool => api_only cleared_by_null,
         username_as_alias: bool => api_only,
         /// Leave empty to search for no groups.
         groupdn: String => labeled("Group base DN"),

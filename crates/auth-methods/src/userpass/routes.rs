@@ -18,8 +18,8 @@ pub(crate) static DECLARATION: Declaration = Declaration {
 };
 
 const POLICIES: &[Field] = &[
-    Field::new("token_policies", FieldKind::List, "The user's policies.").api_only(),
-    Field::new("policies", FieldKind::List, "").api_only(),
+    Field::new("token_policies", FieldKind::List, "The user's policies.").cleared_by_null().api_only(),
+    Field::new("policies", FieldKind::List, "").cleared_by_null().api_only(),
 ];
 
 const ROUTES: &[Route] = &[

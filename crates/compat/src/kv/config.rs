@@ -3,8 +3,10 @@
 use hyperion_vault_core::policy::call::WriteKvConfig;
 use hyperion_vault_core::state::command::Setting;
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_engine::nulls;
 use hyperion_vault_pipeline::Call;
 use serde::Serialize;
+use serde_json::json;
 
 use super::metadata::{check_metadata_cas, delete_after, to_max_versions, versions_max};
 use crate::VaultApi;
@@ -44,7 +46,9 @@ pub(crate) async fn write(api: &VaultApi, matched: &RouteMatch, call: &mut Call)
     api.secret_mounts
         .configure(&caller.permit(WriteKvConfig(call.mount().clone()))?, change, &mut call.audit)
         .await?;
-    Ok(Reply::no_content())
+    let kept = api.secret_mounts.settings(call.mount())?;
+    let kept = json!({"cas_required": kept.requires_check_and_set, "max_versions": to_max_versions(kept.versions_max)});
+    Ok(Reply::no_content().with_warnings(nulls::warnings_among(&fields, &kept)))
 }
 
 fn apply<T: Copy>(change: Option<&Setting<T>>, setting: &mut Option<T>) {

@@ -216,6 +216,6 @@ fn authenticated_secret_name(call: &mut Call) -> Result<SecretName, RequestError
 /// Builds the response to a write: the metadata of the new version.
 fn write_reply(secrets: &Secrets, secret: &Secret, call: &mut Call) -> HandlerResult {
     call.audit.version(secret.current.get());
-    let settings = secrets.history_settings(secret)?;
+    let settings = secrets.history_settings(&secret.name)?;
     Ok(Reply::json(&Version::written(secret, &settings.custom_metadata)))
 }

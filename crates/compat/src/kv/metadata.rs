@@ -8,12 +8,14 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::secrets::{HistoryChange, VersionedSecret};
 use hyperion_vault_core::history::{CustomMetadata, VersionsMax, check_lifetime};
 use hyperion_vault_core::mount::KvVersion;
-use hyperion_vault_core::name::Author;
+use hyperion_vault_core::name::{Author, SecretName};
 use hyperion_vault_core::policy::{Action, Operation};
 use hyperion_vault_core::state::command::{MetadataChange, Setting};
 use hyperion_vault_core::time::Seconds;
+use hyperion_vault_engine::nulls;
 use hyperion_vault_pipeline::{Call, RequestError};
 use serde::Serialize;
+use serde_json::json;
 
 use super::response::{ListedVersion, metadata_map};
 use super::secret_name;
@@ -110,7 +112,7 @@ pub(crate) async fn write(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     if change != HistoryChange::default() {
         api.secrets.set_history(permit, change, &mut call.audit).await?;
     }
-    Ok(Reply::no_content())
+    Ok(Reply::no_content().with_warnings(null_warnings(api, &name, &fields)?))
 }
 
 pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> HandlerResult {
@@ -122,7 +124,20 @@ pub(crate) async fn patch(api: &VaultApi, _: &RouteMatch, call: &mut Call) -> Ha
     let fields = Fields::parse(body.as_bytes())?;
     let change = HistoryChange { custom_metadata: metadata_patch(&fields)?, ..settings(&fields)? };
     api.secrets.set_history(permit, change, &mut call.audit).await?;
-    Ok(Reply::no_content())
+    Ok(Reply::no_content().with_warnings(null_warnings(api, &name, &fields)?))
+}
+
+fn null_warnings(api: &VaultApi, name: &SecretName, fields: &Fields<'_>) -> Result<Vec<String>, AppError> {
+    if !fields.has_nulls() {
+        return Ok(Vec::new());
+    }
+    let settings = api.secrets.history_settings(name)?;
+    let kept = json!({
+        "cas_required": settings.requires_check_and_set,
+        "custom_metadata": metadata_map(&settings.custom_metadata),
+        "max_versions": to_max_versions(settings.versions_max),
+    });
+    Ok(nulls::warnings_among(fields, &kept))
 }
 
 /// Permanently deletes all versions. A new secret with the same name starts at version 1.

@@ -11,13 +11,13 @@ const END_BINDING: Remedy =
     Remedy { rotation: None, advice: "Delete the binding key, or revoke the ACME account that has used it." };
 
 const SETTINGS: &[Field] = &[
-    Field::new("enabled", Flag, "Serves ACME. Needs path in config/cluster.").with_default("false"),
+    Field::new("enabled", Flag, "Serves ACME. Needs path in config/cluster.").cleared_by_null().with_default("false"),
     Field::new("allowed_roles", List, "The roles that have an ACME directory, or *.").with_default("*"),
     Field::new("default_directory_policy", Text, "The role of acme/directory as role:NAME, or forbid.").with_default("forbid"),
     Field::new("eab_policy", Choice(&["not-required", "new-account-required", "always-required"]), "Which accounts need an external account binding.").labeled("Account binding").with_default("not-required"),
     Field::new("max_ttl", Duration, "Limits the role's TTL for ACME certificates.").with_default("2160h"),
     Field::new("allowed_issuers", List, "The issuers that may sign ACME certificates, or *.").with_default("*").advanced(),
-    Field::new("allow_role_ext_key_usage", Flag, "Uses the role's extended key usages, instead of only server authentication.").with_default("false").advanced(),
+    Field::new("allow_role_ext_key_usage", Flag, "Uses the role's extended key usages, instead of only server authentication.").cleared_by_null().with_default("false").advanced(),
     Field::new("dns_resolver", Text, "The IP address and port of the DNS server for challenges. Empty for the system's.").labeled("DNS resolver").advanced(),
     Field::new("challenge_permitted_ip_ranges", List, "If set, HTTP challenges reach only these. Loopback and link-local addresses always need a range of their own.").labeled("Permitted IP ranges").advanced(),
     Field::new("challenge_excluded_ip_ranges", List, "HTTP challenges never reach these.").labeled("Excluded IP ranges").advanced(),

@@ -41,7 +41,7 @@ const BACKUP_ALLOWED: Field =
         .labeled("Plaintext backup")
         .advanced();
 const DELETION_ALLOWED: Field =
-    Field::new("deletion_allowed", Flag, "Must be set before the key can be deleted.");
+    Field::new("deletion_allowed", Flag, "Must be set before the key can be deleted.").cleared_by_null();
 const OLDEST: Field =
     Field::new("min_decryption_version", Number, "Earlier versions no longer decrypt or verify.")
         .labeled("Oldest version");

@@ -83,6 +83,18 @@ impl Identities {
         Ok(IdentityReader::new(&view, &self.grants).select(target.kind, &input.selector(target))?.is_some())
     }
 
+    /// Whether a write addresses a disabled entity.
+    pub fn is_write_to_disabled(
+        &self,
+        permit: &Permit<call::WriteIdentity>,
+        input: &IdentityInput,
+    ) -> Result<bool, AppError> {
+        let view = self.replica.view();
+        let target = permit.target();
+        let found = IdentityReader::new(&view, &self.grants).select(target.kind, &input.selector(target))?;
+        Ok(found.is_some_and(|found| found.identity.is_disabled))
+    }
+
     /// Creates or updates an entity or group. The change applies to existing tokens immediately.
     ///
     /// # Errors

@@ -2,12 +2,14 @@
 
 use hyperion_vault_audit::AuditContext;
 use hyperion_vault_auth::form::Submission;
-use hyperion_vault_auth::{Purpose, Request, Response, Route, Verb, groups};
+use hyperion_vault_auth::{Method, Purpose, Request, Response, Route, Verb, groups};
 use hyperion_vault_core::auth::{AuthName, SettingKind};
 use hyperion_vault_core::policy::canonical;
 use hyperion_vault_core::policy::{Acl, Capability, Principal, Requirement, call};
 use hyperion_vault_engine::fields::Fields;
+use hyperion_vault_engine::nulls;
 use serde_json::Value;
+use zeroize::Zeroizing;
 
 use super::host::MountHost;
 use super::target::RouteTarget;
@@ -95,6 +97,7 @@ impl Logins {
             _ => {}
         }
         let declared = method.declaration().fields_of(route);
+        let fields = &nulls::clear(fields.clone(), declared);
         self.replica.require_field_levels(declared, fields).await?;
         let host = MountHost::new(self, mount);
         let key = (mount, kind, name);
@@ -102,13 +105,51 @@ impl Logins {
             RouteTarget { logins: self, permit, route, declared, key, fields, mode, audit, warnings };
         let mut request =
             Request { route, name, fields, is_form: mode == Mode::Form, host: &host, target: &mut target };
-        let response = match route.purpose {
-            Purpose::Setting(SettingKind::Group) => groups::manage(&mut request).await?,
-            Purpose::Setting(SettingKind::UserMapping) => groups::manage_user(&mut request).await?,
-            Purpose::Transition => self.write_transition(&mut request).await?,
-            _ => self.noted(entry.mounted, method.manage(&mut request).await)?,
-        };
+        let before = self.record_for_nulls((method, entry.mounted), &mut request).await;
+        let response = self.handle_route((method, entry.mounted), &mut request).await?;
+        if let Some(before) = before
+            && let Some(after) = self.record_for_nulls((method, entry.mounted), &mut request).await
+        {
+            target.warnings.extend(nulls::kept_warnings(
+                fields,
+                declared,
+                [before.as_slice(), after.as_slice()],
+            ));
+        }
         Ok((response, target.warnings))
+    }
+
+    async fn handle_route(
+        &self,
+        (method, mounted): (&dyn Method, &MountedAuthMethod),
+        request: &mut Request<'_>,
+    ) -> Result<Response, AppError> {
+        Ok(match request.route.purpose {
+            Purpose::Setting(SettingKind::Group) => groups::manage(request).await?,
+            Purpose::Setting(SettingKind::UserMapping) => groups::manage_user(request).await?,
+            Purpose::Transition => self.write_transition(request).await?,
+            _ => self.noted(mounted, method.manage(request).await)?,
+        })
+    }
+
+    /// Returns what a read shows of the row, if `write` has `null` fields. An unreadable row must not prevent its
+    /// replacement.
+    async fn record_for_nulls(
+        &self,
+        (method, mounted): (&dyn Method, &MountedAuthMethod),
+        write: &mut Request<'_>,
+    ) -> Option<Zeroizing<Vec<u8>>> {
+        if !write.fields.has_nulls() || !matches!(write.route.purpose, Purpose::Setting(_)) {
+            return None;
+        }
+        let route = method.declaration().route(Verb::Read, write.route.pattern)?;
+        let fields = &Fields::parse(&[]).ok()?;
+        let target = &mut *write.target;
+        let mut read = Request { route, name: write.name, fields, is_form: false, host: write.host, target };
+        match Box::pin(self.handle_route((method, mounted), &mut read)).await {
+            Ok(Response::Data(json)) => Some(json),
+            _ => None,
+        }
     }
 
     /// Returns the fields of a row, or `None` if it doesn't exist.

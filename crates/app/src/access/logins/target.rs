@@ -15,6 +15,7 @@ use hyperion_vault_core::service_token::Accessor;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_engine::Field;
 use hyperion_vault_engine::fields::Fields;
+use parking_lot::Mutex;
 
 use super::{Logins, Mode};
 use crate::access::admin_logins::changed_trust;
@@ -72,13 +73,19 @@ impl Target for RouteTarget<'_> {
                 None => {}
             }
         }
+        let clears_policies = self.fields.is_cleared("token_policies") || self.fields.is_cleared("policies");
+        let warning = Mutex::new(None);
         let change = |old: Option<ClusterSetting>| {
             if let (Mode::Create { conflict }, Some(_)) = (mode, &old) {
                 return Err(AppError::Conflict(conflict.to_owned()));
             }
             let fallback = logins
                 .next_fallback(old.as_ref().and_then(ClusterSetting::fallback), at_source == Some(true))?;
+            let former = old.as_ref().filter(|_| clears_policies).cloned();
             let mut new = change(old)?;
+            if let Some(former) = former {
+                *warning.lock() = logins.keep_restricting_policies((mount, name), former, &mut new)?;
+            }
             new.set_fallback(fallback);
             let may_write = route.verb == Verb::Write || route.changes_field();
             if !may_write || new.kind() != kind || route.purpose == Purpose::SecretIds {
@@ -86,7 +93,9 @@ impl Target for RouteTarget<'_> {
             }
             Ok(new)
         };
-        Ok(self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?)
+        self.logins.settings.change_row(&self.permit, self.key, self.audit, change).await?;
+        self.warnings.extend(warning.into_inner());
+        Ok(())
     }
 
     fn check_fields(&mut self) -> Result<(), AuthError> {

@@ -14,7 +14,9 @@ use hyperion_vault_core::state::table::identities::{self, UniqueKey};
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::fields::Fields;
+use hyperion_vault_engine::nulls;
 use parking_lot::Mutex;
+use serde_json::{Value, json};
 
 use super::{Config, Enforcement, MethodId, TotpMethod, invalid};
 use crate::access::logins::Logins;
@@ -53,7 +55,7 @@ impl Logins {
         let id = id.transpose()?;
         let (sent, self_enrollment) =
             parse_method(id.unwrap_or_else(|| MethodId::from_bytes(self.random())), fields)?;
-        let warnings = unknown_fields::check(fields, &[])?;
+        let mut warnings = unknown_fields::check(fields, &[])?;
         // Proves that the parameters can make a key and its QR code.
         self.new_key(&sent, &sent.id.to_string())?;
         audit.set_name(&if id.is_none() && !sent.name.is_empty() {
@@ -61,7 +63,7 @@ impl Logins {
         } else {
             sent.id.to_string()
         });
-        let written = Mutex::new(sent.id);
+        let written = Mutex::new(sent.clone());
         let change = |config: &mut Config| {
             let named = config.method(&sent.name).ok().map(|method| method.id);
             let mut new = TotpMethod { id: id.or(named).unwrap_or(sent.id), ..sent.clone() };
@@ -74,14 +76,18 @@ impl Logins {
                     new.name.clone_from(&old.name);
                 }
             }
-            *written.lock() = new.id;
+            *written.lock() = new.clone();
             config.methods.retain(|old| old.id != new.id);
             config.methods.push(new);
             config.methods.sort_by_key(|method| method.id);
             Ok(())
         };
         self.change_mfa_config(permit.caller(), audit, change).await?;
-        Ok((written.into_inner(), warnings))
+        let written = written.into_inner();
+        let kept =
+            json!({"method_name": written.name, "enable_self_enrollment": written.enable_self_enrollment});
+        warnings.extend(nulls::warnings_among(fields, &kept));
+        Ok((written.id, warnings))
     }
 
     /// Its factors stop working. Deleting a method that doesn't exist succeeds.
@@ -132,10 +138,11 @@ impl Logins {
             return Err(invalid("the name must not be empty or contain a slash"));
         }
         audit.set_name(&name);
-        let entities = self.parse_enforcement(&self.mfa_config()?, &name, fields)?.entities;
-        let warnings = unknown_fields::check(fields, &[])?;
+        let rule = self.parse_enforcement(&self.mfa_config()?, &name, fields)?;
+        let mut warnings = unknown_fields::check(fields, &[])?;
+        warnings.extend(nulls::warnings_among(fields, &lists(&rule)));
         // After expiring, an entity would return with another ID, and without the enforcement.
-        self.identities().make_permanent(&entities, audit).await?;
+        self.identities().make_permanent(&rule.entities, audit).await?;
         self.change_mfa_config(permit.caller(), audit, |config| {
             let rule = self.parse_enforcement(config, &name, fields)?;
             config.enforcements.insert(name.clone(), rule);
@@ -263,6 +270,18 @@ pub(super) fn encode(config: &Config) -> Result<ClusterSetting, AppError> {
         return Err(invalid("the MFA settings would exceed 64 KiB; name groups instead of single entities"));
     }
     Ok(ClusterSetting::MethodData(MethodData { data: GuardedBytes::new(encoded) }))
+}
+
+fn lists(rule: &Enforcement) -> Value {
+    let ids = |ids: &BTreeSet<IdentityId>| Vec::from_iter(ids.iter().map(ToString::to_string));
+    json!({
+        "auth_method_accessors": rule.accessors,
+        "auth_method_types": rule.types,
+        "group_mappings": rule.mappings,
+        "identity_entity_ids": ids(&rule.entities),
+        "identity_group_ids": ids(&rule.groups),
+        "mfa_method_ids": ids(&rule.methods),
+    })
 }
 
 fn targets<T: Ord + Clone + ToString>(
