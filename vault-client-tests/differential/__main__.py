@@ -1,11 +1,14 @@
 """The command line: `PYTHONPATH=vault-client-tests python -m differential --help`."""
 
 import argparse
+import json
+import re
 import sys
 import time
 from pathlib import Path
 
-from . import environment, routes
+from . import blank_samples, blanks, environment, routes
+from .blank_cases import UNDECLARED
 from .environment import Comparison
 from .search import search
 from .session import Difference, Session, Statistics
@@ -27,6 +30,12 @@ def main() -> int:
         return _replay(comparison, load(arguments.replay))
     if arguments.sweep:
         return _sweep(comparison)
+    if arguments.blanks:
+        return _blanks(comparison, json.loads(arguments.blanks.read_text()), arguments.only)
+    return _search(comparison, arguments)
+
+
+def _search(comparison: Comparison, arguments: argparse.Namespace) -> int:
     if problems := routes.problems():
         print(*problems, sep="\n")
         return 1
@@ -51,6 +60,17 @@ def _sweep(comparison: Comparison) -> int:
         print(f"{difference.step}\n{difference}\n")
     print(f"{requests} requests, {len(differences)} unexplained differences")
     return int(bool(differences))
+
+
+def _blanks(comparison: Comparison, declared: blanks.Declarations, only: str) -> int:
+    if problems := blanks.uncovered(declared):
+        print(*problems, sep="\n")
+        return 1
+    chosen = {name: fields for name, fields in {**declared, **UNDECLARED}.items() if re.match(only, name)}
+    with environment.start(comparison) as (pair, certificates), blank_samples.values(certificates) as values:
+        trials, differences = blanks.compare((pair.openbao, pair.vault), comparison.reference, chosen, values)
+    print(*differences, f"{trials} blank fields, {len(differences)} unexplained differences", sep="\n")
+    return int(bool(differences) or not trials)
 
 
 def _report(comparison: Comparison, seed: int, steps: list[Step], difference: Difference) -> None:
@@ -89,6 +109,8 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--same-area", action="store_true", help="stay in the area of the first sequence")
     parser.add_argument("--replay", type=Path, help="run a saved sequence instead")
     parser.add_argument("--sweep", action="store_true", help="call every route for missing resources instead")
+    parser.add_argument("--blanks", type=Path, help="write blanks to the fields that this file declares instead")
+    parser.add_argument("--only", default="", help="a pattern for the start of the operations that --blanks covers")
     return parser
 
 

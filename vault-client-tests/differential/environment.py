@@ -38,8 +38,8 @@ class Comparison:
 
 
 @contextlib.contextmanager
-def start(comparison: Comparison) -> Iterator[tuple[Pair, str]]:
-    """Yields the clients and a CA certificate in PEM. The servers stop after `servers.LIFETIME_SECS` at the latest."""
+def start(comparison: Comparison) -> Iterator[tuple[Pair, pki.Pki]]:
+    """Yields the clients and their certificates. The servers stop after `servers.LIFETIME_SECS` at the latest."""
     with (
         _servers(comparison) as (openbao, vault, home, certificates),
         postgres.start(_memory_directory()) as database,
@@ -47,7 +47,7 @@ def start(comparison: Comparison) -> Iterator[tuple[Pair, str]]:
         _client(openbao, logins | database.add_tenant(postgres.TENANTS[0]), certificates) as openbao_client,
         _client(vault, logins | database.add_tenant(postgres.TENANTS[1]), certificates) as vault_client,
     ):
-        yield Pair(openbao_client, vault_client, database), certificates.certificate("ca").read_text()
+        yield Pair(openbao_client, vault_client, database), certificates
 
 
 @contextlib.contextmanager

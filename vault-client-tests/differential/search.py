@@ -41,7 +41,8 @@ def search(comparison: Comparison, seed: int, operations: int, stride: int) -> t
 def _work(comparison: Comparison, first_seed: int, operations: int, stride: int) -> tuple[Statistics, Failure | None]:
     statistics, seeds = Statistics(), itertools.count(first_seed, stride)
     while statistics.sent.total() < operations:
-        with environment.start(comparison) as (pair, certificate):
+        with environment.start(comparison) as (pair, certificates):
+            certificate = certificates.text("ca")
             restart_at = time.monotonic() + RESTART_AFTER_SECS
             while statistics.sent.total() < operations and time.monotonic() < restart_at:
                 seed, session = next(seeds), Session(pair, statistics)

@@ -1,8 +1,14 @@
 //! Runs unmodified Vault clients against the server. The tests are in `vault-client-tests`, and also pass against OpenBao.
 
+use std::collections::BTreeMap;
 use std::process::Command;
+use std::sync::Arc;
 
+use hyperion_vault_core::ports::Entropy;
+use hyperion_vault_engine::Verb;
 use hyperion_vault_fixtures::{postgres_server, tools};
+use hyperion_vault_platform::OsEntropy;
+use hyperion_vault_server::{auth_methods, engines};
 
 use crate::test_env;
 use crate::validators::{root, run_captured};
@@ -84,6 +90,52 @@ fn missing_resources_get_the_same_responses_as_from_hashicorp_vault() {
 #[ignore = "needs HashiCorp Vault from conda-forge: run `cargo xtask soak hashicorp`"]
 fn aws_and_ldap_get_the_same_responses_as_from_hashicorp_vault() {
     compare_with("hashicorp", &[]);
+}
+
+/// A sample of `cargo xtask soak blanks`. It also fails for any operation that the whole would miss.
+#[test]
+fn blank_fields_of_logins_act_as_in_openbao() {
+    compare_blanks(
+        "openbao",
+        r"(approle|cert|jwt|kubernetes)/|core\.(token|entity|group)|transit\.key_config",
+    );
+}
+
+#[test]
+#[ignore = "takes minutes, and needs HashiCorp Vault from conda-forge: run `cargo xtask soak blanks`"]
+fn all_blank_fields_act_as_in_the_references() {
+    compare_blanks("openbao", "");
+    compare_blanks("hashicorp", "");
+}
+
+fn compare_blanks(reference: &str, operations: &str) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    serde_json::to_writer(file.as_file(), &declared_fields()).unwrap();
+    compare_with(reference, &["--blanks", file.path().to_str().unwrap(), "--only", operations]);
+}
+
+/// Returns the kind of each field that a request body can have, by operation.
+fn declared_fields() -> BTreeMap<String, BTreeMap<&'static str, &'static str>> {
+    let mut routes = Vec::new();
+    for engine in engines(&(Arc::new(OsEntropy) as Arc<dyn Entropy>)) {
+        routes
+            .extend(engine.routes().iter().map(|route| (route.action.to_owned(), route.verb, route.fields)));
+    }
+    for method in auth_methods::registered().iter().map(|method| method.declaration()) {
+        let (kind, _) = method.types.last().unwrap();
+        routes.extend(
+            method.routes.iter().map(|route| (format!("{kind}/{}", route.pattern), route.verb, route.fields)),
+        );
+    }
+    routes.retain(|(_, verb, fields)| matches!(verb, Verb::Write | Verb::Patch) && !fields.is_empty());
+    let mut declared = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for (operation, _, fields) in routes {
+        declared
+            .entry(operation)
+            .or_default()
+            .extend(fields.iter().map(|field| (field.name, field.kind.as_str())));
+    }
+    declared
 }
 
 /// Takes about 30 seconds, because it starts moto and waits for a timeout.
