@@ -13,9 +13,9 @@ use std::fmt;
 use std::io::{self, Write};
 
 use hyperion_vault_core::limits::{BATCH_NAMES_MAX, SECRET_NAME_BYTES_MAX};
+use hyperion_vault_crypto::sha256;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::ser::Formatter;
-use sha2::{Digest, Sha256};
 
 use super::error::LineError;
 use super::record::{CERTIFICATE_NAMES_BYTES_MAX, FORMAT_VERSION, Record, TEXT_CHARS_MAX};
@@ -196,8 +196,7 @@ pub(super) fn parse_seq(line: &[u8]) -> Option<u64> {
 }
 
 fn link_hash(prev: &Hash, hashed: &[u8]) -> Hash {
-    let digest = Sha256::new().chain_update(LABEL).chain_update(prev.0).chain_update(hashed).finalize();
-    Hash(digest.into())
+    Hash(sha256(&[LABEL, &prev.0, hashed]))
 }
 
 /// Splits a line into its hashed bytes, `prev` and `hash`.
@@ -218,9 +217,13 @@ fn parse_header(line: &[u8]) -> Option<(u64, u64)> {
 
 /// Parses the number before the first comma and returns it with the remaining input.
 fn number(text: &[u8]) -> Option<(u64, &[u8])> {
-    let comma = text.iter().position(|byte| *byte == b',')?;
-    let (digits, rest) = text.split_at_checked(comma)?;
-    Some((std::str::from_utf8(digits).ok()?.parse().ok()?, rest))
+    let mut value = 0_u64;
+    let mut rest = text;
+    while let [digit @ b'0'..=b'9', later @ ..] = rest {
+        value = value.checked_mul(10)?.checked_add(u64::from(digit - b'0'))?;
+        rest = later;
+    }
+    (rest.len() < text.len() && rest.starts_with(b",")).then_some((value, rest))
 }
 
 /// Compact JSON in which everything but printable ASCII is escaped.

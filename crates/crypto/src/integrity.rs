@@ -1,7 +1,7 @@
 //! The integrity key, which authenticates stored roles and tokens and encrypts the sensitive fields of records.
 
+use aws_lc_rs::hmac;
 use hkdf::Hkdf;
-use hmac::{Hmac, KeyInit, Mac};
 use hyperion_vault_core::grant::GrantMac;
 use sha2::Sha256;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
@@ -28,9 +28,10 @@ const RECORD_INDEX_LABEL: &[u8] = b"hyperion-vault record index, v1\0";
 #[derive(ZeroizeOnDrop)]
 pub struct IntegrityKey {
     bytes: KeyBytes,
-    /// Has absorbed the key, which takes half the time of a short MAC. Its hash states zeroize themselves.
+    /// Has absorbed the key, which takes half the time of a short MAC. aws-lc zeroizes it on drop, and likewise the
+    /// copy that each MAC uses.
     #[zeroize(skip)]
-    keyed: Box<Hmac<Sha256>>,
+    keyed: Box<hmac::Key>,
     record_key: RowKey,
 }
 
@@ -45,30 +46,29 @@ impl IntegrityKey {
         IntegrityKey::new(KeyBytes::init_with(fill))
     }
 
-    #[expect(clippy::expect_used, reason = "HMAC takes a key of any length")]
     fn new(bytes: KeyBytes) -> IntegrityKey {
-        let keyed = Box::new(Hmac::new_from_slice(bytes.expose()).expect("HMAC accepts any key length"));
-        let record_key = RowKey::new(&derive(&keyed, RECORD_KEY_LABEL, &[]));
+        let keyed = Box::new(hmac::Key::new(hmac::HMAC_SHA256, bytes.expose()));
+        let record_key = RowKey::new(&derive(&keyed, RECORD_KEY_LABEL));
         IntegrityKey { bytes, keyed, record_key }
     }
 
     /// Computes the MAC of an encoded grant.
     #[must_use]
     pub fn mac(&self, grant: &[u8]) -> GrantMac {
-        GrantMac::from_bytes(hmac(&self.keyed, grant).finalize().into_bytes().into())
+        GrantMac::from_bytes(self.tag(&[grant]))
     }
 
     /// Verifies the MAC of an encoded grant in constant time.
     #[must_use]
     pub fn verify(&self, grant: &[u8], mac: &GrantMac) -> bool {
-        hmac(&self.keyed, grant).verify_slice(mac.as_bytes()).is_ok()
+        hmac::verify(&self.keyed, grant, mac.as_bytes()).is_ok()
     }
 
     /// Derives the key that encrypts a credential for an external service, such as the Kubernetes TokenReview JWT. Each
     /// `context` yields a different key.
     #[must_use]
     pub fn derive_code(&self, context: &[u8]) -> OneTimeCode {
-        let derived = derive(&self.keyed, SEALING_LABEL, &[context]);
+        let derived = derive(&self.keyed, &Zeroizing::new([SEALING_LABEL, context].concat()));
         OneTimeCode::init_with(|code| code.copy_from_slice(derived.as_slice()))
     }
 
@@ -89,11 +89,7 @@ impl IntegrityKey {
     /// The nonce is a MAC of the arguments, as in the SIV construction. This reveals only whether a record has the same
     /// content as before, and lets a conversion recognize the rows that are done.
     pub fn seal_record(&self, context: &[u8], fields: &[u8]) -> Result<Vec<u8>, SealError> {
-        let mac = derive(
-            &self.keyed,
-            RECORD_NONCE_LABEL,
-            &[&(context.len() as u64).to_be_bytes(), context, fields],
-        );
+        let mac = self.tag(&[RECORD_NONCE_LABEL, &(context.len() as u64).to_be_bytes(), context, fields]);
         let nonce = mac.first_chunk::<NONCE_BYTES>().ok_or(SealError)?;
         self.record_key.seal(*nonce, context, fields)
     }
@@ -106,18 +102,23 @@ impl IntegrityKey {
     /// Returns the hash by which an encrypted value is looked up.
     #[must_use]
     pub fn index_hash(&self, value: &[u8]) -> [u8; 32] {
-        *derive(&self.keyed, RECORD_INDEX_LABEL, &[value])
+        self.tag(&[RECORD_INDEX_LABEL, value])
+    }
+
+    /// Computes a MAC that is stored in the clear, and so needs no zeroizing.
+    fn tag(&self, parts: &[&[u8]]) -> [u8; 32] {
+        let mut context = hmac::Context::with_key(&self.keyed);
+        parts.iter().for_each(|part| context.update(part));
+        let mut tag = [0; 32];
+        tag.copy_from_slice(context.sign().as_ref());
+        tag
     }
 }
 
-fn derive(keyed: &Hmac<Sha256>, label: &[u8], parts: &[&[u8]]) -> Zeroizing<[u8; KEY_BYTES]> {
-    let mut hmac = hmac(keyed, label);
-    parts.iter().for_each(|part| hmac.update(part));
-    Zeroizing::new(hmac.finalize().into_bytes().into())
-}
-
-fn hmac(keyed: &Hmac<Sha256>, message: &[u8]) -> Hmac<Sha256> {
-    let mut hmac = keyed.clone();
-    hmac.update(message);
-    hmac
+/// Writes the key straight into its buffer, because an [`hmac::Tag`] cannot be zeroized.
+#[expect(clippy::expect_used, reason = "the buffer has the length of an HMAC-SHA256")]
+fn derive(keyed: &hmac::Key, message: &[u8]) -> Zeroizing<[u8; KEY_BYTES]> {
+    let mut key = Zeroizing::new([0; KEY_BYTES]);
+    hmac::sign_to_buffer(keyed, message, key.as_mut_slice()).expect("the buffer fits the MAC");
+    key
 }

@@ -15,6 +15,7 @@
 mod associated_data;
 mod cipher;
 mod data_key;
+mod digest;
 mod encryption_context;
 mod envelope;
 mod es512;
@@ -34,6 +35,7 @@ pub use cipher::{
     CipherError, NONCE_BYTES, TAG_BYTES, decrypt as xchacha20_decrypt, encrypt as xchacha20_encrypt,
 };
 pub use data_key::DataKey;
+pub use digest::sha256;
 pub use encryption_context::EncryptionContext;
 pub use envelope::{ENVELOPE_FORMAT, OpenError, SealError, Sealed, open, seal};
 pub use es512::is_valid_es512;

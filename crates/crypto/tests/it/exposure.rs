@@ -43,7 +43,7 @@ const _: fn() = || {
     wiped_on_drop::<DataKey>();
     wiped_on_drop::<MasterKey>();
     wiped_on_drop::<IntegrityKey>();
-    // An integrity key keeps hash states that are equivalent to it.
+    // HKDF keeps hash states that are equivalent to its key.
     wiped_on_drop::<sha2::Sha256>();
     wiped_on_drop::<OneTimeCode>();
     wiped_on_drop::<Plaintext>();

@@ -8,8 +8,8 @@
 
 use std::io::{self, Read, Write};
 
+use aws_lc_rs::digest::{Context, SHA256};
 use hyperion_vault_core::state::RawRow;
-use sha2::{Digest, Sha256};
 
 use crate::encoding::{DamagedRow, Stored, verify_row};
 use crate::types::SnapshotMeta;
@@ -47,13 +47,13 @@ pub(crate) enum FormatError {
 /// Writes a snapshot row by row.
 pub(super) struct SnapshotWriter<W> {
     out: W,
-    digest: Sha256,
+    digest: Context,
     rows: u64,
 }
 
 impl<W: Write> SnapshotWriter<W> {
     pub(super) fn begin(out: W, meta: &SnapshotMeta) -> io::Result<SnapshotWriter<W>> {
-        let mut writer = SnapshotWriter { out, digest: Sha256::new(), rows: 0 };
+        let mut writer = SnapshotWriter { out, digest: Context::new(&SHA256), rows: 0 };
         let meta = meta.store(0).map_err(io::Error::other)?;
         writer.write(&MAGIC)?;
         writer.write(&SNAPSHOT_FORMAT.to_le_bytes())?;
@@ -75,8 +75,8 @@ impl<W: Write> SnapshotWriter<W> {
     pub(super) fn finish(mut self) -> io::Result<W> {
         self.write(&[TRAILER_TAG])?;
         self.write(&self.rows.to_le_bytes())?;
-        let digest = self.digest.finalize();
-        self.out.write_all(&digest)?;
+        let digest = self.digest.finish();
+        self.out.write_all(digest.as_ref())?;
         self.out.flush()?;
         Ok(self.out)
     }
@@ -95,7 +95,7 @@ fn length(bytes: &[u8]) -> io::Result<[u8; 4]> {
 /// Reads a snapshot row by row. The digest is verified only after the last row.
 pub(crate) struct SnapshotReader<R> {
     input: R,
-    digest: Sha256,
+    digest: Context,
     meta: SnapshotMeta,
     rows: u64,
     last_key: Option<Vec<u8>>,
@@ -103,7 +103,7 @@ pub(crate) struct SnapshotReader<R> {
 
 impl<R: Read> SnapshotReader<R> {
     pub(super) fn begin(mut input: R) -> Result<SnapshotReader<R>, FormatError> {
-        let mut digest = Sha256::new();
+        let mut digest = Context::new(&SHA256);
         let magic: [u8; MAGIC_BYTES] =
             read_array(&mut input, &mut digest).map_err(|_| FormatError::Foreign)?;
         if magic != MAGIC {
@@ -171,10 +171,10 @@ impl<R: Read> SnapshotReader<R> {
         if rows != self.rows {
             return Err(FormatError::Damaged("rows are missing"));
         }
-        let computed = self.digest.finalize();
+        let computed = self.digest.finish();
         let mut stored = [0; DIGEST_BYTES];
         read_exact(&mut self.input, &mut stored)?;
-        if stored.as_slice() != computed.as_slice() {
+        if stored.as_slice() != computed.as_ref() {
             return Err(FormatError::Damaged("checksum mismatch"));
         }
         match self.input.read(&mut [0])? {
@@ -191,14 +191,14 @@ fn read_exact(input: &mut impl Read, bytes: &mut [u8]) -> Result<(), FormatError
     })
 }
 
-fn read_array<const N: usize>(input: &mut impl Read, digest: &mut Sha256) -> Result<[u8; N], FormatError> {
+fn read_array<const N: usize>(input: &mut impl Read, digest: &mut Context) -> Result<[u8; N], FormatError> {
     let mut bytes = [0; N];
     read_exact(input, &mut bytes)?;
-    digest.update(bytes);
+    digest.update(&bytes);
     Ok(bytes)
 }
 
-fn read_bytes(input: &mut impl Read, digest: &mut Sha256, length: usize) -> Result<Vec<u8>, FormatError> {
+fn read_bytes(input: &mut impl Read, digest: &mut Context, length: usize) -> Result<Vec<u8>, FormatError> {
     let mut bytes = Vec::new();
     while bytes.len() < length {
         let filled = bytes.len();
@@ -209,7 +209,7 @@ fn read_bytes(input: &mut impl Read, digest: &mut Sha256, length: usize) -> Resu
     Ok(bytes)
 }
 
-fn read_length(input: &mut impl Read, digest: &mut Sha256, max: usize) -> Result<usize, FormatError> {
+fn read_length(input: &mut impl Read, digest: &mut Context, max: usize) -> Result<usize, FormatError> {
     let length = usize::try_from(u32::from_le_bytes(read_array(input, digest)?)).unwrap_or(usize::MAX);
     if length <= max { Ok(length) } else { Err(FormatError::Damaged("length out of bounds")) }
 }
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn buffer_grows_only_as_its_data_arrives() {
         let data = b"abc".repeat(50_000);
-        let read = |length| read_bytes(&mut SmallReads(&data), &mut Sha256::new(), length);
+        let read = |length| read_bytes(&mut SmallReads(&data), &mut Context::new(&SHA256), length);
         assert_eq!(read(data.len()).unwrap(), data);
         assert!(matches!(read(VALUE_BYTES_MAX), Err(FormatError::Damaged(_))));
     }
