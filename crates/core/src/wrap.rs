@@ -1,5 +1,6 @@
 //! Identifies how a data key is protected: the master key and rotation that wrap it, and its recovery recipients.
 
+use std::cell::RefCell;
 use std::fmt;
 
 use minicbor::{Decode, Encode};
@@ -104,6 +105,17 @@ impl WrapGroup {
     /// Without recipients this is the epoch's ID, which earlier releases stored.
     #[must_use]
     pub fn id(&self) -> WrapEpochId {
+        thread_local! {
+            // Every write of a version needs its group's ID, and consecutive ones nearly always have the same group.
+            static LAST: RefCell<Option<(WrapGroup, WrapEpochId)>> = const { RefCell::new(None) };
+        }
+        LAST.with_borrow_mut(|last| match last {
+            Some((group, id)) if group == self => *id,
+            _ => last.insert((self.clone(), self.compute_id())).1,
+        })
+    }
+
+    fn compute_id(&self) -> WrapEpochId {
         let epoch = self.epoch.id();
         let Some(RecipientsId(recipients)) = self.recipients else { return epoch };
         truncated(
