@@ -40,7 +40,7 @@ pub struct NodeConfig {
     /// Entries between snapshots. A snapshot is postponed while the log is small relative to the state.
     pub snapshot_every_entries: u64,
     /// A snapshot is also taken after this many bytes of log, or the size of the last snapshot if that is larger. At
-    /// most half as many stay in the log behind it.
+    /// most half as many stay in the log behind it. The same postponement applies.
     pub snapshot_every_bytes: u64,
     /// The page checksums of a state file up to this size are verified at every start and in every scrub.
     pub page_check_bytes_max: u64,

@@ -24,8 +24,11 @@ type StateSnapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 const BATCH_ENTRIES_MAX: usize = 512;
 const BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Up to this size, the new log may grow as large as the previous snapshot before it is compacted.
-const SHORT_LOG_BYTES: u64 = 16 * 1024 * 1024;
+/// A smaller snapshot is cheap, and is rewritten once the new log is as large.
+const SMALL_SNAPSHOT_BYTES: u64 = 8 * 1024 * 1024;
+/// Otherwise the new log may reach this multiple of the previous snapshot's size, up to [`SHORT_LOG_BYTES`].
+const SNAPSHOT_LOG_FACTOR: u64 = 4;
+const SHORT_LOG_BYTES: u64 = 64 * 1024 * 1024;
 /// A longer log is compacted once it reaches the previous snapshot's size divided by this.
 const SNAPSHOT_LOG_DIVISOR: u64 = 4;
 
@@ -90,8 +93,9 @@ impl StateMachine {
 }
 
 /// Returns the amount of new log that justifies rewriting a snapshot of `snapshot_bytes`.
-fn worthwhile_log_bytes(snapshot_bytes: u64) -> u64 {
-    snapshot_bytes.min(SHORT_LOG_BYTES).max(snapshot_bytes / SNAPSHOT_LOG_DIVISOR)
+pub(crate) fn worthwhile_log_bytes(snapshot_bytes: u64) -> u64 {
+    let factor = if snapshot_bytes < SMALL_SNAPSHOT_BYTES { 1 } else { SNAPSHOT_LOG_FACTOR };
+    snapshot_bytes.saturating_mul(factor).min(SHORT_LOG_BYTES).max(snapshot_bytes / SNAPSHOT_LOG_DIVISOR)
 }
 
 /// A small state needs only a small reserve, so a disk that the log has nearly filled can still be compacted.
@@ -274,7 +278,7 @@ mod tests {
 
     #[test]
     fn snapshot_interval_grows_with_the_state() {
-        for (snapshot_mib, log_mib) in [(0, 0), (2, 2), (16, 16), (40, 16), (64, 16), (1_024, 256)] {
+        for (snapshot_mib, log_mib) in [(0, 0), (2, 2), (8, 32), (16, 64), (256, 64), (1_024, 256)] {
             assert_eq!(worthwhile_log_bytes(snapshot_mib << 20), log_mib << 20, "{snapshot_mib} MiB");
         }
     }

@@ -18,7 +18,7 @@ use crate::executor::blocking;
 use crate::fault::Fault;
 use crate::log_store::{LogEraser, StoredEntries};
 use crate::snapshot::SnapshotDir;
-use crate::state::StateHandle;
+use crate::state::{StateHandle, worthwhile_log_bytes};
 use crate::stats::StorageStats;
 use crate::storage::FreeSpace;
 use crate::types::{LogId, TypeConfig};
@@ -85,7 +85,8 @@ impl Compaction {
             }
         }
         let uncovered = snapshot.map_or(0, |last| last.index.saturating_add(1));
-        if applied.is_some_and(|applied| self.log.bytes_between(uncovered, applied.index) > limit) {
+        let due_bytes = if is_low { 0 } else { limit.max(worthwhile_log_bytes(snapshot_bytes)) };
+        if applied.is_some_and(|applied| self.log.bytes_between(uncovered, applied.index) > due_bytes) {
             if !is_low {
                 return self.build_snapshot(snapshot).await;
             }
