@@ -23,6 +23,12 @@ impl Revision {
     }
 }
 
+impl From<Revision> for u64 {
+    fn from(revision: Revision) -> u64 {
+        revision.0
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Changes {
     rows: RwLock<ChangedRows>,
@@ -43,6 +49,8 @@ struct Change {
 
 /// Estimated memory per change, excluding its key and value.
 const CHANGE_OVERHEAD_BYTES: usize = 128;
+/// The pages of this many neighbouring changes stay in the page cache while a flush visits them twice.
+const FLUSH_RUN_ROWS: usize = 256;
 
 impl Changes {
     fn rows(&self) -> RwLockReadGuard<'_, ChangedRows> {
@@ -78,15 +86,22 @@ impl Changes {
         keys.filter_map(|key| Some((key.to_vec(), rows.as_of(key, read_revision)?.clone()))).collect()
     }
 
-    /// Visits each changed row once, in order, with its last value.
+    /// Visits each changed row once, with its last value. Within each run of neighbouring keys, removals come first: a new
+    /// version then takes the space of a pruned one, instead of splitting a page that is about to be merged again.
     pub(super) fn for_each(
         &self,
         mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         let rows = self.rows();
         let keys = rows.keys.iter().map(SortKey::as_bytes);
-        let mut last = keys.filter_map(|key| Some((key, rows.versions.get(key)?.last()?)));
-        last.try_for_each(|(key, change)| visit(key, change.value.as_deref()))
+        let mut last =
+            keys.filter_map(|key| Some((key, rows.versions.get(key)?.last()?.value.as_deref()))).peekable();
+        while last.peek().is_some() {
+            let (removed, written): (Vec<_>, Vec<_>) =
+                last.by_ref().take(FLUSH_RUN_ROWS).partition(|(_, value)| value.is_none());
+            removed.into_iter().chain(written).try_for_each(|(key, value)| visit(key, value))?;
+        }
+        Ok(())
     }
 }
 
