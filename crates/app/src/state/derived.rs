@@ -2,6 +2,7 @@
 //!
 //! An entry keeps every read that produced its value, including reads that found nothing. It is used with another view
 //! only if all those reads return the same bytes there. No code has to invalidate entries, so no change can be missed.
+//! A read is not repeated if the state store knows that nothing in its table has changed.
 
 mod recording;
 mod shared;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 
 use hyperion_vault_core::mount::enclosing_paths;
 use hyperion_vault_core::state::table::meta;
-use hyperion_vault_core::state::{Rows, StateFault};
+use hyperion_vault_core::state::{Rows, StateFault, TableRevisions};
 use parking_lot::{Mutex, RwLock};
 
 pub(crate) use self::recording::Recording;
@@ -56,8 +57,24 @@ struct Entry<V> {
     reads: Vec<Read>,
     shared: Option<Arc<SharedReads>>,
     bytes: usize,
-    /// The last view in which the reads were confirmed.
-    confirmed: Mutex<WeakView>,
+    confirmed: Mutex<Confirmed>,
+}
+
+/// The last view in which an entry's reads were confirmed.
+struct Confirmed {
+    view: WeakView,
+    revision: Option<u64>,
+}
+
+impl Confirmed {
+    fn in_view(view: &View) -> Confirmed {
+        Confirmed { view: WeakView::of(view), revision: table_revisions(view).map(TableRevisions::current) }
+    }
+}
+
+/// A recording has none. It must see every read, because its value inherits them.
+fn table_revisions(view: &View) -> Option<&TableRevisions> {
+    view.without_keys()?.table_revisions()
 }
 
 impl<K: Eq + Hash, V> DerivedCache<K, V> {
@@ -105,7 +122,7 @@ impl<K: Eq + Hash, V> DerivedCache<K, V> {
         let is_full = entries.bytes + bytes > self.bytes_max || entries.pool.is_full();
         let evicted = is_full.then(|| std::mem::take(&mut *entries));
         let shared = shared.map(|(address, reads)| entries.pool.share(address, reads));
-        let entry = Entry { value, reads, shared, bytes, confirmed: Mutex::new(WeakView::of(&view)) };
+        let entry = Entry { value, reads, shared, bytes, confirmed: Mutex::new(Confirmed::in_view(&view)) };
         entries.bytes += bytes;
         entries.by_key.insert(key, Arc::new(entry));
         // Free the evicted entries without blocking lookups.
@@ -161,11 +178,13 @@ impl<V: Clone> DerivedCache<String, V> {
 
 impl<V> Entry<V> {
     fn holds_in(&self, view: &View) -> Result<bool, StateFault> {
-        let confirmed = || self.confirmed.lock();
-        if confirmed().is(view) {
-            return Ok(true);
-        }
-        if !are_repeated_by(&self.reads, &**view)? {
+        let known = match &*self.confirmed.lock() {
+            confirmed if confirmed.view.is(view) => return Ok(true),
+            confirmed => confirmed.revision.zip(table_revisions(view)),
+        };
+        let may_differ =
+            |read: &&Read| known.is_none_or(|(revision, tables)| !read.is_unchanged_since(revision, tables));
+        if !are_repeated_by(self.reads.iter().filter(may_differ), &**view)? {
             return Ok(false);
         }
         if let Some(shared) = &self.shared
@@ -173,7 +192,7 @@ impl<V> Entry<V> {
         {
             return Ok(false);
         }
-        *confirmed() = WeakView::of(view);
+        *self.confirmed.lock() = Confirmed::in_view(view);
         Ok(true)
     }
 }

@@ -1,5 +1,7 @@
 //! Compares the state store with a map across checkpoints, crashes and snapshots.
 
+mod tokens;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::sync::Arc;
@@ -59,6 +61,15 @@ impl TestStore {
 
     fn rows(&self) -> Model {
         self.state.view().scan(&[], None, usize::MAX).unwrap().into_iter().collect()
+    }
+
+    /// Checks that no row which differs from `before` is reported as unchanged since `revision`.
+    fn assert_changes_are_reported(&self, before: &Model, revision: u64) {
+        let view = self.state.view();
+        let after = self.rows();
+        for key in before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)) {
+            assert!(!view.table_revisions().unwrap().is_row_unchanged(key, revision), "{key:?}");
+        }
     }
 
     /// Reopens a copy of the files, as `kill -9` would leave them.
@@ -215,6 +226,8 @@ impl Run {
     }
 
     async fn step(mut self, step: Step) -> Run {
+        let before = self.store.rows();
+        let revision = self.log.len() as u64;
         match step {
             Step::Apply(commands) => {
                 for (stamp, command) in commands {
@@ -233,6 +246,7 @@ impl Run {
         let slot = Slot::in_use(&self.model).unwrap();
         let model: Model = slot.visible_rows(self.model.clone().into_iter().collect()).into_iter().collect();
         assert_eq!(self.store.rows(), model);
+        self.store.assert_changes_are_reported(&before, revision);
         self
     }
 }
@@ -298,6 +312,34 @@ async fn corrupt_snapshot_leaves_state_unchanged() {
         assert_eq!(to.rows(), before);
         assert!(to.machine.get_current_snapshot().await.unwrap().is_none());
     }
+}
+
+#[tokio::test]
+async fn table_revisions_survive_a_flush_but_not_a_snapshot() {
+    let mut from = with_some_rows().await;
+    let snapshot = from.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    let mut to = TestStore::fresh();
+    to.state.apply(vec![blank(0), blank(1)]).await.unwrap();
+    to.state.checkpoint().await.unwrap();
+    assert!(to.state.view().table_revisions().unwrap().is_row_unchanged(b"\x02", 1));
+    to.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
+    to.assert_changes_are_reported(&Model::new(), 2);
+}
+
+#[tokio::test]
+async fn restore_changes_the_revisions_of_its_tables() {
+    let id = [0; 16];
+    let caller = TokenFingerprint::of(b"a");
+    let mut run = Run::new();
+    for command in [
+        Command::Bootstrap(Bootstrap { fingerprint: caller, mac: None }),
+        create(1, 1),
+        Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true }),
+        Command::SwitchRestore(SwitchRestore { id, chunks: 0, caller }),
+    ] {
+        run = run.step(Step::Apply(vec![(1, command)])).await;
+    }
+    assert_eq!(Slot::in_use(&run.model), Ok(Slot::Second), "{:?}", run.outcomes);
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyperion_vault_core::state::sealed::RowKeys;
-use hyperion_vault_core::state::{RawRow, Rows, StorageFault};
+use hyperion_vault_core::state::{RawRow, Rows, StorageFault, TableRevisions};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::ports::View;
@@ -26,6 +26,13 @@ impl Read {
         })
     }
 
+    pub(super) fn is_unchanged_since(&self, revision: u64, tables: &TableRevisions) -> bool {
+        match self {
+            Read::Get { key, .. } => tables.is_row_unchanged(key, revision),
+            Read::Scan { from, to, .. } => tables.is_range_unchanged(from, to.as_deref(), revision),
+        }
+    }
+
     pub(super) fn bytes(&self) -> usize {
         let row = |key: &[u8], value: &[u8]| ROW_OVERHEAD_BYTES + key.len() + value.len();
         match self {
@@ -38,7 +45,10 @@ impl Read {
     }
 }
 
-pub(super) fn are_repeated_by(reads: &[Read], rows: &dyn Rows) -> Result<bool, StorageFault> {
+pub(super) fn are_repeated_by<'a>(
+    reads: impl IntoIterator<Item = &'a Read>,
+    rows: &dyn Rows,
+) -> Result<bool, StorageFault> {
     for read in reads {
         if !read.is_repeated_by(rows)? {
             return Ok(false);

@@ -185,3 +185,42 @@ fn many_roles_are_always_read_without_a_settings_revision() {
     assert_eq!(ManyRoles::at(0, "first").hits_and_passes(&cache).0, 100);
     assert_eq!(ManyRoles::at(0, "changed").hits_and_passes(&cache).0, 0);
 }
+
+/// Stored rows that know when their tables changed.
+struct Revised(View, TableRevisions);
+
+impl Rows for Revised {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageFault> {
+        self.0.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<RawRow>, StorageFault> {
+        self.0.scan(from, to, limit)
+    }
+
+    fn table_revisions(&self) -> Option<&TableRevisions> {
+        Some(&self.1)
+    }
+}
+
+#[test]
+fn only_reads_of_changed_tables_are_repeated() {
+    let mut rows = BTreeMap::new();
+    let mut tables = TableRevisions::starting_at(0);
+    let [older, cached, other_table, other_row, changed] = ["z", "a", "y", "a2", "m1"].map(|key| {
+        rows.insert(key.as_bytes().to_vec(), vec![1_u8]);
+        tables.advance(tables.current() + 1, [key.as_bytes()].into_iter());
+        let stored = Arc::new(Revised(Arc::new(rows.clone()), tables.clone()));
+        Arc::new(ManyRoles { stored, reads: AtomicUsize::new(0) })
+    });
+    let cache = DerivedCache::new(10_000);
+    derive(&cache, 7, &(cached as View));
+    let is_hit = |view: &Arc<ManyRoles>| cache.get(&7, &(Arc::clone(view) as View)).unwrap().is_some();
+    assert!(is_hit(&other_table) && is_hit(&other_row));
+    assert_eq!([&other_table, &other_row].map(|view| view.reads.load(Ordering::Relaxed)), [0, 1]);
+    assert!(!is_hit(&changed) && !is_hit(&older));
+
+    let recording = Recording::of(&(other_row as View));
+    assert!(cache.get(&7, &recording.view()).unwrap().is_some());
+    assert_eq!(recording.finish().unwrap().1.len(), 4, "a recording inherits every read");
+}
