@@ -102,7 +102,7 @@ impl Counted {
         self.rounds.iter().map(|counts| count(counts) / f64::from(REQUESTS)).collect()
     }
 
-    /// A snapshot falls into some rounds.
+    /// A snapshot falls into some rounds. The mean includes it.
     fn lowest(&self, count: fn(&Counts) -> f64) -> f64 {
         self.per_request(count).into_iter().fold(f64::INFINITY, f64::min)
     }
@@ -111,11 +111,13 @@ impl Counted {
         self.lowest(thousands_of_instructions)
     }
 
-    fn facts(&self, build: &str) -> [Measurement; 4] {
+    fn facts(&self, build: &str) -> [Measurement; 5] {
         let instructions = self.per_request(thousands_of_instructions);
+        let mean = instructions.iter().sum::<f64>() / instructions.len() as f64;
         [
             ("instructions, lowest", self.instructions(), "thousand"),
             ("instructions, median", median(instructions.clone()), "thousand"),
+            ("instructions, mean", mean, "thousand"),
             ("instructions, highest", instructions.into_iter().fold(0.0, f64::max), "thousand"),
             ("allocations, lowest", self.lowest(|counts| counts.allocations), ""),
         ]
