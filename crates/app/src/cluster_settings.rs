@@ -186,10 +186,20 @@ impl ClusterSettings {
         setting: ClusterSetting,
         replaces: Option<GrantMac>,
     ) -> Result<Command, AppError> {
+        self.signed_put(mount, name, setting, replaces).map(Command::PutClusterSetting)
+    }
+
+    pub(crate) fn signed_put(
+        &self,
+        mount: &AuthName,
+        name: &AuthName,
+        setting: ClusterSetting,
+        replaces: Option<GrantMac>,
+    ) -> Result<PutClusterSetting, AppError> {
         let mac = GrantMac::from_bytes([0; 32]);
         let mut put = PutClusterSetting { mount: mount.clone(), name: name.clone(), setting, mac, replaces };
         put.mac = self.grants.mac(&put.mac_input()?)?;
-        Ok(Command::PutClusterSetting(put))
+        Ok(put)
     }
 
     /// Deletes a setting if it exists.

@@ -85,7 +85,7 @@ impl AuthMounts {
         self.plan_references(from, to, &mut parts)?;
         for row in own {
             let setting = self.moved_setting(&row, to)?;
-            parts.push(self.replacement(row, to.clone(), setting)?)?;
+            parts.push(self.replacement(row, to, setting)?)?;
             tokio::task::coop::consume_budget().await;
         }
         let mut attempt = [0; 8];
@@ -136,7 +136,7 @@ impl AuthMounts {
                     path.clone_from(to);
                 }
                 if setting != row.setting {
-                    parts.push(self.replacement(row, namespace.clone(), setting)?)?;
+                    parts.push(self.replacement(row, &namespace, setting)?)?;
                 }
             }
         }
@@ -147,14 +147,12 @@ impl AuthMounts {
     fn replacement(
         &self,
         old: StoredSetting,
-        mount: AuthName,
+        mount: &AuthName,
         setting: ClusterSetting,
     ) -> Result<PutClusterSetting, AppError> {
-        let grants = &self.settings.grants;
         let name = old.name.clone();
-        let replaces = grants.verified(Some(old))?.map(|old| old.mac);
-        let mac = grants.mac(&cluster_settings::mac_input(&mount, &name, &setting)?)?;
-        Ok(PutClusterSetting { mount, name, setting, mac, replaces })
+        let replaces = self.settings.grants.verified(Some(old))?.map(|old| old.mac);
+        self.settings.signed_put(mount, &name, setting, replaces)
     }
 }
 

@@ -124,9 +124,20 @@ impl Logins {
     }
 }
 
+/// Follows a move of the default method, unless another one has taken its path.
+fn default_path(logins: &Logins) -> Result<AuthName, AppError> {
+    let default = auth_name(METHOD_DEFAULT)?;
+    let mut methods = logins.password_methods()?.into_iter();
+    let found = methods.find(|it| *it.name() == default || it.mount().former_paths().contains(&default));
+    Ok(found.map_or(default, |mounted| mounted.name().clone()))
+}
+
 impl<'a> Invitation<'a> {
     fn new(logins: &'a Logins, caller: &'a Principal, invitee: Invitee<'_>) -> Result<Self, AppError> {
-        let path = auth_name(invitee.method.unwrap_or(METHOD_DEFAULT).trim_matches('/'))?;
+        let path = match invitee.method {
+            Some(method) => auth_name(method.trim_matches('/'))?,
+            None => default_path(logins)?,
+        };
         let name = hyperion_vault_auth::name("the username", &invitee.name.to_lowercase())?;
         if matches!(name.as_str(), "" | "." | "..") || name.as_str().contains('/') {
             return Err(AppError::Invalid("the username must not be empty or contain a slash".to_owned()));

@@ -152,8 +152,8 @@ async fn a_supplied_credential_stays_known_when_it_is_repeated_or_restored() {
 async fn a_method_can_be_larger_than_one_command() {
     let vault = start();
     post(&vault, "sys/auth/old", json!({"type": "jwt"})).await;
-    let values = Vec::from_iter((0..250).map(|number| format!("{number:0220}")));
-    let role = json!({"role_type": "jwt", "user_claim": "sub", "bound_claims": {"team": values}});
+    let values = Vec::from_iter((0..62).map(|number| format!("{number:0220}")));
+    let role = json!({"role_type": "jwt", "user_claim": "sub", "bound_claims": {"a": values, "b": values, "c": values, "d": values}});
     for number in 0..24 {
         post(&vault, &format!("auth/old/role/r{number}"), role.clone()).await;
     }

@@ -52,6 +52,8 @@ async fn link_follows_a_moved_auth_method() {
     let vault = Vault::start(&[NO_LOCKOUT]);
     let link = invite(&vault, "ada");
     cli(&vault, "auth move userpass people --yes", 0, "");
+    vault.expect(Method::POST, "/v1/admin/people/invite", json!({"name": "bob"}), 201).await;
+    vault.expect(Method::GET, "/v1/auth/people/users/bob", Value::Null, 200).await;
     cli(&vault, "auth create userpass", 0, "");
     assert_eq!(submit(&vault, &link, Some(PASSWORD)).await, 200);
     vault.expect(Method::POST, "/v1/auth/people/login/ada", json!({"password": PASSWORD}), 200).await;
