@@ -254,13 +254,11 @@ impl References {
                     self.add("token", &token.name);
                 }
             }
-            Holder::ServiceToken(token) => {
-                if name.is_among(&token.grant.roles, &token.grant.policies) {
-                    self.count("service token");
-                }
-            }
+            Holder::ServiceToken(_) => self.count("service token"),
         };
-        let extent = holders::visit_up_to(view, now, Order::SettingsFirst, ROWS_MAX, &mut visit).await?;
+        let has_name = |roles: &[RoleName], policies: &PolicyNames| name.is_among(roles, policies);
+        let extent =
+            holders::visit_up_to(view, now, Order::SettingsFirst, ROWS_MAX, &has_name, &mut visit).await?;
         self.is_partial |= !extent.is_complete();
         Ok(())
     }

@@ -37,10 +37,11 @@ impl People {
         let recorded = self.record.current(REPORT_WAIT).await?;
         let names = names.clone();
         let logins = Arc::clone(&self.logins);
-        let view = self.replica.view();
+        let replica = Arc::clone(&self.replica);
         let collect = move || {
             let mut evidence = Evidence::collect(recorded, names, &logins)?;
-            derived_tokens::hold(&*view, &mut evidence.holdings)?;
+            // An earlier view may have lost its token index by now.
+            derived_tokens::hold(&*replica.view(), &mut evidence.holdings)?;
             Ok::<_, AppError>(evidence)
         };
         let mut evidence = tokio::task::spawn_blocking(collect).await.map_err(AppError::internal)??;

@@ -217,14 +217,16 @@ impl People {
 
     async fn survey(&self, wait_max: Duration, has_rotations: bool) -> Result<Survey, AppError> {
         let recorded = self.record.current(wait_max).await?;
-        let view = self.replica.view();
         let mut rotations = Rotations::new();
         if has_rotations {
+            let view = self.replica.view();
             each_rotation(&view, |login, rotated| {
                 rotations.entry(login.clone()).or_default().push((rotated.name.clone(), rotated.updated_at));
             })
             .await?;
         }
+        // An earlier view may have lost its token index by now.
+        let view = self.replica.view();
         Ok(Survey {
             rotations,
             now: self.replica.now(&view)?,

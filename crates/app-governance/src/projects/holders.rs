@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Arguments;
+use std::sync::OnceLock;
 
 use hyperion_vault_app::access::identity::{IdentityReader, RightsReader};
 use hyperion_vault_app::error::AppError;
@@ -12,7 +13,9 @@ use hyperion_vault_app::state::replica::Replica;
 use hyperion_vault_core::auth::{AuthMethod, AuthMount, AuthName, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind};
 use hyperion_vault_core::name::RoleName;
+use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::meta;
+use hyperion_vault_core::state::token_index::TokenGroups;
 use hyperion_vault_core::time::Timestamp;
 
 const NAMED_MAX: usize = 8;
@@ -20,10 +23,20 @@ const NAMED_MAX: usize = 8;
 #[derive(Default)]
 pub(super) struct Holders {
     by_role: BTreeMap<RoleName, RoleHolders>,
+    tokens: Option<ServiceTokens>,
     settings_revision: u64,
 }
 
-#[derive(Default)]
+/// There can be many, so they are read only for the roles that a change asks about.
+struct ServiceTokens {
+    view: View,
+    now: Timestamp,
+    groups: TokenGroups,
+    /// For each role that a service token names, its holders of all kinds.
+    by_role: BTreeMap<RoleName, OnceLock<RoleHolders>>,
+}
+
+#[derive(Clone, Default)]
 pub(super) struct RoleHolders {
     pub count: usize,
     pub identities: Vec<(IdentityKind, IdentityId)>,
@@ -32,11 +45,45 @@ pub(super) struct RoleHolders {
     named: Vec<String>,
 }
 
+impl RoleHolders {
+    fn add(&mut self, created_at: Timestamp, holder: Arguments<'_>) {
+        self.count += 1;
+        self.oldest = Some(self.oldest.map_or(created_at, |oldest| oldest.min(created_at)));
+        if self.named.len() < NAMED_MAX {
+            self.named.push(holder.to_string());
+            self.named.dedup();
+        }
+    }
+}
+
+impl ServiceTokens {
+    fn new(view: &View, now: Timestamp) -> Result<ServiceTokens, AppError> {
+        let groups = TokenGroups::read(&**view)?;
+        let roles = groups.iter().flat_map(|group| &group.profile.roles);
+        let by_role = roles.map(|role| (role.clone(), OnceLock::new())).collect();
+        Ok(ServiceTokens { view: View::clone(view), now, groups, by_role })
+    }
+
+    /// An unreadable token counts as an old holder, so that the role's name is not given away.
+    fn added_to(&self, mut holders: RoleHolders, role: &RoleName) -> RoleHolders {
+        let rows = AsStored(&*self.view);
+        for token in self.groups.tokens(&rows, |profile| profile.roles.contains(role)) {
+            match token {
+                Ok(token) if !token.is_live(self.now) => {}
+                Ok(token) => holders.add(token.grant.created_at, format_args!("a service token")),
+                Err(_) => holders.add(Timestamp::EPOCH, format_args!("an unreadable service token")),
+            }
+        }
+        holders
+    }
+}
+
 impl Holders {
     /// Rows are not verified, because being listed here grants nothing.
     pub(super) async fn scan(replica: &Replica, grants: &GrantVerifier) -> Result<Holders, AppError> {
         let view = replica.view();
         let now = replica.now(&view)?;
+        let tokens = Some(ServiceTokens::new(&view, now)?);
         let mounts = RightsReader::new(IdentityReader::new(&view, grants))?.mounts().clone();
         let mut found = Holders { settings_revision: meta::settings_revision(&*view)?, ..Holders::default() };
         let mut visit = |holder: Holder<'_>| match holder {
@@ -70,23 +117,15 @@ impl Holders {
             Holder::Token(token) => {
                 found.add(&token.permissions.roles, token.created_at, format_args!("token {}", token.name))
             }
-            Holder::ServiceToken(token) => {
-                found.add(&token.grant.roles, token.grant.created_at, format_args!("a service token"))
-            }
+            Holder::ServiceToken(_) => {}
         };
-        holders::visit_all(&view, now, Order::IdentitiesFirst, &mut visit).await?;
-        Ok(found)
+        let _ = holders::visit_configured(&view, now, Order::IdentitiesFirst, usize::MAX, &mut visit).await?;
+        Ok(Holders { tokens, ..found })
     }
 
     fn add(&mut self, roles: &[RoleName], created_at: Timestamp, holder: Arguments<'_>) {
         for role in roles {
-            let holders = self.by_role.entry(role.clone()).or_default();
-            holders.count += 1;
-            holders.oldest = Some(holders.oldest.map_or(created_at, |oldest| oldest.min(created_at)));
-            if holders.named.len() < NAMED_MAX {
-                holders.named.push(holder.to_string());
-                holders.named.dedup();
-            }
+            self.by_role.entry(role.clone()).or_default().add(created_at, holder);
         }
     }
 
@@ -96,7 +135,11 @@ impl Holders {
     }
 
     pub(super) fn of(&self, role: &RoleName) -> Option<&RoleHolders> {
-        self.by_role.get(role)
+        let configured = self.by_role.get(role);
+        let Some(tokens) = &self.tokens else { return configured };
+        let Some(all) = tokens.by_role.get(role) else { return configured };
+        let all = all.get_or_init(|| tokens.added_to(configured.cloned().unwrap_or_default(), role));
+        (all.count > 0).then_some(all)
     }
 
     pub(super) fn describe(&self, role: &RoleName) -> String {

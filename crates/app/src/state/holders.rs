@@ -29,32 +29,15 @@ pub enum Order {
     SettingsFirst,
 }
 
-/// Skips the service tokens that have no role.
-pub async fn visit_all(
-    view: &View,
-    now: Timestamp,
-    order: Order,
-    visit: &mut (dyn FnMut(Holder<'_>) + Send),
-) -> Result<(), AppError> {
-    visit_up_to(view, now, order, usize::MAX, &|roles, _| !roles.is_empty(), visit).await.map(drop)
-}
-
-/// Examines up to `rows_max` rows of each table, and all named tokens, whose number is limited. Service tokens are
-/// examined only if their roles and policies pass `is_sought`.
-pub(crate) async fn visit_up_to(
+/// Examines up to `rows_max` settings and identities each, and all named tokens, whose number is limited.
+pub async fn visit_configured(
     view: &View,
     now: Timestamp,
     order: Order,
     rows_max: usize,
-    is_sought: &(dyn Fn(&[RoleName], &PolicyNames) -> bool + Sync),
     visit: &mut (dyn FnMut(Holder<'_>) + Send),
 ) -> Result<Extent, AppError> {
-    let accessors: Vec<_> = TokenGroups::read(&**view)?
-        .iter()
-        .filter(|group| is_sought(&group.profile.roles, &group.profile.policies))
-        .flat_map(TokenGroup::accessors)
-        .collect();
-    let mut extents = Vec::from_iter((accessors.len() > rows_max).then_some(Extent::Truncated));
+    let mut extents = Vec::new();
     for is_settings in [order == Order::SettingsFirst, order == Order::IdentitiesFirst] {
         extents.push(if is_settings {
             visit_table(view, rows_max, |row: StoredSetting| visit(Holder::Setting(&row))).await?
@@ -68,6 +51,24 @@ pub(crate) async fn visit_up_to(
         }
     };
     extents.push(visit_table(view, usize::MAX, named).await?);
+    Ok(if extents.contains(&Extent::Truncated) { Extent::Truncated } else { Extent::Complete })
+}
+
+/// Also examines up to `rows_max` service tokens whose roles and policies pass `is_sought`.
+pub(crate) async fn visit_up_to(
+    view: &View,
+    now: Timestamp,
+    order: Order,
+    rows_max: usize,
+    is_sought: &(dyn Fn(&[RoleName], &PolicyNames) -> bool + Sync),
+    visit: &mut (dyn FnMut(Holder<'_>) + Send),
+) -> Result<Extent, AppError> {
+    let accessors: Vec<_> = TokenGroups::read(&**view)?
+        .iter()
+        .filter(|group| is_sought(&group.profile.roles, &group.profile.policies))
+        .flat_map(TokenGroup::accessors)
+        .collect();
+    let extent = visit_configured(view, now, order, rows_max, &mut *visit).await?;
     for (visited, accessor) in accessors.iter().take(rows_max).enumerate() {
         if visited % PAGE_ROWS == PAGE_ROWS - 1 {
             tokio::task::yield_now().await;
@@ -76,7 +77,7 @@ pub(crate) async fn visit_up_to(
             visit(Holder::ServiceToken(&token));
         }
     }
-    Ok(if extents.contains(&Extent::Truncated) { Extent::Truncated } else { Extent::Complete })
+    Ok(if accessors.len() > rows_max { Extent::Truncated } else { extent })
 }
 
 /// Returns the lasting roles of a record, and those of the grants that may still be running.

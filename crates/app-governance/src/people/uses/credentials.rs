@@ -29,6 +29,7 @@ impl Survey {
     }
 
     fn tokens(&self, start: Timestamp) -> Result<Vec<UsedItem>, AppError> {
+        let groups = TokenGroups::read(&*self.view)?;
         let mut items = Vec::new();
         for token in tokens::all(&*self.view)? {
             if token.is_live(self.now) && token.created_at <= start {
@@ -37,7 +38,7 @@ impl Survey {
                 items.push(UsedItem::new(Place::Token(name), "named token", token.created_at, last));
             }
         }
-        for token in TokenGroups::read(&*self.view)?.tokens(&*self.view, TokenProfile::is_orphan) {
+        for token in groups.tokens(&*self.view, TokenProfile::is_orphan) {
             let token = token?;
             let accessor = token.grant.accessor;
             let created_at = token.grant.created_at;

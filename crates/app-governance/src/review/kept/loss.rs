@@ -24,7 +24,7 @@ pub(crate) struct Loss {
     /// Ending something that stays within these affects no other access.
     scopes: Vec<Arc<Acl>>,
     /// The projects whose ownership and credentials count.
-    pub(super) projects: Vec<Project>,
+    pub(super) projects: Arc<Vec<Project>>,
     /// Whether the subject was removed as an owner, or is about to be.
     pub is_ownership: bool,
     /// The names of the roles and policies that the same change gave in its place.
@@ -88,8 +88,10 @@ impl AccessReview {
         let values = format!("{}/{}", mount.path(), if version == KvVersion::V2 { "data/" } else { "" });
         // An owner who chooses to read only is still meant to manage the project and its credentials.
         let is_shut_out = left.iter().any(|(_, left)| left.is_none());
-        let mut loss =
-            Loss { projects: Vec::from_iter(is_shut_out.then(|| project.clone())), ..Loss::default() };
+        let mut loss = Loss {
+            projects: Arc::new(Vec::from_iter(is_shut_out.then(|| project.clone()))),
+            ..Loss::default()
+        };
         for (environment, left) in left.iter().filter(|(_, left)| *left != Some(AccessLevel::Write)) {
             let reach = reach(&self.replica.view(), &self.grants, project, environment)?;
             let path = &reach.own.path;
