@@ -8,7 +8,7 @@ mod tables;
 mod tokens;
 
 use axum::http::StatusCode;
-use hyperion_vault_app_governance::review::{Directory, Subject, SubjectKind};
+use hyperion_vault_app_governance::review::{Subject, SubjectKind};
 use hyperion_vault_pipeline::Call;
 
 pub(crate) use tokens::revoke;
@@ -90,16 +90,8 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let permit = user.reviewer()?;
     let [show, subject, action, mount, path, after, from, token] =
         call.query(["show", "who", "action", "mount", "path", "after", "from", "token"])?;
-    let [show, subject, action, mount, path] =
-        [show, subject, action, mount, path].map(|text| text.unwrap_or_default().trim().to_owned());
-    let mut check = AccessCheck { subject, action, mount, path, subjects: Vec::new() };
-    let result = check::run(ui, &user, &check, call.reads_without_token()).await?;
-    // An answer replaces the table, for which every subject would have to be loaded.
-    let answers = result.as_ref().map(|result| result.answers.as_slice()).unwrap_or_default();
-    let directory = match answers.is_empty() || token.is_some() {
-        true => ui.access_review.directory(permit, reviewer::scope(&user, &show)).await?,
-        false => Directory::default(),
-    };
+    let scope = reviewer::scope(&user, show.as_deref().unwrap_or_default().trim());
+    let directory = ui.access_review.directory(permit, scope).await?;
     let frame = user.frame(call);
     let is_partial = directory.is_partial;
     let lists = Lists {
@@ -113,18 +105,15 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     if let Some(name) = token {
         return lists.show_token(name.trim(), call);
     }
-    let (tab, tables) = match answers {
-        [] if check.subject.is_empty() && check.path.is_empty() => lists.select(&show)?,
-        [] => lists.select("permissions")?,
-        _ => (Tab::Permissions, Vec::new()),
-    };
+    let [show, subject, action, mount, path] =
+        [show, subject, action, mount, path].map(|text| text.unwrap_or_default().trim().to_owned());
+    let (tab, tables) =
+        lists.select(if subject.is_empty() && path.is_empty() { &show } else { "permissions" })?;
     let panels = lists.panels(tab)?;
-    let names = directory
-        .subjects
-        .iter()
-        .map(Subject::label)
-        .chain(answers.iter().map(|it| it.subject.text.as_str()));
-    check.subjects = names.take(SUGGESTIONS_MAX).map(str::to_owned).collect();
+    let names =
+        directory.subjects.iter().map(|subject| subject.label().to_owned()).take(SUGGESTIONS_MAX).collect();
+    let check = AccessCheck { subject, action, mount, path, subjects: names };
+    let result = check::run(ui, &user, &check, call.reads_without_token()).await?;
     render_view(
         StatusCode::OK,
         &Access { frame, check, result, tab, tables, panels, is_partial },
