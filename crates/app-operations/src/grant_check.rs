@@ -103,7 +103,9 @@ impl GrantCheck {
             Some(pass) => pass,
             None => Pass::new(self.altered_engine_rows().await),
         };
-        let rows_min = step_rows.filter(|_| steps < STEPS_MAX).unwrap_or(usize::MAX);
+        // Alarms are raised at the end, so a pass that has found something ends at once.
+        let may_pause = steps < STEPS_MAX && pass.altered.is_empty();
+        let rows_min = step_rows.filter(|_| may_pause).unwrap_or(usize::MAX);
         let grants = Arc::clone(&self.grants);
         let view = self.replica.view();
         let advance = move || grants.find_altered(&view, &mut pass, rows_min).map(|()| pass);

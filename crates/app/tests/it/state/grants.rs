@@ -242,7 +242,7 @@ async fn rejects_swapped_rows() {
 }
 
 #[tokio::test]
-async fn a_pass_over_many_rows_takes_steps_and_repeats_each_minute() {
+async fn a_pass_takes_steps_until_it_finds_an_altered_row() {
     const FORGED: u64 = 600;
     let fixture = Fixture::new().await;
     fixture.write(|rows| {
@@ -252,8 +252,8 @@ async fn a_pass_over_many_rows_takes_steps_and_repeats_each_minute() {
         }
     });
     let check = &fixture.node.check;
-    let pauses = [check.round().await, check.round().await, check.round().await];
-    assert_eq!(pauses.map(|pause| pause.as_millis()), [250, 250, 59_500]);
+    let pauses = [check.round().await, check.round().await];
+    assert_eq!(pauses.map(|pause| pause.as_millis()), [250, 59_750]);
     assert_eq!(fixture.node.grants.altered(), FORGED);
     check.round().await;
     assert_eq!(fixture.node.grants.altered(), FORGED, "an unfinished pass must not lower the count");
