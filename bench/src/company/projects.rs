@@ -2,7 +2,7 @@
 //!
 //! The teams take turns in owning `webshop000`, `webshop001` and so on. Each project has:
 //! - the environments `dev`, `staging` and `prod`, and their layer `base`. The team reads `prod`, and changes the others;
-//! - the token `web`, which has read `prod` and `base`.
+//! - the token `frontend`, which has read `prod` and `base`.
 //!
 //! The odd-numbered projects also have `webshop000/base` as a layer of `prod`. `t001-user3` has read `webshop001/dev`.
 
@@ -53,7 +53,7 @@ async fn add_project(admin: &VaultApi, name: &str, group: &str) -> anyhow::Resul
     admin
         .post_native(&format!("{path}/access"), &json!({"kind": "group", "name": group, "access": access}))
         .await?;
-    let token = json!({"name": "web", "environment": "prod", "level": "read"});
+    let token = json!({"name": "frontend", "environment": "prod", "level": "read"});
     let web = admin.with_token(text(&admin.post_native(&format!("{path}/tokens"), &token).await?, "/token")?);
     web.read(&format!("secret/data/{name}/base")).await?;
     web.read(&format!("secret/data/{name}/prod")).await
