@@ -120,7 +120,10 @@ impl Logins {
         let until = until.filter(|until| now < *until && *until <= latest).ok_or_else(|| {
             invalid("until", format_args!("must be an RFC 3339 time within the next {PERIOD_DAYS_MAX} days"))
         })?;
-        let json = source_fields(request.fields)?.with("mount", mount.as_str()).to_json()?;
+        // A move in this vault does not change the method's path at the source.
+        let at_source = self.settings.transition(mount)?.map(|old| old.server.mount);
+        let at_source = at_source.as_deref().unwrap_or(mount.as_str());
+        let json = source_fields(request.fields)?.with("mount", at_source).to_json()?;
         request.target.check_fields()?;
         let server = serde_json::from_slice(&json).map_err(AuthError::internal)?;
         let ttl = self.source()?.token_ttl(&server).await.map_err(AuthError::invalid)?;

@@ -253,6 +253,16 @@ async fn revocations_outlast_a_restore() {
 }
 
 #[tokio::test]
+async fn a_moved_method_keeps_its_path_at_the_source() {
+    let servers = Servers::with_logins(OpenBao::program(), &["ada"], "0").await;
+    let mut settings = servers.begin().await;
+    servers.post("sys/remount", json!({"from": "auth/userpass", "to": "auth/people"}), 200).await;
+    settings["until"] = json!(in_seconds(1_800));
+    servers.post("auth/people/transition", settings, 204).await;
+    servers.post("auth/people/login/ada", json!({"password": PASSWORD}), 200).await;
+}
+
+#[tokio::test]
 async fn lockout_precedes_forwarding() {
     let mut servers = Servers::with_logins(OpenBao::program(), &["ada", "eve"], "2").await;
     let id = servers.issue(json!({})).await;
