@@ -17,8 +17,10 @@ mod fixed;
 mod host;
 mod items;
 mod leases;
+mod logged_passwords;
 pub mod mount_purge;
 mod mounts;
+mod nulls;
 mod overdue;
 pub mod password_policies;
 mod problems;
@@ -102,6 +104,7 @@ pub struct Engines {
     unchecked_issuers: Mutex<Vec<(String, String)>>,
     failures: problems::Failures,
     calls: Calls<RowId>,
+    log_checks: logged_passwords::Checks,
     backlogs: leases::Backlogs,
     is_stopping: AtomicBool,
     changes_outside: bool,
@@ -130,6 +133,7 @@ impl Engines {
             unchecked_issuers: Mutex::default(),
             failures: Mutex::default(),
             calls: Calls::new(),
+            log_checks: Mutex::default(),
             backlogs: leases::Backlogs::default(),
             is_stopping: AtomicBool::new(false),
             blocking: BlockingJobs::new(dependencies.executor, dependencies.blocking_jobs_max),

@@ -24,6 +24,8 @@ pub mod sealed;
 mod slot;
 mod sort_key;
 pub mod table;
+mod table_revisions;
+pub mod token_index;
 
 pub use access_content::AccessRecord;
 pub use apply::{apply, preview};
@@ -54,3 +56,4 @@ pub use rows::{RawRow, Rows, RowsMut, StateFault, StorageFault};
 pub use salvage::discard_damaged_secrets;
 pub use slot::Slot;
 pub use sort_key::SortKey;
+pub use table_revisions::TableRevisions;

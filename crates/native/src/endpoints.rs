@@ -277,6 +277,7 @@ endpoints! {
             .query(&[
                 ("kind", Text, "List all, named or service tokens, as TokenDetails"),
                 ("given", Flag, "List tokens created by logins or other tokens, as GivenTokenInfo"),
+                ("identity", Text, "Only those whose identity contains this, in any case. Requires kind=service or given=true"),
                 ("limit", Number(1, 1_000), "Maximum number of results. Requires kind or given=true"),
                 ("after", Text, "Cursor from X-Next-After. Requires kind or given=true"),
             ]);

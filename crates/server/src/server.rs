@@ -188,7 +188,7 @@ impl Server {
     /// Fails if a component cannot start. Nothing is left running.
     pub fn start(settings: Settings, on_fault: OnFault) -> BoxFuture<'static, Result<Server, StartError>> {
         let entropy: Arc<dyn Entropy> = Arc::new(hyperion_vault_platform::OsEntropy);
-        let engines = engines::configured(&entropy, settings.backup.s3.is_some());
+        let engines = engines::configured(&entropy, Some(&settings));
         Server::start_with_engines(settings, engines, on_fault)
     }
 

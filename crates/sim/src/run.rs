@@ -260,6 +260,13 @@ fn compare(cluster: &Cluster, states: &mut ReplicaStates) -> usize {
         let (Some(index), Ok(rows)) = (view.applied_index(), view.scan(&[], None, usize::MAX)) else {
             continue;
         };
+        match crate::check::token_index::compare(&*view) {
+            Ok(0) => {}
+            Ok(_) => cluster.world.trace.event("check: indexed tokens", index),
+            Err(fault) => {
+                cluster.world.trace.violation(format!("node {} at index {index}: {fault}", machine.id))
+            }
+        }
         match states.observe(machine.id, index, &rows) {
             Ok(false) => {}
             Ok(true) => {

@@ -208,6 +208,8 @@ pub(crate) const SWITCH: &[Need] = &[
     VAULT_CLIENTS,
     PROGRAMS,
     POSTGRESQL,
+    MOTO,
+    debian("curl", "curl", "the test of the migration guide"),
     debian("haproxy", "/usr/sbin/haproxy", "the test of the migration guide"),
     debian("openssl", "openssl", "the test of the migration guide"),
 ];

@@ -206,6 +206,11 @@ impl Client {
         self.read_pages("/v1/tokens", &[("given", "true")]).await
     }
 
+    /// Like [`Client::list_given_tokens`], for those whose identity contains `text` in any case. An older server answers 400.
+    pub async fn find_given_tokens(&self, text: &str) -> Result<Vec<GivenTokenInfo>, ClientError> {
+        self.read_pages("/v1/tokens", &[("given", "true"), ("identity", text)]).await
+    }
+
     /// Lists up to 100 service tokens, as a cheap check for whether any exist.
     pub async fn some_given_tokens(&self) -> Result<Vec<GivenTokenInfo>, ClientError> {
         let path = Path::new("/v1/tokens").with(&[("given", "true"), ("limit", SAMPLE_LIMIT)]);

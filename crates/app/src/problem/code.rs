@@ -130,6 +130,7 @@ codes! {
     RevocationOverdue = "revocation_overdue", Critical, Transient, "Ended leases are not revoked";
     ConnectionFailing = "connection_failing", Critical, Transient, "A node cannot use a database or AWS";
     IssuingRefused = "issuing_refused", Critical, Transient, "A service refuses to create a role's credentials";
+    PasswordsLogged = "passwords_logged", Warning, Risk, "A database can write new passwords to its log";
     CredentialUnverified = "credential_unverified", Warning, Transient, "A restored credential is not known to work" => CredentialRejected;
     CredentialRejected = "credential_rejected", Critical, Fault, "A restored credential no longer works";
     EnginesPaused = "engines_paused", Warning, Risk, "Revocations and engine rotations are paused";

@@ -4,6 +4,7 @@ mod access;
 pub(crate) mod aws;
 mod conformance;
 mod database;
+mod disable;
 pub(crate) mod identity_tokens;
 mod leases;
 mod ssh;

@@ -13,6 +13,7 @@ mod groups;
 mod identity;
 mod mfa;
 mod nested_paths;
+mod nulls;
 mod openbao_parity;
 mod orphans;
 mod password_policies;

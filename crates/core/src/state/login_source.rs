@@ -91,7 +91,11 @@ fn predates_token(found: &StoredSetting, grant: &TokenGrant, now: Timestamp) -> 
 /// contain slashes, but usernames may not.
 #[must_use]
 pub fn login_mount(grant: &TokenGrant) -> Option<AuthName> {
-    let call = grant.path.as_str().strip_prefix("auth/")?;
+    mount_in(grant.path.as_str())
+}
+
+pub(super) fn mount_in(login_path: &str) -> Option<AuthName> {
+    let call = login_path.strip_prefix("auth/")?;
     let mount = call.strip_suffix(OIDC_CALLBACK_SUFFIX).or_else(|| {
         let (before, last) = call.rsplit_once('/')?;
         let of_user = before.strip_suffix(LOGIN_SUFFIX).and_then(|mount| mount.strip_suffix('/'));

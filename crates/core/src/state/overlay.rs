@@ -32,7 +32,7 @@ impl<'a> Overlay<'a> {
         self.changes.into_iter().map(|(key, value)| (key.into_bytes().into_owned(), value))
     }
 
-    pub(super) fn changed_keys(&self) -> impl Iterator<Item = &[u8]> {
+    pub fn changed_keys(&self) -> impl Iterator<Item = &[u8]> {
         self.changes.keys().map(SortKey::as_bytes)
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod credential;
 pub(crate) mod linearizability;
 pub(crate) mod replicas;
+pub(crate) mod token_index;
 pub(crate) mod watch;
 
 /// When a request was sent and when its response arrived, on a counter that all clients share.

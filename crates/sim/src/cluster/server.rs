@@ -420,7 +420,7 @@ impl Parts {
             vec![
                 Arc::new(Transit::new()),
                 Arc::new(Totp),
-                Arc::new(IdentityTokens),
+                Arc::new(IdentityTokens::default()),
                 Arc::new(Pki::new()),
                 Arc::new(Ssh),
                 Arc::new(Database::new(database)),

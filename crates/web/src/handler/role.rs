@@ -121,7 +121,7 @@ impl WebUi {
     /// Returns `None` unless the user is an admin.
     pub(super) async fn holders(&self, user: &User, grant: &Grant) -> Result<Option<Holders>, AppError> {
         let Ok(permit) = user.admin() else { return Ok(None) };
-        let Directory { subjects, is_partial } = self.access_review.holders(permit, grant).await?;
+        let Directory { subjects, is_partial, .. } = self.access_review.holders(permit, grant).await?;
         let first = subjects.iter().take(HOLDERS_MAX).map(|subject| {
             let is_old = subject.earlier_grants().contains(grant);
             (

@@ -355,6 +355,13 @@ pub(super) const SOAKS: &[Soak] = &[
         ],
     },
     Soak {
+        name: "blanks",
+        description: "Null, an empty value and nothing in every declared field act as in OpenBao or HashiCorp Vault",
+        needs: &[needs::PROGRAMS, needs::VAULT_CLIENTS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
+        step: TESTS,
+        args: &["--package", "hyperion-vault", "--run-ignored", "only", "--no-capture", "all_blank_fields"],
+    },
+    Soak {
         name: "hashicorp",
         description: "Missing resources and 20,000 AWS and LDAP operations get the same responses as from HashiCorp Vault",
         needs: &[needs::PROGRAMS, needs::VAULT_CLIENTS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
@@ -406,7 +413,7 @@ pub(super) const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "switch",
-        description: "the migration guide moves a Vault that Terraform built, applications notice only what the report names, and the last plan is empty",
+        description: "the migration guide moves a Vault that Terraform built, applications notice only what the report names, and no leased credential works after every mount is moved and destroyed",
         needs: needs::SWITCH,
         step: Step::new("sh", &["-ec", SWITCH]),
         args: &[],

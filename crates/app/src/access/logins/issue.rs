@@ -323,6 +323,7 @@ mod tests {
             default_ttl: default_ttl.map(Seconds::new),
             max_ttl: max_ttl.map(Seconds::new),
             inert: None,
+            former_paths: None,
         }
     }
 

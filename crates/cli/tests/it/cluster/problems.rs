@@ -64,6 +64,8 @@ scenarios! {
     outside::stale_password => CredentialUnverified | CredentialRejected | ConnectionFailing;
     #[ignore = "long: cargo xtask soak problems"]
     outside::refusals_by_aws => IssuingRefused;
+    #[ignore = "long: cargo xtask soak problems"]
+    outside::logged_passwords => PasswordsLogged;
     keys::tampering => AuditBroken | GrantsAltered | NotChecked;
     rewrap::hidden_rotations => RewrapUnknown;
     keys::overload => KmsThrottled | RequestsFailing | RequestsRefused;

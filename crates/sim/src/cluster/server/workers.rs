@@ -72,6 +72,7 @@ impl Parts {
             self.run(self.rotation(native, database)),
             self.run_shared(native.credentials.clone()),
             self.run_shared(native.engines.prober()),
+            self.run_shared(native.engines.log_checker()),
             self.run_shared(native.logins.prober()),
             self.run(self.rewrap(native)),
             self.run(KeyUpkeep::new(self.key_replacement(), stop())),

@@ -215,7 +215,13 @@ impl Invitation<'_> {
             && identity.factors.is_none()
             && identity.aliases.len() <= 1
             && !identity.is_disabled
-            && !self.logins.settings.projects()?.iter().any(|project| is_owner(project, identity)))
+            && !self
+                .logins
+                .settings
+                .grants
+                .projects(&self.logins.replica.view())?
+                .iter()
+                .any(|project| is_owner(project, identity)))
     }
 
     fn notices(

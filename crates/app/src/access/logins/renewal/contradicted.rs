@@ -8,10 +8,11 @@ use hyperion_vault_audit::{Action, AuditContext};
 use hyperion_vault_auth::{Admission, Statement};
 use hyperion_vault_core::auth::{AuthName, ClusterSetting, JwtRole, SettingKind};
 use hyperion_vault_core::identity::{Identity, IdentityKind};
-use hyperion_vault_core::service_token::{Accessor, ServiceToken, TokenGrant};
+use hyperion_vault_core::service_token::{Accessor, TokenGrant};
+use hyperion_vault_core::state::login_role;
 use hyperion_vault_core::state::table::cluster_settings;
 use hyperion_vault_core::state::table::identities::UniqueKey;
-use hyperion_vault_core::state::{login_mount, login_role};
+use hyperion_vault_core::state::token_index::{TokenGroups, TokenProfile};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
 use super::is_covered;
@@ -20,7 +21,6 @@ use crate::access::logins::sessions::Standing;
 use crate::access::logins::{Logins, MountedAuthMethod, group_mappings};
 use crate::access::token_selection::TokenSelection;
 use crate::error::AppError;
-use crate::state::scan::scan_table;
 
 /// An admin who tries out a change of a login role needs their earlier login to undo a mistake.
 const TRIAL_PERIOD: Seconds = Seconds::new(3_600);
@@ -111,7 +111,6 @@ impl Logins {
         Ok(last.is_some() && last != next)
     }
 
-    /// Scans all service tokens.
     async fn live_logins_of(
         &self,
         mounted: &MountedAuthMethod,
@@ -124,11 +123,14 @@ impl Logins {
         entities.insert(person.id);
         let find = move || -> Result<Vec<TokenGrant>, AppError> {
             let mut found = Vec::new();
-            for token in scan_table::<ServiceToken>(&*view) {
+            let is_own = |token: &TokenProfile| {
+                token.is_login
+                    && token.entity.is_some_and(|id| entities.contains(&id))
+                    && token.login_mount() == mount
+            };
+            for token in TokenGroups::read(&*view)?.tokens(&*view, is_own) {
                 let token = token?;
-                let is_own =
-                    token.grant.is_login && token.grant.entity.is_some_and(|id| entities.contains(&id));
-                if is_own && token.is_live(now) && login_mount(&token.grant) == mount {
+                if token.is_live(now) {
                     found.push(token.grant);
                 }
             }
@@ -166,8 +168,7 @@ impl Logins {
         logins: BTreeSet<Accessor>,
         audit: &mut AuditContext,
     ) -> Result<(), AppError> {
-        let tokens =
-            TokenSelection::find(&self.replica, move |grant| logins.contains(&grant.accessor)).await?;
+        let tokens = TokenSelection::of(&self.replica, logins).await?;
         let action = audit.action();
         audit.begin_next(Action::TokenRevoke);
         audit.detail("contradicted by a later sign-on");
