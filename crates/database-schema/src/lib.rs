@@ -100,10 +100,7 @@ pub const ROUTES: &[Route] = &[
         .without_data()
         .with_access(Access::Upsert(&CONNECTIONS)),
     Route::new(Verb::Delete, "config/{}", "database.delete_connection", Change)
-        .titled(
-            "Delete",
-            "Its password is lost, and its roles stop working. If it has no roles, its leases are revoked.",
-        )
+        .titled("Delete", "Its password is lost, and its roles stop working.")
         .on(&CONNECTION),
     Route::new(Verb::Write, "config/{}/check", "database.check_connection", Inspect)
         .titled("Check", "Logs in, and shows whether a static role could manage an account.")

@@ -1,5 +1,6 @@
 //! Creating, updating and deleting connections, without stranding the accounts that they manage.
 
+use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::time::Timestamp;
 use hyperion_vault_database_schema::settings::{ConnectionChange, ConnectionUrl};
 use hyperion_vault_engine::fields::Fields;
@@ -11,7 +12,7 @@ use crate::input::{self, update};
 use crate::password::generate_password;
 use crate::static_role::claims;
 use crate::store::{CONNECTIONS, Stored};
-use crate::{Context, account_uses, role, rotation, username};
+use crate::{Context, account_uses, rotation, username};
 
 const ALLOWED_ROLES_MAX: usize = 1_000;
 
@@ -128,7 +129,9 @@ fn usage(host: &dyn Host, name: &str) -> Result<Option<String>, EngineError> {
     if let Some(role) = claims::first_role(host, name)? {
         return Ok(Some(format!("static role {role:?} uses it; delete its static roles first")));
     }
-    Ok(host.is_leased(name)?.then(|| "it has leases; revoke them first".to_owned()))
+    let revoke = ShellCommand::new("lease revoke --prefix").operands([&host.mount().path]);
+    let advice = format!("it has leases; revoke them first, or those of every connection with `{revoke}`");
+    Ok(host.is_leased(name)?.then_some(advice))
 }
 
 /// On another server, revocation would find no account and report success, leaving the real one behind.

@@ -1,4 +1,4 @@
-//! Ends the leases of a mount, a connection or an auth method before its removal is answered. A tool such as Terraform
+//! Ends the leases of a mount or an auth method before its removal is answered. A tool such as Terraform
 //! deletes the vault's own access to the outside system next, and nothing can be revoked after that.
 
 use std::time::Duration;
@@ -9,15 +9,13 @@ use hyperion_vault_core::mount::MountId;
 use hyperion_vault_core::policy::{Permit, call};
 use hyperion_vault_core::shell::ShellCommand;
 use hyperion_vault_core::state::table::{engine_rows, leases};
-use hyperion_vault_engine::Host;
 use tokio::time::timeout;
 
 use super::record::StoredLease;
-use super::wait::{STALLED_AFTER, Unrevoked, WATCHED_LEASES_MAX};
+use super::wait::{Unrevoked, WATCHED_LEASES_MAX};
 use super::{PAGE_LEASES, Revoked};
 use crate::access::auth_mounts::AuthMounts;
 use crate::engines::Engines;
-use crate::engines::host::MountHost;
 use crate::error::AppError;
 use crate::mounts::Disabled;
 use crate::ports::View;
@@ -47,7 +45,7 @@ impl Engines {
         let _unread = timeout(READ_TIMEOUT, self.announce_sessions(before, &mounts)).await;
         let (watched, total) = leases_in(&self.replica.view(), &mounts, WATCHED_LEASES_MAX)?;
         let unwatched = total.saturating_sub(watched.len());
-        let mut left = self.await_revocations(watched, STALLED_AFTER, audit).await?;
+        let mut left = self.await_revocations(watched, audit).await?;
         left.count += unwatched;
         if left.count == 0 {
             return Ok(disabled);
@@ -108,7 +106,7 @@ impl Engines {
         audit: &AuditContext,
     ) -> Result<(), AppError> {
         let ended = self.leases_of_ended_tokens(before).await?;
-        let count = self.await_revocations(ended, STALLED_AFTER, audit).await?.count;
+        let count = self.await_revocations(ended, audit).await?.count;
         if count > 0 {
             request::notify(format!(
                 "the tokens have ended, but {}; the vault keeps trying, and `{}` shows what is overdue",

@@ -21,7 +21,7 @@ use crate::progress::{self, WaitLimit};
 /// One request follows at most this many leases.
 pub(super) const WATCHED_LEASES_MAX: usize = 100_000;
 /// The worker has stalled if it removes no lease for this long.
-pub(super) const STALLED_AFTER: Duration = Duration::from_secs(2);
+const STALLED_AFTER: Duration = Duration::from_secs(2);
 /// With one last attempt, this stays below the 30 s after which the CLI and hvac give up.
 const WAIT_MAX: Duration = Duration::from_secs(15);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
@@ -54,11 +54,10 @@ struct Wait<'a> {
 }
 
 impl Engines {
-    /// Leaves the leases to the worker until it has removed none for `patience`, and then revokes them.
+    /// Leaves the leases to the worker until it stalls, and then revokes them.
     pub(super) async fn await_revocations(
         &self,
         leases: Vec<RowId>,
-        patience: Duration,
         audit: &AuditContext,
     ) -> Result<Unrevoked, AppError> {
         if let Some(pause) = self.pause()? {
@@ -66,10 +65,10 @@ impl Engines {
         }
         let mut wait =
             Wait { engines: self, total: leases.len(), left: leases, limit: WaitLimit::start(WAIT_MAX) };
-        wait.watch(patience).await?;
+        wait.watch().await?;
         let cause = Box::pin(wait.revoke(audit)).await.err();
         // The leader may succeed where this node has failed.
-        wait.watch(STALLED_AFTER).await?;
+        wait.watch().await?;
         Ok(Unrevoked { count: wait.left.len(), cause })
     }
 }
@@ -83,7 +82,7 @@ impl Wait<'_> {
         self.limit.is_exceeded() || self.engines.is_stopping.load(Ordering::Relaxed)
     }
 
-    async fn watch(&mut self, patience: Duration) -> Result<(), AppError> {
+    async fn watch(&mut self) -> Result<(), AppError> {
         let mut progressed_at = Instant::now();
         loop {
             let before = self.left.len();
@@ -91,7 +90,7 @@ impl Wait<'_> {
             if self.left.len() < before {
                 progressed_at = Instant::now();
             }
-            if self.is_over() || progressed_at.elapsed() >= patience {
+            if self.is_over() || progressed_at.elapsed() >= STALLED_AFTER {
                 return Ok(());
             }
             sleep(POLL_INTERVAL).await;

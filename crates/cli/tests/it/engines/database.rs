@@ -67,8 +67,8 @@ async fn revoking_a_token_removes_its_account_and_sessions() {
     let _session = server.hold_as(username, password);
 
     send(&vault, ADMIN, "POST db/rotate-root/pg", NONE, 204).await;
-    send(&vault, ADMIN, "DELETE db/config/pg", NONE, 400).await;
     send(&vault, ADMIN, "DELETE db/roles/app", NONE, 204).await;
+    send(&vault, ADMIN, "DELETE db/config/pg", NONE, 400).await;
     send(&vault, &token, "POST auth/token/revoke-self", NONE, 204).await;
     let remains = format!(
         "SELECT rolname FROM pg_roles WHERE rolname = '{username}' UNION ALL \

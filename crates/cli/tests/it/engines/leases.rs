@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::{audit_records, create_token, mount, send, token_with, wait_until};
 use crate::backup::{backup, restore};
 use crate::postgres_server::{SUPERUSER, SUPERUSER_PASSWORD, Server};
+use crate::terminal::{expect_code, run};
 use crate::vault::{ADMIN, Vault, expect};
 
 const NONE: Value = Value::Null;
@@ -162,21 +163,14 @@ async fn check_leases_follow_their_mount(vault: &Vault, server: &Server, other: 
     assert_eq!(Vec::from_iter(by_worker.iter().map(|record| &record["name"])), [&json!(other)]);
 }
 
-/// Regression test: `terraform destroy` stopped at the connection, and its accounts stayed.
 #[tokio::test]
-async fn deleting_a_connection_without_roles_revokes_its_leases() {
+async fn refusal_to_delete_a_leased_connection_has_a_command_that_works() {
     let server = Server::start();
     let vault = start(&server, &[]).await;
-    for _ in 0..5 {
-        issue(&vault, ADMIN, "app").await;
-    }
-    for role in ["app", "apples", "gated"] {
-        send(&vault, ADMIN, "DELETE db/config/pg", NONE, 400).await;
-        send(&vault, ADMIN, &format!("DELETE db/roles/{role}"), NONE, 204).await;
-    }
-    let limited = token_with(&vault, "limited", &[("db/*", "delete")]).await;
-    send(&vault, &limited, "DELETE db/config/pg", NONE, 400).await;
-    assert_eq!(accounts(&server), 5);
+    issue(&vault, ADMIN, "app").await;
+    let refusal = send(&vault, ADMIN, "DELETE db/config/pg", NONE, 400).await.to_string();
+    let advice = refusal.split('`').nth(1).unwrap().split(' ').skip(1).chain(["--yes"]);
+    expect_code(&run(&vault, &Vec::from_iter(advice)), 0, "revoked 1 lease");
     send(&vault, ADMIN, "DELETE db/config/pg", NONE, 204).await;
     assert_eq!(accounts(&server), 0);
 }
