@@ -10,11 +10,14 @@ import sys
 import tempfile
 from pathlib import Path
 
+import fake_aws
+import servers
 from differential import postgres
 from programs.installed import PREFIX
 from switch.application import TOTP_SEED, TOTP_URL, Application
 from switch.changes import Finding, find
 from switch.guide import Page
+from switch.retirement import Retirement
 from switch.site import Site
 
 GUIDE = "getting-started/migrate-from-vault.md"
@@ -149,10 +152,13 @@ class Operator:
 
 
 def main(program: Path) -> int:
+    # The whole run can outlast the default on a busy machine.
+    servers.LIFETIME_SECS = 1800
     # The applications stop first, although the new vault starts after them.
     with contextlib.ExitStack() as stack, contextlib.ExitStack() as running:
         site = Site(stack, Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="switch-"))), program)
-        applications = build_source(site, stack.enter_context(postgres.start(None)))
+        database = stack.enter_context(postgres.start(None))
+        applications = build_source(site, database)
         for application in applications:
             running.enter_context(application.running())
         operator = Operator(site, applications)
@@ -166,6 +172,8 @@ def main(program: Path) -> int:
         ):
             step()
             operator.wait_for_calls()
+        running.close()
+        Retirement(site, database, stack.enter_context(fake_aws.start(site.home / "moto"))).run()
     unnamed = 0
     for application in applications:
         print(f"\n{application.login[0]}: {application.rounds} rounds of {len(application.calls)} checks")

@@ -10,6 +10,8 @@ variable "address" { type = string }
 variable "database_url" { type = string }
 variable "database_account" { type = string }
 variable "allows_backup" { type = bool }
+variable "allows_deletion" { default = false }
+variable "suffix" { default = "" }
 variable "password" { type = string }
 variable "totp_url" { type = string }
 
@@ -48,6 +50,7 @@ resource "vault_transit_secret_backend_key" "named" {
   auto_rotate_period     = 86400
   exportable             = var.allows_backup
   allow_plaintext_backup = var.allows_backup
+  deletion_allowed       = var.allows_deletion
 }
 
 resource "vault_generic_endpoint" "totp" {
@@ -226,6 +229,7 @@ resource "vault_policy" "shop" {
 resource "vault_auth_backend" "at" {
   for_each = toset(["approle", "userpass"])
   type     = each.key
+  path     = "${each.key}${var.suffix}"
 }
 
 resource "vault_approle_auth_backend_role" "shop" {

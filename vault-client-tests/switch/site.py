@@ -52,6 +52,7 @@ class Site:
 
     def start_new_vault(self, printed: dict[str, str]) -> None:
         settings = {
+            "AWS_EC2_METADATA_DISABLED": "true",
             "VAULT_KMS_MODE": "local",
             "VAULT_LOCAL_MASTER_KEY": base64.b64encode(secrets.token_bytes(32)).decode(),
             "VAULT_ALLOWED_IPS": "127.0.0.1",
