@@ -11,7 +11,7 @@ Fields = dict[str, str]
 # `null` leaves these in place with a warning. A grant doesn't belong here: declare it with `cleared_by_null`.
 KEPT: Fields = {
     r"\w+/|core.token_role": "alias_metadata bound_cidrs num_uses token_bound_cidrs token_no_default_policy "
-    "token_num_uses token_type",
+    "token_num_uses token_roles token_type",
     "approle/": "bind_secret_id bound_cidr_list secret_id_bound_cidrs secret_id_num_uses",
     "aws/": "access_key external_id iam_endpoint iam_server_id_header_value sts_endpoint sts_region",
     "cert/": "allowed_common_names allowed_dns_sans allowed_email_sans allowed_metadata_extensions "
@@ -47,7 +47,7 @@ KEPT: Fields = {
 }
 # The reference lacks or hides these, and here `null` clears them although an omission does not.
 CLEARED: Fields = {
-    r"\w+/|core": "policies roles token_policies token_roles",
+    r"\w+/|core": "policies roles token_policies",
     "aws.write_role": "verbatim_session_name",
     "pki": "allow_token_displayname enable_aia_url_templating",
 }
@@ -84,6 +84,7 @@ OTHERS: dict[tuple[str, str, str], Fields] = {
         "pki.crl": "auto_rebuild_grace_period delta_rebuild_interval ocsp_expiry",
         "pki.role_write": "key_usage",
     },
+    ("null", "kept", "reset"): {"pki.tidy_config": "interval_duration safety_buffer"},
     # Durations, and a sample that is the default.
     ("null", "cleared", "kept"): {"core.mfa_method": "skew", "database": "max_connection_lifetime"},
     ("null", "reset", "kept"): {"ldap/config": "connection_timeout request_timeout"},

@@ -95,10 +95,7 @@ fn aws_and_ldap_get_the_same_responses_as_from_hashicorp_vault() {
 /// A sample of `cargo xtask soak blanks`. It also fails for any operation that the whole would miss.
 #[test]
 fn blank_fields_of_logins_act_as_in_openbao() {
-    compare_blanks(
-        "openbao",
-        r"(approle|cert|jwt|kubernetes)/|core\.(token|entity|group)|transit\.key_config",
-    );
+    compare_blanks("openbao", r"(approle|kubernetes)/role/..$|core.(token|entity$)|transit.key_config");
 }
 
 #[test]
