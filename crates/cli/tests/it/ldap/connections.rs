@@ -119,14 +119,20 @@ async fn a_broken_server_is_an_outage_and_no_crash() {
         (refusal, true, "refused StartTLS"),
     ] {
         mount.configure(json!({"url": url, "userdn": "dc=org", "starttls": starttls})).await;
+        // The vault's probe of a failing directory can connect too.
         let serve = async {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            stream.read_u8().await.unwrap();
-            // The vault may hang up before the end.
-            let _ = stream.write_all(&response).await;
-            stream
+            let mut open = Vec::new();
+            while let Ok((mut stream, _)) = listener.accept().await {
+                // The vault may hang up before the end.
+                let _ = stream.read_u8().await;
+                let _ = stream.write_all(&response).await;
+                open.push(stream);
+            }
         };
-        tokio::join!(serve, mount.expect_outage(cause));
+        tokio::select! {
+            () = serve => unreachable!("the listener failed"),
+            () = mount.expect_outage(cause) => {}
+        }
     }
 }
 
