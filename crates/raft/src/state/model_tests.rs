@@ -332,6 +332,7 @@ async fn restore_changes_the_revisions_of_its_tables() {
     let caller = TokenFingerprint::of(b"a");
     let mut run = Run::new();
     for command in [
+        Command::InitializeCluster(InitializeCluster { cluster_id: [1; 16] }),
         Command::Bootstrap(Bootstrap { fingerprint: caller, mac: None }),
         create(1, 1),
         Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true }),

@@ -37,8 +37,8 @@ fn revoke(number: u8) -> Command {
     Command::RevokeServiceToken(RevokeServiceToken { accessor: accessor(number) })
 }
 
-fn restore(records: Vec<ContentRecord>) -> Vec<Command> {
-    let id = [1; 16];
+fn restore(number: u8, records: Vec<ContentRecord>) -> Vec<Command> {
+    let id = [number; 16];
     vec![
         Command::BeginRestore(BeginRestore { id, prefix: None, revive_tokens: true }),
         Command::StageRecords(StageRecords { id, chunk: 0, records }),
@@ -88,10 +88,10 @@ async fn every_view_finds_its_tokens_across_changes_and_restores() {
         (batch(vec![Command::OrphanTokens(OrphanTokens { tokens })]), vec![1, 2, 3]),
         (Step::Checkpoint, vec![1, 2, 3]),
         (batch(vec![revoke(1), issue(4, None), revoke(4)]), vec![2, 3]),
-        (batch(restore(backup.clone())), vec![1, 2]),
+        (batch(restore(1, backup.clone())), vec![1, 2]),
         (batch(vec![issue(5, Some(1)), revoke(2)]), vec![1, 5]),
         // The batch ends in the slot in which it began.
-        (batch([restore(backup.clone()), restore(backup)].concat()), vec![1, 2]),
+        (batch([restore(2, backup.clone()), restore(3, backup)].concat()), vec![1, 2]),
     ] {
         run = run.step(step).await;
         assert!(run.store.state.view().token_index().is_some());
