@@ -111,7 +111,9 @@ fn main() -> ExitCode {
         .map_err(|error| flags::suggest(error, Cli::command(), &arguments))
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|error| hide_misplaced_secret(suggest_nested_command(error)).exit());
-    run(&remote, command).unwrap_or_else(|error| {
+    let result = run(&remote, command);
+    token_renewer::stop_threads();
+    result.unwrap_or_else(|error| {
         node::report_error(&format!("{error:#}"));
         failure::exit_code(&error)
     })

@@ -1,13 +1,17 @@
 //! Keeps the token valid while a command runs.
 
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use anyhow::Context;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::text::SecretText;
 use hyperion_vault_calendar::sleep;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
 use crate::remote::{Remote, block_on};
 use crate::watch::is_temporary;
@@ -20,6 +24,27 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A command that ends sooner makes no extra request, which would count towards the token's use limit.
 const FIRST_LOOKUP_DELAY: Duration = Duration::from_secs(1);
 const SLOW_AFTER: Duration = Duration::from_secs(10);
+/// A thread can be stuck on a file, such as a named pipe.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+static THREADS: Mutex<Vec<RenewerThread>> = Mutex::new(Vec::new());
+
+struct RenewerThread {
+    stop: CancellationToken,
+    stopped: mpsc::Receiver<()>,
+    handle: thread::JoinHandle<()>,
+}
+
+/// Call this before exiting. aws-lc aborts the process if a thread first uses its random generator during the exit.
+pub(crate) fn stop_threads() {
+    let threads = std::mem::take(&mut *THREADS.lock());
+    for RenewerThread { stop, stopped, handle } in threads {
+        stop.cancel();
+        if stopped.recv_timeout(STOP_TIMEOUT).is_ok() {
+            drop(handle.join());
+        }
+    }
+}
 
 /// Renews the configured token until the process exits. An automatic login is repeated instead.
 pub(crate) fn renew_until_exit(remote: &Remote) -> anyhow::Result<()> {
@@ -50,8 +75,11 @@ fn spawn_renewer(
     delay: Duration,
     connect: impl FnOnce() -> anyhow::Result<Client> + Send + 'static,
 ) -> anyhow::Result<()> {
+    let stop = CancellationToken::new();
+    let stopping = stop.clone();
+    let (report_stopped, stopped) = mpsc::sync_channel(1);
     let renew = move || {
-        block_on(async {
+        let renewals = async {
             sleep(delay).await;
             let client = connect()?;
             if let Some(left) = renewable_lifetime(&client).await {
@@ -59,11 +87,15 @@ fn spawn_renewer(
                 sleep(left / 2).await;
                 renew_repeatedly(&client, None).await;
             }
-            Ok(())
-        })
+            anyhow::Ok(())
+        };
+        drop(block_on(async { stopping.run_until_cancelled(renewals).await.transpose() }));
+        let _unheard = report_stopped.send(());
     };
-    let thread = std::thread::Builder::new().name("token-renewer".to_owned());
-    thread.spawn(renew).map(drop).context("failed to start renewing the token")
+    let builder = thread::Builder::new().name("token-renewer".to_owned());
+    let handle = builder.spawn(renew).context("failed to start renewing the token")?;
+    THREADS.lock().push(RenewerThread { stop, stopped, handle });
+    Ok(())
 }
 
 /// A renewal that granted at most half of the usual TTL.
