@@ -94,6 +94,9 @@ fn service_parent(profile: &TokenProfile) -> Option<Accessor> {
 fn locate_parents(groups: &[TokenGroup]) -> BTreeMap<Accessor, Option<usize>> {
     let named = groups.iter().filter_map(|group| service_parent(&group.profile));
     let mut parents = BTreeMap::from_iter(named.map(|accessor| (accessor, None)));
+    if parents.is_empty() {
+        return parents;
+    }
     for (position, group) in groups.iter().enumerate() {
         for accessor in group.members.iter() {
             if let Some(found) = parents.get_mut(accessor) {
