@@ -41,6 +41,8 @@ pub(super) struct Devices {
     opened_at: u64,
     /// A new device starts after this record, which is older than the device.
     new_after: u64,
+    /// Has a clone for each device that is being enabled through this node.
+    expected: Arc<()>,
     /// Whether the stored devices have been read since the log was opened.
     are_known: bool,
     stdout: Option<Arc<StdoutCopy>>,
@@ -67,7 +69,14 @@ impl Drop for Running {
 
 impl Devices {
     pub(super) fn after(seq: u64) -> Devices {
-        Devices { running: BTreeMap::new(), opened_at: seq, new_after: seq, are_known: false, stdout: None }
+        Devices {
+            running: BTreeMap::new(),
+            opened_at: seq,
+            new_after: seq,
+            expected: Arc::default(),
+            are_known: false,
+            stdout: None,
+        }
     }
 }
 
@@ -79,6 +88,12 @@ impl AuditLog {
         let opening =
             tokio::task::spawn_blocking(move || file::open(&config, &path, is_group_readable).map(drop));
         tokio::time::timeout(CHECK_TIMEOUT, opening).await?.map_err(io::Error::other)?
+    }
+
+    /// A device that appears before the guard is dropped gets every record from now on.
+    #[must_use]
+    pub fn expect_device(&self) -> impl Send + use<> {
+        Arc::clone(&self.devices.lock().expected)
     }
 
     /// Starts and stops copies so that they match the devices that `read` returns with their names. It runs under a
@@ -108,7 +123,7 @@ impl AuditLog {
             }
         }
         devices.are_known = true;
-        if is_current {
+        if is_current && Arc::strong_count(&devices.expected) == 1 {
             devices.new_after = head.seq;
         }
         Ok(())

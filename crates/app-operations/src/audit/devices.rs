@@ -76,6 +76,8 @@ impl AuditDevices {
         };
         // Keeps earlier records out of the new device.
         self.sync()?;
+        // This request's record is written before the device is stored, and the job can run in between.
+        let _expected = self.audit_log.expect_device();
         self.settings.put(&AuditDevice::namespace(), KIND, name, make, audit).await?;
         self.sync()?;
         // The `vault` CLI and Terraform don't show the warnings of this request.

@@ -28,9 +28,13 @@ fn sink(path: &Path) -> Sink {
 
 fn open_with_device(config: &AuditConfig, path: &Path) -> AuditLog {
     let log = open(config);
+    enable(&log, path);
+    log
+}
+
+fn enable(log: &AuditLog, path: &Path) {
     let device = AuditDevice { id: 1, sink: sink(path), request: DeviceRequest::default() };
     log.set_devices(true, || Ok(vec![("file".to_owned(), device)])).unwrap();
-    log
 }
 
 async fn append(log: &AuditLog, count: u64) {
@@ -79,6 +83,25 @@ async fn copy_is_exact_across_rotation_failure_and_restart() {
 
     let all: Vec<_> = files(&config.path).iter().flat_map(|file| lines(file)).skip(3).collect();
     assert_eq!([lines(&home.path().join("rotated")), lines(&copy)].concat(), all);
+}
+
+#[tokio::test]
+async fn new_device_gets_the_records_written_while_it_was_being_enabled() {
+    let home = tempfile::tempdir().unwrap();
+    let copy = home.path().join("logs/copy");
+    let log = open(&configured(home.path()));
+    // An abandoned attempt has no effect.
+    drop(log.expect_device());
+    append(&log, 3).await;
+    log.set_devices(true, || Ok(Vec::new())).unwrap();
+
+    let _expected = log.expect_device();
+    append(&log, 1).await;
+    log.set_devices(true, || Ok(Vec::new())).unwrap();
+    enable(&log, &copy);
+    append(&log, 1).await;
+    copied(&log, &copy).await;
+    assert_eq!(lines(&copy).len(), 2);
 }
 
 #[tokio::test]
