@@ -1,4 +1,4 @@
-"""The deliberate differences that docs/reference/mfa-api.md lists."""
+"""The deliberate differences that docs/reference/logins.md lists."""
 
 from .rule import Case, end_sequence, rule_list
 
