@@ -54,6 +54,7 @@ pub(crate) fn grouped(command: Command) -> Command {
         }));
     }
     lines.push(format!("\n{header}Options:{header:#}\n{{options}}\n\n{PATHS}{{after-help}}"));
+    lines.extend(crate::COMMIT.map(|commit| format!("\nCommit: {commit}")));
     command.help_template(lines.join("\n")).mut_subcommand("run", shorten_run)
 }
 

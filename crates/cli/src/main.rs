@@ -56,6 +56,12 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::node::server;
 
+/// The commit from which this binary was built, if `build.rs` recorded one.
+const COMMIT: Option<&str> = match env!("HYPERION_VAULT_COMMIT") {
+    commit if !commit.is_empty() => Some(commit),
+    _ => None,
+};
+
 /// Identifies errors about the top-level command.
 const USAGE: &str = "hyperion-vault [OPTIONS] <COMMAND>";
 

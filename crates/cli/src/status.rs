@@ -12,7 +12,7 @@ use clap::Args;
 use hyperion_vault_api::client::{Client, ClientError};
 use hyperion_vault_api::cluster::{ClusterInfo, NodeRole};
 use hyperion_vault_api::problems::ProblemsInfo;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::failure::{exit_code, with_hint};
 use crate::output::{self, Format, or_dash, printable, report_error, table};
@@ -54,6 +54,9 @@ struct NodeState {
     /// The leader according to this node. Absent if the request failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<Option<u64>>,
+    /// Absent if the token is not an admin's, or the node is older than 0.7.0.
+    #[serde(flatten)]
+    build: Option<Build>,
     /// Printed as text only if the node returned no list, which includes them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
@@ -63,6 +66,13 @@ struct NodeState {
     /// Why there is no list.
     #[serde(skip_serializing_if = "Option::is_none")]
     not_checked: Option<NotChecked>,
+}
+
+/// The fields of `GET /v1/admin/cluster` that identify the responding node's binary.
+#[derive(Serialize, Deserialize)]
+struct Build {
+    version: String,
+    commit: Option<String>,
 }
 
 struct NotChecked(anyhow::Error);
@@ -83,7 +93,7 @@ pub(crate) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let mut nodes = Vec::new();
     for address in args.remote.addresses() {
         let client = args.remote.single_node_client(&address)?;
-        nodes.push(block_on(async { Ok(NodeState::ask(address, &client, args.check).await) })?);
+        nodes.push(block_on(async { Ok(NodeState::ask(address, &client, args).await) })?);
     }
     output::print(&args.format, &nodes, |nodes| if args.check { findings(nodes) } else { overview(nodes) })?;
     let list = best_list(&nodes);
@@ -116,20 +126,23 @@ async fn show_project(client: &Client, project: &str, args: &StatusArgs) -> anyh
 
 impl NodeState {
     /// Sends the requests concurrently, so that a hung node costs only one timeout.
-    async fn ask(address: String, client: &Client, is_check: bool) -> NodeState {
+    async fn ask(address: String, client: &Client, args: &StatusArgs) -> NodeState {
         // Each run of a monitoring job would otherwise add a refusal to the audit log.
-        let cluster = async { if is_check { None } else { client.cluster_with_warnings().await.ok() } };
+        let cluster = async { if args.check { None } else { client.cluster_with_warnings().await.ok() } };
         let (ready, cluster, list) = tokio::join!(client.ready(), cluster, client.problems());
         let (list, not_checked) = match list {
             Ok(list) => (Some(list), None),
             Err(error) if older_servers::has_no_list(&error) => (None, Some(anyhow!(older_servers::NO_LIST))),
             Err(error) => (None, Some(with_hint(error))),
         };
+        let shows_build = args.format.json && cluster.is_some();
+        let build = if shows_build { client.read_path("admin/cluster", &[]).await.ok() } else { None };
         NodeState {
             address,
             ready: ready.is_ok(),
             state: state(ready),
             leader: cluster.as_ref().map(|(cluster, _)| find_leader(cluster)),
+            build,
             warnings: cluster.map(|(_, warnings)| warnings).unwrap_or_default(),
             list,
             not_checked: not_checked.map(NotChecked),

@@ -16,6 +16,8 @@ use hyperion_vault_app_operations::cluster::{Cluster, ClusterOverview, NewNode, 
 use hyperion_vault_app_operations::cluster_time::{ClusterTime, TimeReport};
 use hyperion_vault_pipeline::query::{parse_flag, parse_number};
 use hyperion_vault_pipeline::{Call, respond};
+use serde::Serialize;
+use utoipa::ToSchema;
 
 use crate::HandlerResult;
 
@@ -23,11 +25,32 @@ use crate::HandlerResult;
 const ISSUER_WARNINGS_MAX: usize = 5;
 const TIME_AHEAD_WARNING: &str = "cluster time is ahead of the clocks, so nothing expires; see `hyperion-vault cluster rewind-time --dry-run`";
 
-pub(crate) async fn read(cluster: &Cluster, engines: &Engines, call: &mut Call) -> HandlerResult {
+/// `GET /v1/admin/cluster`: the cluster, and the responding node's build.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ClusterStatus {
+    #[serde(flatten)]
+    health: ClusterHealth,
+    /// The responding node's version. Releases before 0.7.0 omit it.
+    version: String,
+    /// The commit from which it was built. `null` unless it is an optimized build of an unmodified Git checkout.
+    commit: Option<String>,
+}
+
+pub(crate) async fn read(
+    cluster: &Cluster,
+    engines: &Engines,
+    commit: &Option<&'static str>,
+    call: &mut Call,
+) -> HandlerResult {
     let overview = cluster.overview(call.admin()?)?;
     let is_time_ahead = overview.time_ahead_ms > 0;
     let ignores_policies = overview.has_policies && call.reads_without_token();
-    let mut response = respond::json(StatusCode::OK, &info(overview));
+    let status = ClusterStatus {
+        health: info(overview),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: commit.map(str::to_owned),
+    };
+    let mut response = respond::json(StatusCode::OK, &status);
     let is_tokenless = if call.reads_without_token() { "true" } else { "false" };
     response.headers_mut().insert(TOKENLESS_READS_HEADER, HeaderValue::from_static(is_tokenless));
     if is_time_ahead {

@@ -10,7 +10,7 @@ use hyperion_vault_api::backup::{
     BACKUP_MEDIA_TYPE, RestoreEffects, RestorePlan, RestorePreview, ScheduledBackups,
 };
 use hyperion_vault_api::browser_login::{RedeemLoginRequest, RedeemedLogin};
-use hyperion_vault_api::cluster::{AddNodeRequest, ClusterHealth, MemberAnswer, StepDownAnswer, TimeRewind};
+use hyperion_vault_api::cluster::{AddNodeRequest, MemberAnswer, StepDownAnswer, TimeRewind};
 use hyperion_vault_api::history::{
     DeletedSecret, OpenShareRequest, OpenedShare, RelocateRequest, RollbackBody, ShareAnswer, ShareRequest,
     UndeleteRequest, VersionEntry,
@@ -524,8 +524,8 @@ endpoints! {
     LiftLockout DELETE "/v1/admin/lockouts/{name}" 204 Applied Token LockoutLift lockouts::lift(lockouts):
         Spec::new("Remove the lockout of an address", Token).parameter("address", Text);
 
-    ReadCluster GET "/v1/admin/cluster" 200 Applied Token ClusterRead cluster::read(cluster, engines):
-        Spec::new("Get the cluster's members and leader", Token).response::<ClusterHealth>();
+    ReadCluster GET "/v1/admin/cluster" 200 Applied Token ClusterRead cluster::read(cluster, engines, commit):
+        Spec::new("Get the cluster's members and leader", Token).response::<cluster::ClusterStatus>();
 
     AddNode POST "/v1/admin/cluster/nodes" 201 Applied Token ClusterAddNode cluster::add_node(cluster):
         Spec::new("Add a node as a non-voting learner", Token).request::<AddNodeRequest>().response::<MemberAnswer>()

@@ -120,6 +120,8 @@ pub struct NativeApi {
     pub lockouts: Arc<LockoutGuard>,
     pub readiness: Readiness,
     pub metrics: Arc<Metrics>,
+    /// The commit from which the binary was built, if known.
+    pub commit: Option<&'static str>,
 }
 
 impl Frontend for NativeApi {

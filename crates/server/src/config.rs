@@ -101,6 +101,8 @@ pub struct Settings {
     pub kit: Option<kit::KitSettings>,
     /// Set only by `server --dev`, and by no variable.
     pub dev: Option<crate::dev::DevSetup>,
+    /// The commit from which the binary was built. Only its own crate knows it, so that a commit rebuilds no other.
+    pub commit: Option<&'static str>,
 }
 
 impl Settings {
@@ -170,6 +172,7 @@ impl Settings {
             shared,
             kit,
             dev: None,
+            commit: None,
         };
         Ok((settings, warnings))
     }

@@ -24,7 +24,8 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 use self::dev::{DevArgs, DevServer};
 use super::init::args::InitArgs;
-use super::{init, read_settings, report_error};
+use super::{VERSION, init, read_settings, report_error};
+use crate::COMMIT;
 use crate::remote::block_on;
 
 /// Exit status after a storage failure (`EX_SOFTWARE` in sysexits.h).
@@ -75,6 +76,7 @@ pub(crate) fn run(args: &ServerArgs) -> anyhow::Result<()> {
     let dev = args.dev.prepare()?;
     let (mut settings, warnings) = read_settings(dev.as_ref().map(|dev| &dev.vault))?;
     settings.dev = dev.as_ref().map(|dev| dev.setup.clone());
+    settings.commit = COMMIT;
     let traces = start_log(&settings.log)?;
     for warning in warnings {
         tracing::warn!("{warning}");
@@ -143,7 +145,7 @@ async fn serve(settings: Settings, dev: Option<&DevServer>) -> anyhow::Result<()
         _ = terminate.recv() => bail!("received SIGTERM during startup"),
         _ = interrupt.recv() => bail!("received SIGINT during startup"),
     };
-    tracing::info!(address = %server.address(), scheme, "serving");
+    tracing::info!(address = %server.address(), scheme, version = VERSION, commit = COMMIT, "serving");
     if let Some(dev) = dev
         && let Err(error) = dev.announce(server.address()).await
     {

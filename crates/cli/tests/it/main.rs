@@ -18,6 +18,7 @@ mod audit_trail;
 mod authenticator;
 mod backup;
 mod browser_login;
+mod build_script;
 mod ca_listener;
 mod callers;
 mod canary;

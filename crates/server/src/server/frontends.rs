@@ -404,6 +404,7 @@ impl Components {
         let envelopes = &self.envelopes;
         let access_review = self.access_review(settings, &logins);
         NativeApi {
+            commit: settings.commit,
             secrets: Arc::clone(&self.secrets),
             secret_mounts: self.secret_mounts(),
             watches: Arc::clone(watches),
@@ -473,6 +474,7 @@ impl Components {
             audit_trails,
             key_replacement: _,
             cluster_time: _,
+            commit: _,
             problems: _,
             engines: _,
             secrets,

@@ -332,6 +332,7 @@ impl Parts {
         let backups = self.backups(&engines);
         backups.use_access_record(&people.record);
         NativeApi {
+            commit: None,
             engines: people.engines.clone(),
             projects: people.projects.clone(),
             owners: Owners {
