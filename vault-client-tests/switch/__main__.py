@@ -61,7 +61,7 @@ class Operator:
     def __init__(self, site: Site, applications: list[Application]) -> None:
         self.site = site
         self.applications = applications
-        self.guide = Page(GUIDE, end="## Reusing")
+        self.guide = Page(GUIDE, end="## Keep passwords")
         self.findings: list[Finding] = []
 
     def prepare(self) -> None:
@@ -84,7 +84,7 @@ class Operator:
             self.site.run(f"printf {TOTP_SEED} | {command}")
         for command in self._commands("sys/audit/file") + self._commands("devices/"):
             self.site.run(command)
-        transition = Page("guides/keep-credentials-after-migration.md")
+        transition = Page(GUIDE, "## Keep passwords", "## Reusing")
         (self.site.home / "transition.hcl").write_text(transition.take("path"))
         self.site.run("vault policy write transition transition.hcl")
         for command in transition.take("--transition-until").split("\n", 1):

@@ -98,17 +98,17 @@ class Life:
         self.live_until_alert()
         self.advance(27, EXPIRING)
         self.check(f"{EXPIRING} has fired for 27 days")
-        self.world.follow("replace-an-intermediate", "Replace it")
+        self.world.follow("replace-a-ca", "Replace an intermediate")
         self.generation += 1
         self.check("a new intermediate")
         self.advance(3)
 
     def replace_root(self) -> None:
         self.live_until_alert()
-        self.world.follow("replace-a-root", "Create the new root")
+        self.world.follow("replace-a-ca", "Create a new root")
         self.advance(27, EXPIRING)
         self.check(f"{EXPIRING} has fired for 27 days, and clients trust both roots")
-        self.world.follow("replace-a-root", "Switch to it")
+        self.world.follow("replace-a-ca", "Switch to the new root")
         self.generation += 1
         self.check("a new root")
         self.advance(3)
@@ -116,7 +116,7 @@ class Life:
     def leak(self) -> None:
         self.ledger.mark_leaked(self.intermediate())
         self.ledger.mark_leaked(self.sshd.issuer())
-        self.world.follow("leaked-intermediate", "Replace and revoke it")
+        self.world.follow("replace-a-ca", "Revoke a leaked intermediate")
         self.world.follow("ssh", "Rotate the CA")
         self.generation += 1
         self.certbot.renew(force=True)

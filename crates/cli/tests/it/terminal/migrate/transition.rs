@@ -22,7 +22,7 @@ use crate::engines::{send, token_with, wait_until};
 use crate::terminal::run;
 use crate::vault::{ADMIN, Vault, expect};
 
-const GUIDE: &str = include_str!("../../../../../../docs/guides/keep-credentials-after-migration.md");
+const GUIDE: &str = include_str!("../../../../../../docs/getting-started/migrate-from-vault.md");
 const PASSWORD: &str = "password-at-the-source";
 const ROLE: &str = "auth/approle/role/shop";
 
@@ -47,7 +47,7 @@ impl Servers {
 
     /// Migrates with a transition, and returns its settings.
     async fn begin(&self) -> Value {
-        let policy = GUIDE.split("```").nth(1).unwrap().strip_prefix("hcl").unwrap();
+        let policy = GUIDE.split("```").find_map(|block| block.strip_prefix("hcl")).unwrap();
         let (token, file, until) = (
             self.source.token("transition", policy).await,
             self.vault.home().join("transition-token"),
