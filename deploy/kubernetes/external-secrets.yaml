@@ -1,43 +1,39 @@
-# Syncs secrets into Kubernetes with the webhook provider of the External Secrets Operator. The token in
-# `hyperion-vault-reader` needs a role with `read` on the secrets to sync.
+# Copies the secret shop/prod into Kubernetes with the External Secrets Operator.
+# First create the login role and the ConfigMap, as in docs/operations/kubernetes.md.
 apiVersion: v1
-kind: Secret
+kind: ServiceAccount
 metadata:
-  name: hyperion-vault-reader
-  namespace: external-secrets
-  # The operator only passes Secrets with this label to a webhook.
-  labels: {external-secrets.io/type: webhook}
-stringData:
-  token: hvt_...
+  name: shop-secrets
+  namespace: prod
 ---
 apiVersion: external-secrets.io/v1
-kind: ClusterSecretStore
+kind: SecretStore
 metadata:
   name: hyperion-vault
+  namespace: prod
 spec:
   provider:
-    webhook:
-      url: "https://hyperion-vault.hyperion-vault.svc:8200/v1/secrets/{{ .remoteRef.key }}"
-      headers:
-        Authorization: "Bearer {{ .auth.token }}"
-      result:
-        jsonPath: "$.{{ .remoteRef.property }}"
-      secrets:
-        - name: auth
-          secretRef: {name: hyperion-vault-reader, namespace: external-secrets, key: token}
-      caProvider: {type: Secret, name: hyperion-vault-ca, namespace: external-secrets, key: ca.crt}
+    vault:
+      server: https://hyperion-vault.hyperion-vault.svc:8200
+      path: secret
+      version: v2
+      caProvider: {type: ConfigMap, name: hyperion-vault-ca, key: ca.crt}
+      auth:
+        kubernetes:
+          mountPath: kubernetes
+          role: shop-secrets
+          # `setup kubernetes` admits only tokens for this audience.
+          serviceAccountRef: {name: shop-secrets, audiences: [vault]}
 ---
 apiVersion: external-secrets.io/v1
 kind: ExternalSecret
 metadata:
-  name: orders-database
+  name: shop
+  namespace: prod
 spec:
-  # Keep this within the grace period, after which the previous version stops being valid.
+  # For a secret that rotates, keep this within the grace period, after which the previous version stops being valid.
   refreshInterval: 1m
-  secretStoreRef: {kind: ClusterSecretStore, name: hyperion-vault}
-  target: {name: orders-database}
-  data:
-    - secretKey: username
-      remoteRef: {key: db/orders, property: username}
-    - secretKey: password
-      remoteRef: {key: db/orders, property: password}
+  secretStoreRef: {kind: SecretStore, name: hyperion-vault}
+  target: {name: shop}
+  dataFrom:
+    - extract: {key: shop/prod}

@@ -238,7 +238,7 @@ fn external_secrets_manifests_are_valid() {
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(text.matches("import type").count(), 2, "{text}");
     // `tsc` is slow to start, so check the valid file and the negative control in one run.
-    let files = [("objects.ts", text.clone()), ("misspelt.ts", text.replace("jsonPath", "jsonpath"))];
+    let files = [("objects.ts", text.clone()), ("misspelt.ts", text.replace("mountPath", "mountpath"))];
     let mut compiler = Command::new(types.join("node_modules/.bin/tsc"));
     compiler.args(["--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext"]).current_dir(&types);
     for (name, text) in files {
@@ -247,7 +247,7 @@ fn external_secrets_manifests_are_valid() {
     }
     let (succeeded, diagnostics) = run_captured(&mut compiler);
     assert!(
-        !succeeded && diagnostics.contains("jsonpath") && !diagnostics.contains("objects.ts"),
+        !succeeded && diagnostics.contains("mountpath") && !diagnostics.contains("objects.ts"),
         "{diagnostics}"
     );
 }
