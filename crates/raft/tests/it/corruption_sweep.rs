@@ -74,7 +74,7 @@ async fn run_case(files: &Files, expected: &Rowset, path: &Path, corruption: Cor
     result.is_ok()
 }
 
-#[expect(clippy::print_stdout, reason = "the counts are reported in docs/concepts/reliability.md")]
+#[expect(clippy::print_stdout, reason = "the counts are the result of the soak")]
 async fn sweep(cases_per_file: usize) {
     let node = SmallNode::new().await;
     for (name, files) in [("killed", &node.killed), ("stopped", &node.stopped)] {
