@@ -17,6 +17,8 @@ inputs:
     description: The audience of the job's ID token. Defaults to the address.
   release:
     description: URL or directory of a release from which to install the client. Omit it if the runner has the client.
+  key-file:
+    description: Path of the publisher's public key. The step fails unless that key has signed the release.
   sha256:
     description: Expected SHA-256 of the release's SHA256SUMS.
 runs:
@@ -31,4 +33,5 @@ runs:
         INPUT_MOUNT: ${{ inputs.mount }}
         INPUT_AUDIENCE: ${{ inputs.audience }}
         INPUT_RELEASE: ${{ inputs.release }}
+        INPUT_KEY_FILE: ${{ inputs.key-file }}
         INPUT_SHA256: ${{ inputs.sha256 }}

@@ -18,9 +18,12 @@ done <<<"${INPUT_SECRETS//$'\r'/}"
 client=hyperion-vault
 if [[ -n $INPUT_RELEASE ]]; then
   bin=$RUNNER_TEMP/hyperion-vault
-  sh "$GITHUB_ACTION_PATH/../install.sh" --from "$INPUT_RELEASE" --to "$bin" ${INPUT_SHA256:+--sha256 "$INPUT_SHA256"}
+  sh "$GITHUB_ACTION_PATH/../install.sh" --from "$INPUT_RELEASE" --to "$bin" \
+    ${INPUT_KEY_FILE:+--key "$INPUT_KEY_FILE"} ${INPUT_SHA256:+--sha256 "$INPUT_SHA256"}
   echo "$bin" >>"$GITHUB_PATH"
   client=$bin/hyperion-vault
+elif [[ -n ${INPUT_KEY_FILE-} ]]; then
+  fail "key-file verifies only a client that this step installs; set the input release"
 fi
 command -v "$client" >/dev/null || fail "the runner has no hyperion-vault; set the input release"
 

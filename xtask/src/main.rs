@@ -17,20 +17,20 @@ const USAGE: &str = "\
 cargo xtask <task>
 
   test     run all tests, or with FILTER those whose names contain it
-  lint     run rustfmt, tidy, clippy, ruff, mypy, actionlint, shellcheck and cargo-deny
+  lint     run rustfmt, tidy, clippy, ruff, mypy, actionlint, zizmor, shellcheck and cargo-deny
   fix      format, apply clippy's suggestions, regenerate the references in docs
   docs     build the manual as a searchable site in target/book/html
   setup    install the test prerequisites and report any that remain missing
   soak     run the long and randomized tests (see --help)
   bench    benchmark the vault against machine baselines, OpenBao and HashiCorp Vault (see --help)
   package  build the .deb, tarball, container image, client, Helm chart and SBOM (see --help)
+  release  build all packages, the manual's site, the notes and signed checksums (see --help)
   pictures regenerate the screenshots in docs/images
   compat   run Vault clients against OpenBao or this vault (see --help)
   tidy     check project rules: lengths, names, crate boundaries, dependencies, links
 
-  advisories             check the dependencies against the RustSec database
-  rustdoc                build the documentation of every crate, and fail on warnings
-  release TAG BUILT OUT  collect the builds of all platforms, with checksums";
+  advisories check the dependencies against the RustSec database
+  rustdoc    build the documentation of every crate, and fail on warnings";
 
 fn main() -> ExitCode {
     let task: Vec<String> = std::env::args().skip(1).collect();
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
         ["soak", arguments @ ..] => task::soak(root, arguments),
         ["bench", arguments @ ..] => task::bench(root, arguments),
         ["package", arguments @ ..] => package::run(root, arguments),
-        ["release", tag, built, out] => package::assemble(root, tag, Path::new(built), Path::new(out)),
+        ["release", arguments @ ..] => package::assemble(root, arguments),
         ["advisories"] => task::advisories(root),
         ["rustdoc"] => task::rustdoc(root),
         ["docs"] => task::docs(root),

@@ -5,22 +5,25 @@
 
 mod assemble;
 mod chart;
+mod checksums;
 mod client;
 mod contents;
 mod deb;
 mod image;
 mod licenses;
+mod notes;
 mod parts;
+mod prebuilt;
 mod program;
 mod release;
 mod sbom;
+mod site;
 mod staging;
 mod tarball;
 mod tool;
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Context;
 
@@ -84,6 +87,8 @@ const PACKAGES: &[Package] = &[
 struct Options<'a> {
     /// A prebuilt binary to package.
     binary: Option<&'a str>,
+    /// A prebuilt client, if that differs from `binary`.
+    client: Option<&'a str>,
     folder: Option<&'a str>,
     is_quick: bool,
     names: Vec<&'a str>,
@@ -102,32 +107,36 @@ pub(crate) fn run(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
         std::path::absolute(options.folder.map_or_else(|| root.join(DEFAULT_OUTPUT_DIR), PathBuf::from))?;
     std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
     let release = Release::new(root, folder, options.is_quick)?;
+    let files = make(&release, &options)?;
+    checksums::write(&release, &files, None)?;
+    print_sizes(&release.folder, &files)?;
+    Ok(true)
+}
+
+fn make(release: &Release, options: &Options) -> anyhow::Result<Vec<PathBuf>> {
     let is_selected = |package: &&Package| options.names.is_empty() || options.names.contains(&package.name);
     let mut program = None;
     let mut files = Vec::new();
     for package in PACKAGES.iter().filter(is_selected) {
         files.push(match package.source {
-            Source::Client => client::make(&release, options.binary)?,
-            Source::Sources(make) => make(&release)?,
+            Source::Client => client::make(release, options.client.or(options.binary))?,
+            Source::Sources(make) => make(release)?,
             Source::Program(make) => {
                 if program.is_none() {
-                    program = Some(Program::find_or_build(&release, options.binary, &[])?);
+                    program = Some(Program::find_or_build(release, options.binary, &[])?);
                 }
-                make(&release, program.as_ref().context("there is no binary")?)?
+                make(release, program.as_ref().context("there is no binary")?)?
             }
         });
     }
-    finish(&release, &files)?;
-    Ok(true)
+    Ok(files)
 }
 
-/// Writes `SHA256SUMS` and lists the files.
-fn finish(release: &Release, files: &[PathBuf]) -> anyhow::Result<()> {
-    let names = files.iter().filter_map(|file| file.file_name());
-    let sums = tool::output(Command::new("sha256sum").args(names).current_dir(&release.folder))?;
-    std::fs::write(release.folder.join("SHA256SUMS"), &sums)?;
-    for file in files {
-        let kilobytes = std::fs::metadata(file)?.len().div_ceil(1000);
+/// Lists `files` at their final place, `folder`.
+fn print_sizes(folder: &Path, files: &[PathBuf]) -> anyhow::Result<()> {
+    for name in files.iter().filter_map(|file| file.file_name()) {
+        let file = folder.join(name);
+        let kilobytes = std::fs::metadata(&file)?.len().div_ceil(1000);
         print_line(&format!("{kilobytes:>7} kB  {}", file.display()));
     }
     Ok(())
@@ -175,6 +184,7 @@ mod tests {
             options,
             Some(Options {
                 binary: Some("a"),
+                client: None,
                 folder: Some("b"),
                 is_quick: true,
                 names: vec!["deb", "sbom"]

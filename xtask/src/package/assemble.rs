@@ -1,52 +1,147 @@
-//! `cargo xtask release`: collects the builds of all platforms in one directory, with one list of checksums.
+//! `cargo xtask release`: builds the directory that is published, with one signed list of checksums.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, ensure};
 
-use super::client::{self, Platform};
 use super::parts::PROGRAM;
 use super::release::Release;
+use super::{checksums, notes, prebuilt, site, tool};
+use crate::terminal::print_line;
 
-/// These arrive as `TARGET/bin/EXECUTABLE`, as written by `cargo install --root TARGET`.
-const CLIENTS: [Platform; 3] = [
-    Platform { name: "aarch64-macos", target: "aarch64-apple-darwin", executable: PROGRAM },
-    Platform { name: "x86_64-macos", target: "x86_64-apple-darwin", executable: PROGRAM },
-    Platform { name: "x86_64-windows", target: "x86_64-pc-windows-msvc", executable: "hyperion-vault.exe" },
-];
+const USAGE: &str = "\
+cargo xtask release [--key FILE] [--tag TAG] [--out DIR] [--quick] [--binary FILE [--client FILE] | --built DIR]
 
-/// Writes nothing unless the tag names this version and `built` has every file.
-pub(crate) fn assemble(root: &Path, tag: &str, built: &Path, out: &Path) -> anyhow::Result<bool> {
-    let version = Release::VERSION;
-    ensure!(tag == format!("v{version}"), "the tag is {tag}, but Cargo.toml has the version {version}");
-    let binaries = CLIENTS.map(|client| format!("{}/bin/{}", client.target, client.executable));
-    let packages = package_names(version);
-    let missing: Vec<_> =
-        packages.iter().chain(&binaries).filter(|name| !built.join(name).is_file()).cloned().collect();
-    ensure!(missing.is_empty(), "{} lacks {}", built.display(), missing.join(", "));
-    // An existing directory could hold files that would be published without a checksum.
-    fs::create_dir(out).with_context(|| out.display().to_string())?;
-    let release = Release::new(root, std::path::absolute(out)?, false)?;
-    let mut files = vec![client::installer(&release)?];
-    for name in &packages {
-        fs::copy(built.join(name), release.file(name)).with_context(|| name.clone())?;
-        files.push(release.file(name));
-    }
-    for (platform, binary) in CLIENTS.iter().zip(&binaries) {
-        files.push(client::archive(&release, platform, &built.join(binary))?);
-    }
-    super::finish(&release, &files).map(|()| true)
+  --key FILE     sign the checksums with this private key (ECDSA or RSA, in PEM format)
+  --tag TAG      fail unless this tag names the version
+  --out DIR      output directory, which may hold an earlier release (default: target/publish)
+  --quick        use fast compression, for testing
+  --binary FILE  package this binary instead of compiling one
+  --client FILE  package this client-only binary (default: that of --binary)
+  --built DIR    compile nothing, and take the packages and clients of all platforms from DIR";
+
+#[derive(Default)]
+struct Options<'a> {
+    key: Option<&'a str>,
+    tag: Option<&'a str>,
+    built: Option<&'a str>,
+    packages: super::Options<'a>,
 }
 
-fn package_names(version: &str) -> Vec<String> {
-    let linux = [("x86_64", "amd64"), ("aarch64", "arm64")].into_iter().flat_map(|(machine, debian)| {
-        [
-            format!("{PROGRAM}_{version}_{debian}.deb"),
-            format!("{PROGRAM}-{version}-{debian}.oci.tar"),
-            format!("{PROGRAM}-{version}-{machine}-linux.tar.gz"),
-            format!("{PROGRAM}-client-{version}-{machine}-linux.tar.gz"),
-        ]
+/// Replaces the output directory only once the new release is complete.
+pub(crate) fn assemble(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
+    let Some(options) = parse(arguments) else {
+        print_line(USAGE);
+        return Ok(arguments == ["--help"]);
+    };
+    check_versions(root, &options)?;
+    let out = options.packages.folder.map_or_else(|| root.join("target/publish"), PathBuf::from);
+    let out = std::path::absolute(out)?;
+    check_replaceable(&out)?;
+    let name = out.file_name().context("--out must end with the name of a directory")?;
+    let partial = out.with_file_name(format!(".{}.partial", name.display()));
+    let release = Release::new(root, partial, options.packages.is_quick)?;
+    remove_folder(&release.folder)?;
+    fs::create_dir_all(&release.folder).with_context(|| release.folder.display().to_string())?;
+    let files = fill(&release, &options).inspect_err(|_| drop(remove_folder(&release.folder)))?;
+    // A file may have been added during the build.
+    check_replaceable(&out)?;
+    remove_folder(&out)?;
+    fs::rename(&release.folder, &out).with_context(|| out.display().to_string())?;
+    super::print_sizes(&out, &files)?;
+    print_line(match options.key {
+        Some(_) => "the release is signed",
+        None => "the release is unsigned; to sign it, pass --key",
     });
-    linux.chain(["tgz", "cdx.json"].map(|ending| format!("{PROGRAM}-{version}.{ending}"))).collect()
+    Ok(true)
+}
+
+/// Compiles last, so that a wrong key, a missing changelog section or a broken link is reported at once.
+fn fill(release: &Release, options: &Options) -> anyhow::Result<Vec<PathBuf>> {
+    let mut files = vec![notes::make(release)?];
+    checksums::write(release, &files, options.key)?;
+    if let Some(built) = options.built {
+        files.extend(prebuilt::collect(release, Path::new(built))?);
+    } else {
+        files.push(site::make(release)?);
+        files.extend(super::make(release, &options.packages)?);
+    }
+    checksums::write(release, &files, options.key)?;
+    Ok(files)
+}
+
+fn check_versions(root: &Path, options: &Options) -> anyhow::Result<()> {
+    let version = Release::VERSION;
+    if let Some(tag) = options.tag {
+        ensure!(tag == format!("v{version}"), "the tag is {tag}, but Cargo.toml has the version {version}");
+    }
+    for (path, expected) in [
+        ("deploy/helm/hyperion-vault/Chart.yaml", format!("version: {version}")),
+        ("deploy/helm/hyperion-vault/Chart.yaml", format!("appVersion: \"{version}\"")),
+        ("deploy/kubernetes/hyperion-vault.yaml", format!("image: {PROGRAM}:{version}")),
+    ] {
+        let text = fs::read_to_string(root.join(path)).context(path)?;
+        ensure!(text.lines().any(|line| line.trim() == expected), "{path} needs the line `{expected}`");
+    }
+    for binary in [options.packages.binary, options.packages.client].into_iter().flatten() {
+        let printed = tool::output(Command::new(std::path::absolute(binary)?).arg("--version"))?;
+        let found = printed.lines().next().unwrap_or_default();
+        ensure!(
+            found == format!("{PROGRAM} {version}"),
+            "{binary} is `{found}`, but Cargo.toml has the version {version}"
+        );
+    }
+    Ok(())
+}
+
+/// Fails if `out` holds anything but an earlier release.
+fn check_replaceable(out: &Path) -> anyhow::Result<()> {
+    if !out.exists() {
+        return Ok(());
+    }
+    let released = if out.join(notes::FILE).exists() { checksums::names(out)? } else { Vec::new() };
+    for entry in fs::read_dir(out).with_context(|| out.display().to_string())? {
+        let name = entry?.file_name().display().to_string();
+        ensure!(
+            released.contains(&name),
+            "{} holds {name}, which is not part of a release; move it or choose another --out",
+            out.display()
+        );
+    }
+    Ok(())
+}
+
+fn remove_folder(folder: &Path) -> anyhow::Result<()> {
+    if folder.exists() {
+        fs::remove_dir_all(folder).with_context(|| folder.display().to_string())?;
+    }
+    Ok(())
+}
+
+/// Returns `None` for an unknown argument, a missing value or options that exclude each other.
+fn parse<'a>(arguments: &[&'a str]) -> Option<Options<'a>> {
+    // Kept for existing scripts.
+    if let [tag, built, out] = *arguments
+        && !tag.starts_with('-')
+    {
+        return parse(&["--tag", tag, "--built", built, "--out", out]);
+    }
+    let mut options = Options::default();
+    let mut rest = arguments.iter().copied();
+    while let Some(argument) = rest.next() {
+        match argument {
+            "--key" => options.key = Some(rest.next()?),
+            "--tag" => options.tag = Some(rest.next()?),
+            "--built" => options.built = Some(rest.next()?),
+            "--binary" => options.packages.binary = Some(rest.next()?),
+            "--client" => options.packages.client = Some(rest.next()?),
+            "--out" => options.packages.folder = Some(rest.next()?),
+            "--quick" => options.packages.is_quick = true,
+            _ => return None,
+        }
+    }
+    let has_binary = options.packages.binary.or(options.packages.client).is_some();
+    (options.built.is_none() || !has_binary).then_some(options)
 }

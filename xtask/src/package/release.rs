@@ -30,7 +30,8 @@ impl Release<'_> {
     pub(super) fn new(root: &Path, folder: PathBuf, is_quick: bool) -> anyhow::Result<Release<'_>> {
         let time_secs = match source_date_epoch() {
             Some(epoch) => epoch,
-            None => tool::output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))?,
+            None => tool::output(Command::new("git").args(["log", "-1", "--format=%ct"]).current_dir(root))
+                .context("can't date the files; outside a Git clone, set SOURCE_DATE_EPOCH")?,
         };
         let time_secs = time_secs.trim().to_owned();
         let mut date = Command::new("date");

@@ -165,7 +165,7 @@ mod tests {
         let top = list("");
         let pages: Vec<_> = top.lines().filter(|name| name.ends_with(".md")).collect();
         assert_eq!(pages, ["README.md"], "every other page belongs in a folder");
-        for folder in ["getting-started", "concepts", "guides", "operations", "reference"] {
+        for folder in ["getting-started", "concepts", "guides", "operations", "reference", "contributing"] {
             for name in list(folder).lines() {
                 let page = format!("{folder}/{name}");
                 let count = summary.lines().filter_map(chapter).filter(|(_, path)| *path == page).count();

@@ -5,11 +5,12 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use hyperion_vault_fixtures::prerequisite::require;
+use hyperion_vault_fixtures::prerequisite::{self, require};
 use tempfile::TempDir;
 
 use crate::fixture::{root, run};
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 fn xtask(folder: &Path, arguments: &[&str]) -> Command {
@@ -35,6 +36,78 @@ fn refusal(mut command: Command, words: &str) -> String {
 fn write_script(path: &Path, body: &str) {
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, format!("#!/bin/sh\n{body}\n")).unwrap();
+}
+
+fn write_required_packages(folder: &Path) {
+    let missing = refusal(xtask(folder, &["release", TAG, "built", "out"]), "built lacks ");
+    for name in missing.split_once("lacks ").unwrap().1.lines().next().unwrap().split(", ") {
+        write_script(&folder.join("built").join(name), &format!("echo {name}"));
+    }
+    write_script(&folder.join(format!("built/hyperion-vault-manual-{VERSION}.tar.gz")), "");
+}
+
+fn release(folder: &Path, arguments: &[&str]) -> Command {
+    let mut release = xtask(folder, &["release", "--built", "built", "--out", "out"]);
+    release.args(arguments);
+    release
+}
+
+/// Writes `NAME.key` and the public `NAME.pem`.
+fn generate_key(folder: &Path, name: &str) {
+    for arguments in [
+        format!("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out {name}.key"),
+        format!("pkey -in {name}.key -pubout -out {name}.pem"),
+    ] {
+        run(prerequisite::command("openssl").args(arguments.split(' ')).current_dir(folder));
+    }
+}
+
+#[test]
+fn script_with_a_key_installs_only_what_that_key_signed() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    generate_key(folder, "a");
+    generate_key(folder, "b");
+    write_required_packages(folder);
+    run(&mut xtask(folder, &["package", "--binary", "/bin/true", "--out", "built", "client"]));
+    run(&mut release(folder, &["--key", "a.key"]));
+    refusal(release(folder, &["--key", "absent.key"]), "can't sign");
+    run(&mut install(folder, &["--key", "a.pem"]));
+    run(&mut release(folder, &["--key", "b.key"]));
+    run(&mut install(folder, &["--key", "b.pem"]));
+
+    let installed = folder.join("my bin/hyperion-vault");
+    fs::write(&installed, "the previous version").unwrap();
+    refusal(install(folder, &["--key", "a.pem"]), "not signed with this key");
+    refusal(install(folder, &["--key", ""]), "--key needs a value");
+    refusal(install(folder, &["--key", "absent.pem"]), "a file with a public key");
+    refusal(install(folder, &["--key", "b.pem", "--sha256", "00"]), "SHA256SUMS has the checksum");
+    run(Command::new("sh").args(["-c", "echo >>out/SHA256SUMS"]).current_dir(folder));
+    refusal(install(folder, &["--key", "b.pem"]), "SHA256SUMS was changed");
+    assert!(run(&mut release(folder, &[])).contains("the release is unsigned"));
+    refusal(install(folder, &["--key", "b.pem"]), "needs a signed release");
+    assert_eq!(fs::read_to_string(&installed).unwrap(), "the previous version");
+}
+
+#[test]
+fn release_replaces_only_a_release() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    write_required_packages(folder);
+    write_script(&folder.join(".out.partial/interrupted"), "");
+    run(&mut release(folder, &[]));
+    assert!(!folder.join("out/interrupted").exists() && !folder.join(".out.partial").exists());
+    fs::write(folder.join("out/mine"), "").unwrap();
+    refusal(release(folder, &[]), "holds mine");
+    assert!(folder.join("out/mine").exists());
+}
+
+#[test]
+fn release_refuses_another_version() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    refusal(xtask(folder, &["release", "v0.0.0", "built", "out"]), "Cargo.toml has the version");
+    refusal(xtask(folder, &["release", "--binary", "/bin/true", "--out", "out"]), "/bin/true is `");
 }
 
 #[test]
@@ -68,20 +141,25 @@ fn release_has_a_client_for_each_platform() {
     require("the crates of other platforms, from `cargo fetch`", fetch.unwrap().status.success());
     let folder = TempDir::new().unwrap();
     let folder = folder.path();
-    refusal(xtask(folder, &["release", "v0.0.0", "built", "out"]), "Cargo.toml has the version");
-    let missing = refusal(xtask(folder, &["release", TAG, "built", "out"]), "built lacks ");
-    for name in missing.split_once("lacks ").unwrap().1.lines().next().unwrap().split(", ") {
+    write_required_packages(folder);
+    let arm_package = format!("hyperion-vault_{VERSION}_arm64.deb");
+    let printed = run(&mut xtask(folder, &["release", TAG, "built", "out"]));
+    assert!(printed.contains(&format!("left out: {arm_package}")), "{printed}");
+
+    let clients = [
+        ("Darwin", "arm64", "aarch64-apple-darwin/bin/hyperion-vault"),
+        ("Darwin", "x86_64", "x86_64-apple-darwin/bin/hyperion-vault"),
+        ("MINGW64_NT-10.0", "x86_64", "x86_64-pc-windows-msvc/bin/hyperion-vault.exe"),
+    ];
+    for name in clients.iter().map(|client| client.2).chain([arm_package.as_str()]) {
         write_script(&folder.join("built").join(name), &format!("echo {name}"));
     }
     run(&mut xtask(folder, &["release", TAG, "built", "out"]));
     let checked =
         run(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(folder.join("out")));
+    assert!(checked.contains(&arm_package) && checked.contains("RELEASE-NOTES.md"), "{checked}");
     assert_eq!(checked.lines().count() + 1, fs::read_dir(folder.join("out")).unwrap().count());
-    for (system, machine, binary) in [
-        ("Darwin", "arm64", "aarch64-apple-darwin/bin/hyperion-vault"),
-        ("Darwin", "x86_64", "x86_64-apple-darwin/bin/hyperion-vault"),
-        ("MINGW64_NT-10.0", "x86_64", "x86_64-pc-windows-msvc/bin/hyperion-vault.exe"),
-    ] {
+    for (system, machine, binary) in clients {
         write_script(&folder.join("uname"), &format!("[ $1 = -s ] && echo {system} || echo {machine}"));
         fs::set_permissions(folder.join("uname"), fs::Permissions::from_mode(0o755)).unwrap();
         let printed = run(install(folder, &[]).env("PATH", format!("{}:/usr/bin:/bin", folder.display())));
