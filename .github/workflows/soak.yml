@@ -12,7 +12,9 @@ jobs:
     runs-on: ubuntu-24.04
     container: rust:1.95-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
       - id: list
         run: |
           names=$(cargo xtask soak --list)
@@ -30,8 +32,9 @@ jobs:
       # Fault tests create network namespaces and mount small file systems.
       options: --privileged --init --shm-size 2g
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
+          persist-credentials: false
           fetch-depth: 0
       - uses: ./.github/actions/prepare
       - run: cargo xtask setup

@@ -3,13 +3,14 @@ description: Install what `cargo xtask` needs to install the other prerequisites
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
       with:
         node-version: 20
-    - uses: mamba-org/setup-micromamba@v2
+        package-manager-cache: false
+    - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       with:
         init-shell: none
-    - uses: taiki-e/install-action@v2
+    - uses: taiki-e/install-action@ba47c86ac325773530516bb756137ac718732518 # v2.86.5
       with:
         tool: cargo-nextest
     - shell: bash

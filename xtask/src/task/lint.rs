@@ -29,6 +29,10 @@ const DENY: Step = Step::new(
 const ADVISORIES: Step = Step::new(DENY.program, &["--workspace", "--locked", "check", "advisories"]);
 const WORKFLOWS: Step =
     Step::new("sh", &["-c", "target/tools/actionlint/bin/actionlint .github/workflows/*.yml"]);
+const WORKFLOW_SECURITY: Step = Step::new(
+    "target/tools/linters/bin/zizmor",
+    &["--offline", "--quiet", "--strict-collection", ".github", "deploy/github-action"],
+);
 const SCRIPTS: Step = Step::new(
     "shellcheck",
     &[
@@ -38,6 +42,7 @@ const SCRIPTS: Step = Step::new(
         "xtask/apt/inert/deb-systemd-helper",
         "xtask/apt/inert/systemctl",
         "xtask/apt/inert/update-rc.d",
+        "xtask/tests/arm.sh",
         "xtask/tests/kubernetes/run.sh",
         "xtask/tests/systemd.sh",
         "xtask/tests/systemd/changes.sh",
@@ -72,6 +77,7 @@ pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
     summary.record("ruff and mypy", || python::lint(root));
     summary.run(DENY, root);
     summary.run(WORKFLOWS, root);
+    summary.run(WORKFLOW_SECURITY, root);
     summary.run(SCRIPTS, root);
     Ok(summary.print())
 }
