@@ -3,7 +3,8 @@
 #
 #     bash xtask/tests/systemd.sh PACKAGE.deb [team|changes|manual|prerequisites]...
 #
-# `changes` needs the latest release's package in VAULT_RELEASED_PACKAGE.
+# `team` and `changes` need the package to be in a signed release directory, and its public key in VAULT_RELEASE_KEY.
+# `changes` also needs the latest release's package in VAULT_RELEASED_PACKAGE.
 # To keep the downloaded systems for the next run, name a directory in VAULT_TEST_SYSTEMS.
 set -euo pipefail
 

@@ -24,17 +24,33 @@ END
 }
 
 # Boots a fresh Debian at the address $1, which trusts Pebble and has the shared storage, and installs $package.
+# The function $2 installs something else instead.
 new_machine() {
     create bookworm "$1"
     cat "$home"/ca/root/{root,issuer}.crt >>"$home/$machine/etc/ssl/certs/ca-certificates.crt"
     mkdir -p "$home/storage" "$home/$machine/mnt/backups"
     mount --bind "$home/storage" "$home/$machine/mnt/backups"
     boot
-    install_package
+    cp "${VAULT_RELEASE_KEY:?name the public key of the release}" "$home/$machine/root/publisher.pem"
+    "${2:-install_package}"
 }
 
 install_package() {
+    local page=docs/getting-started/install-the-server.md
     rm -f "$home/$machine/root"/*.deb
     cp "${package:?}" "$home/$machine/root"
-    enter "$(block_of docs/getting-started/install-the-server.md 'apt install')"
+    if [ "$package" = "${VAULT_RELEASED_PACKAGE:-}" ]; then
+        enter "apt install ./${package##*/}"
+    else
+        cp "${package%/*}"/SHA256SUMS{,.sig} "$home/$machine/root"
+        enter "$(block_of "$page" 'openssl dgst')"
+        enter "$(block_of "$page" 'apt install')"
+    fi
+}
+
+install_client() {
+    cp "${package%/*}"/{SHA256SUMS*,install.sh,*-client-*} "$home/$machine/srv"
+    enter "RELEASE=file:///srv; $(block_of docs/getting-started/install-the-client.md 'sh install.sh')"
+    expect_shown 'signature is valid'
+    inside ln -s /root/.local/bin/hyperion-vault /usr/local/bin
 }

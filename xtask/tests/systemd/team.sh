@@ -1,10 +1,11 @@
 # shellcheck shell=bash
-# Follows the guides from the package to a team's cluster, and through the loss of every node.
+# Follows the three getting-started guides from a release directory to a team's cluster, and through the loss of every node.
 . xtask/tests/systemd/site.sh
 
 package=$1
 guide=docs/getting-started/go-to-production.md
 team_guide=docs/getting-started/replace-a-dotenv-file.md
+migration_guide=docs/getting-started/migrate-from-vault.md
 directory=https://ca.example.com:14000/dir
 # Short enough to watch the nodes renew by themselves.
 certificate_secs=90
@@ -53,9 +54,31 @@ move_development_server() {
     eventually inside sh -c "grep -om 1 'hvt_.*' dev.log >dev.token"
     enter "export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN_FILE=\$PWD/dev.token; $(block_of README.md 'mkdir shop')"
     enter "$(block_of "$guide" 'vault migrate')"
+    enter "export VAULT_ADDR=http://127.0.0.1:8200 VAULT_TOKEN_FILE=\$PWD/dev.token; mkdir trial; cd trial
+$(awk 'BEGIN { RS = "```" } NR % 2 == 0 && sub(/^sh\n/, "")' "$team_guide")"
+    expect_shown db.internal
     inside systemctl stop dev
     enter "cd shop; $(block_of README.md 'token create')"
     expect_shown 'correct horse'
+}
+
+# The source has only static secrets. `soak switch` follows the steps for Terraform, CAs and databases.
+migrate_from_vault() {
+    local source=http://127.0.0.1:8200
+    local first_shell="cd migration; export VAULT_ADDR=$source VAULT_TOKEN=source"
+    local words block
+    cp target/tools/programs/bin/vault "$home/$machine/usr/local/bin"
+    inside mkdir migration
+    inside systemd-run --quiet --unit source -E HOME=/root vault server -dev -dev-root-token-id=source -dev-no-store-token
+    eventually inside sh -ec "$first_shell; vault kv put secret/legacy/db password=migrated"
+    enter "$first_shell; $(block_of "$migration_guide" 'policy write')"
+    for words in 'old-token --dry-run' 'file old-token\n' 'backup verify'; do
+        block=$(block_of "$migration_guide" "$words" | sed "s|https://old-vault.example:8200|$source|")
+        enter "cd migration; $block"
+    done
+    enter "$first_shell; $(block_of "$migration_guide" 'token/revoke')"
+    inside systemctl stop source
+    [[ $(inside hyperion-vault secret get /secret/legacy/db) == *migrated* ]] || fail "the secret was not copied"
 }
 
 # Prints the serial number of the certificate that the machine serves, if it is valid for the vault's name.
@@ -118,7 +141,7 @@ passed() {
 
 on ca start_pebble "$certificate_secs"
 on laptop new_machine 10.0.0.101
-on colleague new_machine 10.0.0.102
+on colleague new_machine 10.0.0.102 install_client
 
 machine=node1
 value=for-dev
@@ -174,3 +197,6 @@ destroy
 rm "${old_backups[@]}"
 rebuild 10.0.0.5 latest
 passed "a second recovery from the same kit, with the latest scheduled backup"
+
+on laptop migrate_from_vault
+passed "the migration from Vault"
