@@ -9,6 +9,7 @@ mod access_record;
 mod acme;
 mod agreement;
 mod alerts;
+mod architectures;
 mod audit_trails;
 mod backup;
 mod branch_keys;

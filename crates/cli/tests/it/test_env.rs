@@ -1,4 +1,4 @@
-//! Environment variables that control the seed and length of test runs.
+//! Environment variables that control the binary, seed and length of test runs.
 
 /// Returns `VAULT_TEST_SEED` or a random seed. Print it so that the run can be reproduced.
 pub(crate) fn seed() -> u64 {
@@ -8,6 +8,11 @@ pub(crate) fn seed() -> u64 {
 /// Returns `VAULT_TEST_ROUNDS`, or `default` if it is unset.
 pub(crate) fn rounds(default: u64) -> u64 {
     number("VAULT_TEST_ROUNDS").unwrap_or(default)
+}
+
+/// Returns the binary for servers and the manual's examples: `VAULT_TEST_BINARY`, or the one that Cargo built.
+pub(crate) fn binary() -> String {
+    text("VAULT_TEST_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_hyperion-vault").to_owned())
 }
 
 /// Reads an environment variable.

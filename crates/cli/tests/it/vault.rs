@@ -67,7 +67,7 @@ impl Vault {
         let dir = TempDir::new().unwrap();
         // Plain HTTP needs no CA certificates, and the system's are slow to load.
         let http = Client::builder().tls_certs_only([]).build().unwrap();
-        let program = env!("CARGO_BIN_EXE_hyperion-vault").to_owned();
+        let program = crate::test_env::binary();
         Vault { dir, launcher: Vec::new(), program, settings, running: None, http, scheme: "http" }
     }
 

@@ -32,7 +32,7 @@ impl DevVault {
     /// Starts a server in `<home>/vault-dev` on a free port, and waits for its startup output.
     pub(crate) fn start(home: &Path) -> DevVault {
         let (out, err) = (home.join("stdout"), home.join("stderr"));
-        let child = Command::new(env!("CARGO_BIN_EXE_hyperion-vault"))
+        let child = Command::new(crate::test_env::binary())
             .args(["server", "--dev", "--port", "0"])
             .current_dir(home)
             .env_remove("VAULT_LOG")
