@@ -15,11 +15,12 @@ const APT_INSTALL: &str = "xtask/apt/install.sh";
 /// Installs missing prerequisites and reports those that remain missing.
 ///
 /// # Errors
-/// If a prerequisite remains missing and `CI` is `true` or `1`.
+/// If a prerequisite remains missing and `CI` is `true` or `1`. The error repeats the failed installers' output.
 pub(crate) fn ensure_installed(needs: &[Need], root: &Path) -> anyhow::Result<()> {
     // The packages come first, because they include the installers of the tools.
-    install_packages(&missing(needs, root), root);
-    install_tools(&missing(needs, root), root);
+    let mut failures = Vec::from_iter(install_packages(&missing(needs, root), root));
+    failures.extend(install_tools(&missing(needs, root), root));
+    failures.iter().for_each(|failure| print_line(failure));
     let missing = missing(needs, root);
     if missing.is_empty() {
         print_line("all prerequisites are installed");
@@ -32,7 +33,12 @@ pub(crate) fn ensure_installed(needs: &[Need], root: &Path) -> anyhow::Result<()
     #[expect(clippy::disallowed_methods, reason = "configures the test run, not the vault")]
     let is_ci = matches!(std::env::var("CI").as_deref(), Ok("true" | "1"));
     let names: Vec<_> = missing.iter().map(|need| need.name).collect();
-    anyhow::ensure!(!is_ci, "CI requires every prerequisite; missing: {}", names.join(", "));
+    anyhow::ensure!(
+        !is_ci,
+        "CI requires every prerequisite; missing: {}\n{}",
+        names.join(", "),
+        failures.join("\n")
+    );
     Ok(())
 }
 
@@ -80,34 +86,45 @@ fn missing(needs: &[Need], root: &Path) -> Vec<Need> {
     needs.iter().filter(|need| !need.is_installed(root)).copied().collect()
 }
 
-fn install_packages(missing: &[Need], root: &Path) {
+/// Returns the failure, if any.
+fn install_packages(missing: &[Need], root: &Path) -> Option<String> {
     let packages = Vec::from_iter(SystemRequirements::of(missing, root).packages);
-    if !packages.is_empty() && succeeds(shell(CAN_USE_APT, &[], root)) {
-        let arguments = [&[APT_INSTALL], packages.as_slice()].concat();
-        install(&packages.join(", "), shell(r#""$0" "$@""#, &arguments, root));
+    if packages.is_empty() || !succeeds(shell(CAN_USE_APT, &[], root)) {
+        return None;
     }
+    let arguments = [&[APT_INSTALL], packages.as_slice()].concat();
+    install(&packages.join(", "), shell(r#""$0" "$@""#, &arguments, root)).err()
 }
 
-/// Runs the installers concurrently, so that their downloads overlap, and so do their timeouts when offline.
-fn install_tools(missing: &[Need], root: &Path) {
+/// Runs the installers concurrently, so that their downloads overlap, and so do their timeouts when offline. Only one
+/// micromamba runs at a time, because several cannot safely share a cache. Returns the failures.
+fn install_tools(missing: &[Need], root: &Path) -> Vec<String> {
+    let possible = missing.iter().copied().filter(|need| need.system_requirement(root).is_none());
+    let (serial, concurrent): (Vec<Need>, Vec<Need>) = possible.partition(Need::uses_micromamba);
+    let attempt = |need: Need| install(need.name, need.tool_installation(root)?).err();
     std::thread::scope(|scope| {
-        for need in missing.iter().filter(|need| need.system_requirement(root).is_none()) {
-            if let Some(command) = need.tool_installation(root) {
-                scope.spawn(|| install(need.name, command));
-            }
+        let threads: Vec<_> = concurrent.into_iter().map(|need| scope.spawn(move || attempt(need))).collect();
+        let mut failures: Vec<_> = serial.into_iter().filter_map(attempt).collect();
+        for thread in threads {
+            failures.extend(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         }
-    });
+        failures
+    })
 }
 
-/// Shows the installer's output only if it fails.
-fn install(name: &str, mut command: Command) {
+/// The error has the installer's output and exit status.
+fn install(name: &str, mut command: Command) -> Result<(), String> {
     print_line(&format!("installing {name}"));
-    let failure = match command.output() {
-        Ok(output) if output.status.success() => return,
-        Ok(output) => String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
-        Err(error) => error.to_string(),
-    };
-    print_line(&format!("cannot install {name}:\n{}", failure.trim_end()));
+    let output = command.output().map_err(|error| format!("cannot install {name}: {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let printed = [output.stdout, output.stderr].concat();
+    Err(format!(
+        "cannot install {name} ({}):\n{}",
+        output.status,
+        String::from_utf8_lossy(&printed).trim_end()
+    ))
 }
 
 #[cfg(test)]
@@ -115,7 +132,7 @@ mod tests {
     use std::fs;
 
     use super::super::debian;
-    use super::super::source::Installer;
+    use super::super::source::{CONDA, Installer};
     use super::*;
 
     /// Available once the file `installer` exists. Counts its runs, and fails halfway if the list is empty.
@@ -142,6 +159,19 @@ mod tests {
         assert_eq!(install_after_writing("list", "a==1"), (1, true), "nothing changed");
         assert_eq!(install_after_writing("list", ""), (2, false), "the upgrade failed");
         assert_eq!(install_after_writing("list", "a==1"), (3, true), "the failure damaged the old version");
+    }
+
+    #[test]
+    fn conda_installations_take_turns_and_report_their_failures() {
+        const EXCLUSIVE: &Installer = &Installer {
+            probe: "true",
+            script: "mkdir busy && sleep 0.1 && rmdir busy && echo offline >&2 && exit 3",
+            ..*CONDA
+        };
+        let root = tempfile::tempdir().unwrap();
+        let names = ["one", "two"];
+        let failures = install_tools(&names.map(|name| EXCLUSIVE.tool(name, "list", "a test")), root.path());
+        assert_eq!(failures, names.map(|name| format!("cannot install {name} (exit status: 3):\noffline")));
     }
 
     #[test]

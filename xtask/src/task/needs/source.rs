@@ -75,6 +75,9 @@ pub(super) const CONDA: &Installer = &Installer {
     receipt: "conda.txt",
 };
 
+/// Replaces the user's cache, so that an installation does not depend on what other programs do or have left there.
+const CONDA_CACHE: &str = "target/tools/conda-cache";
+
 /// Succeeds if version `$1` of the Cargo subcommand `$0` is installed.
 const IS_CARGO_TOOL_INSTALLED: &str =
     r#""target/tools/$0/bin/$0" "${0#cargo-}" --version | grep -qxF "$0 $1""#;
@@ -127,15 +130,25 @@ impl Need {
 
     /// Returns the command that installs this prerequisite, if it belongs in `target/tools`.
     pub(super) fn tool_installation(&self, root: &Path) -> Option<Command> {
-        match self.source {
-            Source::Debian { .. } => None,
+        let mut command = match self.source {
+            Source::Debian { .. } => return None,
             Source::Pinned { installer, list } => {
                 let script = format!(r#"rm -f "$1/$2" && ({}) && cp "$0" "$1/$2""#, installer.script);
-                Some(shell(&script, &[list, &self.folder(), installer.receipt], root))
+                shell(&script, &[list, &self.folder(), installer.receipt], root)
             }
             Source::Cargo { version, is_on_conda_forge } => {
-                Some(shell(INSTALL_CARGO_TOOL, &[self.name, version, &is_on_conda_forge.to_string()], root))
+                shell(INSTALL_CARGO_TOOL, &[self.name, version, &is_on_conda_forge.to_string()], root)
             }
+        };
+        command.env("CONDA_PKGS_DIRS", root.join(CONDA_CACHE));
+        Some(command)
+    }
+
+    pub(super) fn uses_micromamba(&self) -> bool {
+        match self.source {
+            Source::Debian { .. } => false,
+            Source::Pinned { installer, .. } => installer.receipt == CONDA.receipt,
+            Source::Cargo { is_on_conda_forge, .. } => is_on_conda_forge,
         }
     }
 
