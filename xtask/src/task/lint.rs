@@ -14,6 +14,7 @@ const CLIPPY: Step = Step::cargo(&[
     "--all-targets",
     "--locked",
     "--keep-going",
+    "--quiet",
     "--",
     "--deny",
     "warnings",
@@ -68,16 +69,27 @@ pub(crate) fn rustdoc(root: &Path) -> anyhow::Result<bool> {
 
 /// Runs every check without modifying source files.
 pub(crate) fn lint(root: &Path) -> anyhow::Result<bool> {
-    needs::ensure_installed(needs::LINT_NEEDS, root)?;
+    std::thread::scope(|scope| {
+        // The other checks use one core at most, so they run beside clippy.
+        let clippy = scope.spawn(|| CLIPPY.run(root));
+        needs::ensure_installed(needs::LINT_NEEDS, root)?;
+        let mut summary = short_checks(root);
+        summary.record("waiting for cargo clippy", || {
+            clippy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
+        Ok(summary.print())
+    })
+}
+
+fn short_checks(root: &Path) -> Summary {
     let mut summary = Summary::default();
     summary.run(FORMAT, root);
     summary.record("cargo xtask tidy", || tidy::run(root));
     summary.record("one build for all commands", || one_build::check(root));
-    summary.run(CLIPPY, root);
     summary.record("ruff and mypy", || python::lint(root));
     summary.run(DENY, root);
     summary.run(WORKFLOWS, root);
     summary.run(WORKFLOW_SECURITY, root);
     summary.run(SCRIPTS, root);
-    Ok(summary.print())
+    summary
 }

@@ -80,7 +80,7 @@ pub(crate) const NEEDS: &[Need] = &[
 /// Prerequisites of `cargo xtask lint`. mypy reads the types of the Vault clients.
 pub(crate) const LINT_NEEDS: &[Need] = &[
     debian("git", "git", "listing the files to check"),
-    PIP.tool("linters", "xtask/linters.txt", "the Python checks"),
+    PIP.tool("linters", "xtask/linters.txt", "the checks of Python and the workflows"),
     VAULT_CLIENTS,
     CONDA.tool("actionlint", "xtask/actionlint.txt", "the check of the workflows"),
     debian("shellcheck", "shellcheck", "the check of the install script and the action"),
@@ -169,6 +169,9 @@ pub(crate) const DEBOOTSTRAP: Need =
 pub(crate) const SYSTEMD: &[Need] = &[
     DEBOOTSTRAP,
     MOTO,
+    MDBOOK,
+    PROGRAMS,
+    debian("openssl", "openssl", "the tests on booted systems"),
     debian("systemd-container", "systemd-nspawn", "the tests on booted systems"),
     debian("iproute2", "ip", "the tests on booted systems"),
     debian("oathtool", "oathtool", "the tests on booted systems"),
@@ -203,6 +206,17 @@ pub(crate) const DECADE: &[Need] = &[
     debian("curl", "curl", "the test of a CA's life"),
     debian("openssl", "openssl", "the test of a CA's life"),
     debian("python3", "python3", "the test of a CA's life"),
+];
+pub(crate) const ARM: &[Need] = &[
+    FAKETIME,
+    POSTGRESQL,
+    SSH,
+    debian("git", "git", "the tests on Arm"),
+    debian("oathtool", "oathtool", "the tests on Arm"),
+    debian("openssl", "openssl", "the tests on Arm"),
+    debian("qemu-user", "qemu-aarch64", "the tests on Arm"),
+    debian("gcc-aarch64-linux-gnu", "aarch64-linux-gnu-gcc", "the build for Arm"),
+    debian("libc6-dev-arm64-cross", "/usr/aarch64-linux-gnu/include/stdio.h", "the build for Arm"),
 ];
 pub(crate) const SWITCH: &[Need] = &[
     VAULT_CLIENTS,

@@ -43,11 +43,15 @@ PYTHONPATH=vault-client-tests target/tools/vault-clients/bin/python -Bu -m switc
 /// Release `$0` packages itself. Its copy of the source has no commit from which to take the time.
 const SYSTEMD_SCRIPT: &str = r#"cargo build --locked --bin hyperion-vault
 rm -rf target/systemd
-cargo xtask package --quick --binary target/debug/hyperion-vault --out target/systemd deb
+mkdir target/systemd
+export VAULT_RELEASE_KEY=target/systemd/publisher.pem
+openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out target/systemd/publisher.key
+openssl pkey -in target/systemd/publisher.key -pubout -out "$VAULT_RELEASE_KEY"
+cargo xtask release --quick --binary target/debug/hyperion-vault --key target/systemd/publisher.key --out target/systemd/new
 released=$PWD/target/systemd/released
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct "$0") CARGO_TARGET_DIR=target env --chdir "target/released/$0/source" \
     cargo run --locked --package xtask -- package --quick --binary "$VAULT_RELEASED_BINARY" --out "$released" deb
-VAULT_RELEASED_PACKAGE=$(echo "$released"/*.deb) bash xtask/tests/systemd.sh target/systemd/*.deb"#;
+VAULT_RELEASED_PACKAGE=$(echo "$released"/*.deb) bash xtask/tests/systemd.sh target/systemd/new/*.deb"#;
 /// The profile `bench` keeps the symbols by which allocations are recognized.
 const COUNTS: &str = "cargo build --locked --profile bench --package hyperion-vault --target-dir target
 cargo run --locked --package hyperion-vault-bench -- run --only counts --rounds 3 --check \
@@ -280,7 +284,7 @@ pub(super) const SOAKS: &[Soak] = &[
     },
     Soak {
         name: SYSTEMD,
-        description: "the guide takes booted Debian machines from the package to a team's cluster and through its loss, the kit rebuilds an upgraded node after each changed answer, the setup by hand works, and installing the prerequisites starts no server (needs root)",
+        description: "the getting-started guides take booted Debian machines from a signed release to a team's cluster and through its loss, the kit rebuilds an upgraded node after each changed answer, the setup by hand works, and installing the prerequisites starts no server (needs root)",
         needs: needs::SYSTEMD,
         step: Step::new("sh", &["-ec", SYSTEMD_SCRIPT]),
         args: &[LATEST_RELEASE],
@@ -304,6 +308,13 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "the client-only build, installed by the script without privileges, passes the first-week test",
         needs: NEEDS,
         step: Step::new("sh", &["-ec", CLIENT]),
+        args: &[],
+    },
+    Soak {
+        name: "arm",
+        description: "under qemu-user, a build for Linux on Arm runs the quick start, opens each release's data, and shares a cluster with x86-64 nodes",
+        needs: needs::ARM,
+        step: Step::new("sh", &["xtask/tests/arm.sh"]),
         args: &[],
     },
     Soak {
