@@ -28,7 +28,7 @@ const IMPORT: Route = Route::new(Verb::Write, "issuers/import", "ssh.issuer_add"
     .with_outputs(fields::ISSUER)
     .receiving(&REPLACE);
 const PUBLIC_KEY: Route = Route::new(Verb::Read, "public_key", "ssh.public_key", Inspect)
-    .titled("Get a public key", "Returns the key of the default or named issuer as text. Needs no token.")
+    .titled("Get a public key", "Returns the key of the default or named issuer as text.")
     .published(Publication::Kept)
     .placed(Placement::Hidden);
 
@@ -81,14 +81,11 @@ pub const ROUTES: &[Route] = &[
         .removing(),
     // These two need a quorum. A server that gets an error keeps its copy, whereas a stale one would undo revocations.
     Route::new(Verb::Read, "krl", "ssh.krl", Change)
-        .titled("Get the revocation list", "Returns the file for RevokedKeys in sshd_config. Needs no token.")
+        .titled("Get the revocation list", "Returns the file for RevokedKeys in sshd_config.")
         .published(Publication::Kept)
         .placed(Placement::Hidden),
     Route::new(Verb::Read, "trusted_keys", "ssh.trusted_keys", Change)
-        .titled(
-            "Get the trusted keys",
-            "Returns the file for TrustedUserCAKeys in sshd_config. Needs no token.",
-        )
+        .titled("Get the trusted keys", "Returns the file for TrustedUserCAKeys in sshd_config.")
         .published(Publication::Kept)
         .placed(Placement::Hidden),
     PUBLIC_KEY,

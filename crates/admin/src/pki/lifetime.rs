@@ -9,7 +9,7 @@ use crate::error::{invalid, unless_denied};
 use crate::listing::text;
 use crate::{Admin, Fields, Result};
 
-const NEW_ROOT: &str = "replace the root first, as docs/guides/replace-a-root.md describes";
+const NEW_ROOT: &str = "replace the root first, as docs/guides/replace-a-ca.md describes";
 const END_RULE: &str = "leaf_not_after_behavior";
 /// How far the vault's clock may be ahead of this machine's.
 const SKEW_SECS_MAX: u64 = 300;

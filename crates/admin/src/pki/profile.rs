@@ -125,7 +125,7 @@ fn append(terms: &mut Fields, field: &str, value: &str) {
 fn not_copyable(part: &str) -> AdminError {
     invalid(format!(
         "a new intermediate cannot inherit the old one's {part}, so nothing was changed; replace it step by step, as \
-         docs/guides/replace-an-intermediate.md describes"
+         docs/guides/replace-a-ca.md describes"
     ))
 }
 

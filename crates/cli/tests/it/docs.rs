@@ -41,7 +41,8 @@ fn shell(line: &str) -> String {
 
 /// Returns a `PATH` with the tested binary and the system directories.
 fn path() -> String {
-    let binaries = Path::new(env!("CARGO_BIN_EXE_hyperion-vault")).parent().unwrap();
+    let binary = crate::test_env::binary();
+    let binaries = Path::new(&binary).parent().unwrap();
     format!("{}:/usr/local/bin:/usr/bin:/bin", binaries.display())
 }
 
@@ -106,10 +107,10 @@ fn all_tours_work_on_one_server() {
         ("docs/guides/command-line.md", "## A tour"),
         ("docs/guides/layers-and-project-files.md", "## Example"),
         ("docs/getting-started/replace-a-dotenv-file.md", "## Try it on your machine"),
-        ("docs/concepts/full-paths.md", "## Example"),
+        ("docs/concepts/mounts.md", "## Full paths"),
         ("docs/guides/transit.md", ""),
         ("docs/guides/pki.md", ""),
-        ("docs/guides/run-files-and-cache.md", "## Certificates"),
+        ("docs/guides/run.md", "## Certificates"),
         ("docs/guides/totp.md", ""),
         ("docs/guides/identity-tokens.md", ""),
         ("docs/guides/second-factors.md", ""),
@@ -123,12 +124,12 @@ fn owners_run_a_project_as_the_guide_shows() {
     run_on_dev_server(&[("docs/guides/projects.md", ""), ("docs/guides/temporary-access.md", "")]);
 }
 
-/// The page has the whole output of each block, including standard error.
+/// The transcript has the whole output of each block, including standard error.
 #[test]
 fn an_owner_shares_values_between_six_services() {
     let vault = Vault::start(&[("VAULT_READ_AUTH", "token")]);
     let address = format!("http://{}", vault.address());
-    let page = format!("```sh\nexec 2>&1\n```\n{}", document("docs/guides/six-services.md"));
+    let page = format!("```sh\nexec 2>&1\n```\n{}", include_str!("docs/six_services.md"));
     run_in_demo_directory(&page, "", &[("VAULT_ADDR", &address), ("VAULT_TOKEN", ADMIN)]);
 }
 
@@ -147,12 +148,7 @@ fn guides_replace_a_ca() {
     if !has("curl") || !has("jq") {
         return;
     }
-    run_on_dev_server(&[
-        ("docs/guides/pki.md", "## Create a CA"),
-        ("docs/guides/replace-an-intermediate.md", ""),
-        ("docs/guides/leaked-intermediate.md", ""),
-        ("docs/guides/replace-a-root.md", ""),
-    ]);
+    run_on_dev_server(&[("docs/guides/pki.md", "## Create a CA"), ("docs/guides/replace-a-ca.md", "")]);
 }
 
 #[test]
@@ -307,7 +303,7 @@ fn three_node_cli_example_works() {
     if !has("curl") {
         return;
     }
-    on_three_nodes("docs/operations/three-nodes-on-one-machine.md", "## With the command line");
+    on_three_nodes("docs/operations/cluster-membership.md", "## Try it on one machine");
 }
 
 #[test]
@@ -449,7 +445,8 @@ fn all_endpoints_are_documented() {
         .replace("{provider}", "{name}");
     for route in &ROUTES {
         let row = format!("\n| `{} {}` |", route.method, route.path);
-        assert!(text.contains(&row), "{row}");
+        let line = format!("\n{} {}\n", route.method, route.path);
+        assert!(text.contains(&row) || text.contains(&line), "{line}");
     }
 }
 
