@@ -89,7 +89,7 @@ fn check_versions(root: &Path, options: &Options) -> anyhow::Result<()> {
         let printed = tool::output(Command::new(std::path::absolute(binary)?).arg("--version"))?;
         let found = printed.lines().next().unwrap_or_default();
         ensure!(
-            found == format!("{PROGRAM} {version}"),
+            found.trim_end_matches(" (client only)") == format!("{PROGRAM} {version}"),
             "{binary} is `{found}`, but Cargo.toml has the version {version}"
         );
     }
