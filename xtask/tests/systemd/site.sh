@@ -52,5 +52,5 @@ install_client() {
     cp "${package%/*}"/{SHA256SUMS*,install.sh,*-client-*} "$home/$machine/srv"
     enter "RELEASE=file:///srv; $(block_of docs/getting-started/install-the-client.md 'sh install.sh')"
     expect_shown 'signature is valid'
-    inside ln -s /root/.local/bin/hyperion-vault /usr/local/bin
+    inside ln -sr .local/bin/hyperion-vault /usr/local/bin
 }
