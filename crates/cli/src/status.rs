@@ -21,7 +21,7 @@ use crate::remote::{Remote, block_on};
 
 /// Show each node's readiness, and what needs attention.
 ///
-/// Readiness is public. The problems need an admin token or `read` on `sys/problems`, and the version and leader need an admin token.
+/// Readiness is public. The problems need an admin token or `read` on `sys/problems`, and the leader requires an admin token.
 /// Exits with 0 if all nodes are ready. For monitoring, use --check.
 #[derive(Args)]
 #[command(after_help = "Examples:
@@ -93,7 +93,7 @@ pub(crate) fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let mut nodes = Vec::new();
     for address in args.remote.addresses() {
         let client = args.remote.single_node_client(&address)?;
-        nodes.push(block_on(async { Ok(NodeState::ask(address, &client, args.check).await) })?);
+        nodes.push(block_on(async { Ok(NodeState::ask(address, &client, args).await) })?);
     }
     output::print(&args.format, &nodes, |nodes| if args.check { findings(nodes) } else { overview(nodes) })?;
     let list = best_list(&nodes);
@@ -126,9 +126,9 @@ async fn show_project(client: &Client, project: &str, args: &StatusArgs) -> anyh
 
 impl NodeState {
     /// Sends the requests concurrently, so that a hung node costs only one timeout.
-    async fn ask(address: String, client: &Client, is_check: bool) -> NodeState {
+    async fn ask(address: String, client: &Client, args: &StatusArgs) -> NodeState {
         // Each run of a monitoring job would otherwise add a refusal to the audit log.
-        let cluster = async { if is_check { None } else { client.cluster_with_warnings().await.ok() } };
+        let cluster = async { if args.check { None } else { client.cluster_with_warnings().await.ok() } };
         let (ready, cluster, list) = tokio::join!(client.ready(), cluster, client.problems());
         let (list, not_checked) = match list {
             Ok(list) => (Some(list), None),
@@ -136,7 +136,8 @@ impl NodeState {
             Err(error) => (None, Some(with_hint(error))),
         };
         // `ClusterInfo` can't gain fields, so a node that has answered is asked again.
-        let build = if cluster.is_some() { client.read_path("admin/cluster", &[]).await.ok() } else { None };
+        let shows_build = args.format.json && cluster.is_some();
+        let build = if shows_build { client.read_path("admin/cluster", &[]).await.ok() } else { None };
         NodeState {
             address,
             ready: ready.is_ok(),
@@ -174,10 +175,9 @@ fn find_leader(cluster: &ClusterInfo) -> Option<u64> {
 fn overview(nodes: &[NodeState]) -> String {
     let rows = nodes.iter().map(|node| {
         let leader = node.leader.map(|id| id.map_or("none".to_owned(), |id| format!("node {id}")));
-        let version = node.build.as_ref().map(|build| build.version.clone());
-        [node.address.clone(), node.state.clone(), or_dash(version), or_dash(leader)]
+        [node.address.clone(), node.state.clone(), or_dash(leader)]
     });
-    let mut lines = vec![table(["ADDRESS", "STATE", "VERSION", "LEADER"], rows)];
+    let mut lines = vec![table(["ADDRESS", "STATE", "LEADER"], rows)];
     for node in nodes.iter().filter(|node| node.list.is_none()) {
         lines.extend(node.warnings.iter().map(|warning| format!("warning: {}: {warning}", node.address)));
     }

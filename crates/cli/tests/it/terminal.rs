@@ -326,7 +326,6 @@ async fn json_output_matches_api() {
     let status = json(run(&vault, &["status", "--json"]));
     assert_eq!((&status[0]["ready"], &status[0]["leader"]), (&json!(true), &json!(1)));
     assert_eq!(status[0]["version"], env!("CARGO_PKG_VERSION"));
-    expect_code(&run(&vault, &["status"]), 0, concat!(" ", env!("CARGO_PKG_VERSION"), " "));
     let commit = Some(env!("HYPERION_VAULT_COMMIT")).filter(|commit| !commit.is_empty());
     assert_eq!(status[0].get("commit"), Some(&json!(commit)));
     run(&vault, &["secret", "put", "c", "--kind", "automatic", "--rotate-every", "1d"]);
