@@ -9,6 +9,9 @@ use crate::state::table::{meta, secret_ids};
 use crate::state::{Effect, Outcome, Refusal, RowsMut, StateFault};
 use crate::time::Timestamp;
 
+/// From this level, removing a project starts no search for dead tokens. No token's validity depends on that row.
+const PROJECTS_UNCOUNTED_SINCE: u32 = 17;
+
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct DeleteClusterSetting {
     #[n(0)]
@@ -39,6 +42,50 @@ pub(super) fn delete(
     rows: &mut dyn RowsMut,
 ) -> Result<(), StateFault> {
     cluster_settings::remove(rows, found)?;
-    meta::note_source_removal(rows)?;
+    if found.setting.kind() != SettingKind::Project || meta::feature_level(rows)? < PROJECTS_UNCOUNTED_SINCE {
+        meta::note_source_removal(rows)?;
+    }
     found.app_role_id().map_or(Ok(()), |role| secret_ids::orphan(rows, role, now))
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::*;
+    use crate::auth::ClusterSetting;
+    use crate::grant::GrantMac;
+    use crate::name::SecretName;
+    use crate::project::Project;
+
+    #[test]
+    fn removed_project_is_counted_only_while_older_nodes_count_it() {
+        let now = Timestamp::EPOCH;
+        let project = Project {
+            id: [1; 16],
+            folder: SecretName::parse("shop").unwrap(),
+            environments: Vec::new(),
+            owners: BTreeSet::new(),
+            owners_may_invite: false,
+            credentials: Vec::new(),
+            renames: None,
+        };
+        let row = StoredSetting {
+            mount: Project::namespace(),
+            name: Project::row_name(&project.folder).unwrap(),
+            setting: ClusterSetting::Project(Box::new(project)),
+            created_at: now,
+            updated_at: now,
+            mac: GrantMac::from_bytes([0; 32]),
+        };
+        for (feature_level, removals) in [(16, 1), (17, 0)] {
+            let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
+            meta::put_cluster(&mut rows, &meta::Cluster { id: [1; 16], created_at: now, feature_level })
+                .unwrap();
+            cluster_settings::put(&mut rows, &row).unwrap();
+            delete(&row, now, &mut rows).unwrap();
+            assert_eq!(meta::source_removals(&rows).unwrap(), removals);
+        }
+    }
 }
