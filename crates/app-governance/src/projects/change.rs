@@ -67,11 +67,13 @@ impl Projects {
             Change::Owners(_) => Holders::default(),
             _ => Holders::scan(&self.replica, &self.grants).await?,
         };
-        let plan_from = |view: &View| {
-            Planner { projects: self, view, permit, holders: &holders, is_dry_run, plan: Plan::default() }
+        let plan_from = |view: &View, is_reported: bool| {
+            let plan = Plan::default();
+            Planner { projects: self, view, permit, holders: &holders, is_dry_run, is_reported, plan }
                 .run(change)
         };
-        let first = self.replica.check_state(|view| self.rehearse(plan_from(view)?, view)).await?;
+        let first =
+            self.replica.check_state(|view| self.rehearse(plan_from(view, is_dry_run)?, view)).await?;
         let mount = &permit.caller().mount;
         let prepared =
             self.secrets.prepare_steps(InternalCall, &first.secrets, mount, is_dry_run, audit).await?;
@@ -87,7 +89,7 @@ impl Projects {
         }
         // The KMS may have been slow, so everything but the ciphertexts is decided again.
         let replan = |view: &View| {
-            let plan = plan_from(view)?;
+            let plan = plan_from(view, true)?;
             if plan.secrets != first.secrets {
                 return Err(ChangeError::Refused(Refusal::CopyIncomplete));
             }

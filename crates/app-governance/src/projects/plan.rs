@@ -39,6 +39,8 @@ pub(super) struct Planner<'a, 'c> {
     pub permit: &'a ProjectPermit,
     pub holders: &'a Holders,
     pub is_dry_run: bool,
+    /// Whether the caller sees this plan. If not, it omits the warnings that examine every role and policy.
+    pub is_reported: bool,
     pub plan: Plan<'c>,
 }
 

@@ -19,7 +19,7 @@ type Naming = (Option<SecretName>, SecretName);
 impl Planner<'_, '_> {
     /// `updated` has the roles whose rules the plan changes, with their new rules.
     pub(super) fn warn_about_readers(&mut self, names: &[Naming], updated: &[Role]) -> Result<(), AppError> {
-        if names.is_empty() {
+        if names.is_empty() || !self.is_reported {
             return Ok(());
         }
         let mount = self.mount();

@@ -89,6 +89,9 @@ impl Planner<'_, '_> {
         own: &Place,
         layer: &Place,
     ) -> Result<(), AppError> {
+        if !self.is_reported {
+            return Ok(());
+        }
         let mount = self.mount();
         let writers = project.environment_at(&layer.path).map(|source| &source.write_role);
         let writers = writers.filter(|role| self.holders.of(role).is_some());
