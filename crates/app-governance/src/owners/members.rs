@@ -56,7 +56,7 @@ impl Grantee {
 impl Owners {
     pub async fn access(&self, permit: &ProjectPermit) -> Result<Access, AppError> {
         let project = self.projects.record(&self.replica.view(), permit)?;
-        let directory = self.directory(permit).await?;
+        let directory = self.directory(permit, &project).await?;
         let credentials = self.list_credentials(&project, &directory.subjects)?;
         let mut members = Vec::new();
         for subject in &directory.subjects {
@@ -84,8 +84,12 @@ impl Owners {
         self.review.effective_access(permit, project).await
     }
 
-    pub(super) async fn directory(&self, permit: &ProjectPermit) -> Result<Directory, AppError> {
-        let directory = self.review.for_project(permit).await?;
+    pub(super) async fn directory(
+        &self,
+        permit: &ProjectPermit,
+        project: &Project,
+    ) -> Result<Directory, AppError> {
+        let directory = self.review.for_project(permit, project).await?;
         if directory.is_partial {
             request::notify("the list may be incomplete, because there are too many entities to examine");
         }

@@ -111,7 +111,11 @@ impl Owners {
         &self,
         permit: &ProjectPermit,
     ) -> Result<BTreeMap<IdentityId, ListedGrant>, AppError> {
-        let mut directory = self.directory(permit).await?;
+        let project = self.projects.record(&self.replica.view(), permit)?;
+        if !self.review.may_have_temporary_grants(project.id).await? {
+            return Ok(BTreeMap::new());
+        }
+        let mut directory = self.directory(permit, &project).await?;
         directory.subjects.extend(self.review.temporary_holders().await?);
         let view = self.replica.view();
         let project = self.projects.record(&view, permit)?;

@@ -11,15 +11,26 @@ use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Attempt, Operation, ProjectPermit};
 use hyperion_vault_core::project::Project;
 
+use super::concern::Concerned;
 use super::focus::Focus;
 use super::subject::Rights;
 use super::{AccessReview, Directory, Question, Reason, Scope, Subject, SubjectKind, Verdict};
 
 impl AccessReview {
-    /// The caller must show only the subjects that hold the project's roles.
-    pub(crate) async fn for_project(&self, _: &ProjectPermit) -> Result<Directory, AppError> {
-        let is_holder = |subject: &Subject, _: &Rights| {
-            Ok(!matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy))
+    /// Has the login roles, and whoever holds one of the project's roles or has had a temporary grant. The caller must
+    /// show only what belongs to the project.
+    pub(crate) async fn for_project(
+        &self,
+        _: &ProjectPermit,
+        project: &Project,
+    ) -> Result<Directory, AppError> {
+        let mut concerned = Concerned::default();
+        concerned.add_roles(project.roles());
+        let is_holder = move |subject: &Subject, rights: &Rights| {
+            let is_needed = subject.kind == SubjectKind::LoginRole
+                || concerned.has_rights(rights)
+                || rights.may_have_temporary();
+            Ok(is_needed && !matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy))
         };
         self.blocking(move |review| review.load_for(Scope::Configured, Focus::rights(&is_holder))).await
     }

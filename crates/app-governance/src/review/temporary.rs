@@ -8,6 +8,7 @@ use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
 use hyperion_vault_app::state::scan::scan_identities;
 use hyperion_vault_core::identity::{Identity, IdentityKind, TemporaryGrant};
+use hyperion_vault_core::state::sealed::{AsStored, Sealable};
 
 use super::directory::{Collector, ROWS_MAX};
 use super::subject::Rights;
@@ -28,6 +29,32 @@ impl AccessReview {
             }
         }
         Ok(())
+    }
+
+    /// False if no entity or group has a grant of the project, running or ended. The rows are not verified.
+    pub(crate) async fn may_have_temporary_grants(&self, project: [u8; 16]) -> Result<bool, AppError> {
+        self.blocking(move |review| {
+            let view = review.replica.view();
+            let rows = AsStored(&*view);
+            for kind in [IdentityKind::Group, IdentityKind::Entity] {
+                for (visited, stored) in scan_identities(&rows, kind).enumerate() {
+                    let mut identity = stored?.identity;
+                    // A sealed record with grants keeps an empty list.
+                    if identity.temporary.is_some()
+                        && let Some(keys) = view.row_keys()
+                    {
+                        identity.open(keys);
+                    }
+                    if visited == ROWS_MAX
+                        || identity.temporary_grants().iter().any(|it| it.project == project)
+                    {
+                        return Ok(true);
+                    }
+                }
+            }
+            Ok(false)
+        })
+        .await
     }
 
     /// Returns the entities that have had temporary grants, even if their users were deleted since.
