@@ -3,6 +3,7 @@
 //! Every decision comes from the ACL that authorizes requests. `question.rs` interprets the path, `directory.rs`
 //! collects the subjects, `decision.rs` decides for one of them, and `reasons.rs` explains that.
 
+mod cache;
 mod concern;
 mod decision;
 mod deleted;
@@ -14,6 +15,7 @@ pub(crate) mod layers;
 mod namesakes;
 mod owner_names;
 mod ownership;
+mod pages;
 mod previews;
 mod question;
 mod reasons;
@@ -64,12 +66,19 @@ pub struct AccessReview {
     replica: Arc<Replica>,
     grants: Arc<GrantVerifier>,
     acls: Arc<ServiceAcls>,
+    caches: Arc<cache::Caches>,
 }
 
 impl AccessReview {
     #[must_use]
     pub fn new(replica: Arc<Replica>, grants: Arc<GrantVerifier>, questions: Questions) -> AccessReview {
-        AccessReview { questions: Arc::new(questions), replica, grants, acls: Arc::default() }
+        AccessReview {
+            questions: Arc::new(questions),
+            replica,
+            grants,
+            acls: Arc::default(),
+            caches: Arc::default(),
+        }
     }
 
     /// Lists the subjects in `scope`.
@@ -83,7 +92,7 @@ impl AccessReview {
         let grants = person.grants();
         let is_held =
             move |it: &Subject| grants.iter().any(|own| own.kind() == it.kind && own.name() == it.name);
-        self.blocking(move |review| review.load_named_and(Scope::Everything, &name, &is_held)).await
+        self.blocking(move |review| review.load_people(Scope::Everything, &name, &is_held)).await
     }
 
     /// Decides the question for the subjects named `who`. See [`Subject::is_named`]. It also asks the directories.

@@ -20,7 +20,8 @@ impl People {
     pub async fn named(&self, caller: &Principal, name: &str) -> Result<Vec<Subject>, AppError> {
         let permit = caller.authorize_review()?;
         let who = name.to_owned();
-        let mut listed = self.review.blocking(move |review| review.load_named(Scope::People, &who)).await?;
+        let mut listed =
+            self.review.blocking(move |review| review.load_people(Scope::People, &who, &|_| false)).await?;
         let mut named =
             self.review.named(&listed, name, |subject| subject.kind == SubjectKind::Person).await?;
         let indirect = if named.is_indirect { std::mem::take(&mut named.subjects) } else { Vec::new() };

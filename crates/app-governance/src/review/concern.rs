@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use hyperion_vault_app::error::AppError;
-use hyperion_vault_app::state::scan::scan_table;
 use hyperion_vault_core::name::RoleName;
-use hyperion_vault_core::policy::{Concern, Policy, Role};
+use hyperion_vault_core::policy::{Concern, Policy};
 use hyperion_vault_core::policy_name::{PolicyName, PolicyNames};
-use hyperion_vault_core::state::table::policies::StoredPolicy;
 
+use super::pages::pages;
 use super::subject::Rights;
 use super::{AccessReview, Grant, Question, Subject};
 
@@ -30,16 +29,15 @@ impl AccessReview {
         };
         let view = self.replica.view();
         let mut concerned = Concerned::default();
-        for role in scan_table::<Role>(&*view) {
-            let role = role?;
-            if concern.is_in_role(&role) {
-                concerned.roles.insert(role.name);
-            }
+        for page in pages(&self.caches.roles, &view, &self.grants) {
+            let page = page?;
+            concerned.add_roles(page.iter().filter(|role| concern.is_in_role(role)).map(|role| &role.name));
         }
-        for stored in scan_table::<StoredPolicy>(&*view).small_pages() {
-            let stored = stored?;
-            if Policy::parse(&stored.text).is_ok_and(|policy| concern.is_in_policy(&policy)) {
-                concerned.policies.insert(stored.name);
+        for page in pages(&self.caches.policies, &view, &self.grants) {
+            for row in page?.iter() {
+                if row.parsed.as_ref().is_some_and(|policy| concern.is_in_policy(policy)) {
+                    concerned.policies.insert(row.name.clone());
+                }
             }
         }
         Ok(concerned)

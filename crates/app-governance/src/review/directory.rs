@@ -7,23 +7,23 @@ use hyperion_vault_app::access::identity::{IdentityReader, Login, RightsReader};
 use hyperion_vault_app::access::service_tokens::role_offers;
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_app::ports::View;
-use hyperion_vault_app::state::scan::{scan_identities, scan_table};
+use hyperion_vault_app::state::scan::{SMALL_PAGE_ROWS, scan_identities, scan_table};
 use hyperion_vault_core::auth::{
     AuthMethod, AuthMount, AuthName, ClusterSetting, SettingKind, TokenRole, UserMapping,
 };
-use hyperion_vault_core::identity::{
-    Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity, StoredIdentity,
-};
+use hyperion_vault_core::identity::{Identity, IdentityId, IdentityKind, IdentityName, ResolvedEntity};
 use hyperion_vault_core::policy_name::PolicyName;
 use hyperion_vault_core::state::sealed::{AsStored, Sealable};
 use hyperion_vault_core::state::table::cluster_settings::StoredSetting;
 use hyperion_vault_core::state::table::policies::StoredPolicy;
-use hyperion_vault_core::state::table::{roles, tokens};
+use hyperion_vault_core::state::table::tokens;
 use hyperion_vault_core::state::token_index::TokenGroups;
 use hyperion_vault_core::time::Timestamp;
 
 use super::AccessReview;
+use super::cache::Configured;
 use super::focus::{Focus, LeftOut};
+use super::pages::{EntityRow, pages};
 use super::resolve::assign_labels;
 use super::subject::{Grant, Rights, Subject, SubjectKind};
 
@@ -67,6 +67,8 @@ pub(super) struct Collector<'a> {
     pub rights: RightsReader<'a>,
     pub focus: Focus<'a>,
     pub left_out: LeftOut,
+    /// Empty unless [`Collector::add_configured`] was called.
+    pub configured: Arc<Configured>,
     /// The positions of the subjects that exist only if one of their tokens turns out to be valid.
     pub unconfirmed: BTreeSet<usize>,
     pub is_partial: bool,
@@ -74,15 +76,24 @@ pub(super) struct Collector<'a> {
 
 impl AccessReview {
     pub(super) fn collector<'a>(&'a self, view: &'a View) -> Result<Collector<'a>, AppError> {
+        self.collector_at(view, self.replica.now(view)?)
+    }
+
+    pub(super) fn collector_at<'a>(
+        &'a self,
+        view: &'a View,
+        now: Timestamp,
+    ) -> Result<Collector<'a>, AppError> {
         Ok(Collector {
             review: self,
             view,
-            now: self.replica.now(view)?,
+            now,
             subjects: Vec::new(),
             by_alias: BTreeMap::new(),
             rights: RightsReader::new(IdentityReader::new(view, &self.grants))?,
             focus: Focus::default(),
             left_out: LeftOut::default(),
+            configured: Arc::default(),
             unconfirmed: BTreeSet::new(),
             is_partial: false,
         })
@@ -96,11 +107,7 @@ impl AccessReview {
         let view = self.replica.view();
         let mut collector = Collector { focus, ..self.collector(&view)? };
         let groups = collector.token_groups(scope)?;
-        if scope >= Scope::Configured {
-            collector.add_roles_and_policies()?;
-            collector.add_named_tokens()?;
-        }
-        collector.add_logins_and_groups(scope)?;
+        collector.add_subjects(scope)?;
         let mut sessions = collector.find_sessions(&groups, scope)?;
         if scope >= Scope::Configured && focus.has_rights_test() {
             self.add_previews(&view, &mut collector.subjects)?;
@@ -110,8 +117,14 @@ impl AccessReview {
         collector.add_sessions(&sessions)?;
         assign_labels(&mut collector.subjects);
         collector.retain_verified(&in_focus)?;
+        collector.restore_factors()?;
         collector.describe_second_factors()?;
         let mut subjects = collector.subjects;
+        if focus.is_on_people {
+            subjects.retain(|it| {
+                matches!(it.kind, SubjectKind::Person | SubjectKind::Role | SubjectKind::Policy)
+            });
+        }
         self.add_temporary(&view, &mut subjects)?;
         if scope >= Scope::Configured {
             self.add_previews(&view, &mut subjects)?;
@@ -132,6 +145,20 @@ impl Collector<'_> {
         Ok(TokenGroups::default())
     }
 
+    fn add_subjects(&mut self, scope: Scope) -> Result<(), AppError> {
+        if scope == Scope::People {
+            return self.add_logins_and_groups(scope);
+        }
+        if self.focus.has_login_test() {
+            self.add_roles_and_policies()?;
+            self.add_logins_and_groups(scope)?;
+        } else {
+            self.add_configured()?;
+            self.add_machines(scope)?;
+        }
+        if self.focus.is_on_people { Ok(()) } else { self.add_named_tokens() }
+    }
+
     fn retain_verified(&mut self, in_focus: &BTreeSet<usize>) -> Result<(), AppError> {
         for (position, subject) in std::mem::take(&mut self.subjects).into_iter().enumerate() {
             let named = subject.rights.first().and_then(|rights| rights.named.as_deref());
@@ -145,22 +172,35 @@ impl Collector<'_> {
         Ok(())
     }
 
-    fn add_logins_and_groups(&mut self, scope: Scope) -> Result<(), AppError> {
-        let entities = self.entities(scope)?;
-        let rows = &**self.view;
-        for row in scan_table::<StoredSetting>(&AsStored(rows)) {
-            self.add_stored_setting(row?)?;
+    pub(super) fn add_logins_and_groups(&mut self, scope: Scope) -> Result<(), AppError> {
+        let users = self.accessors(|method| method == AuthMethod::UserPass);
+        let entities = self.entities(&|entity| has_alias(entity, &users) || scope.includes(entity))?;
+        let Collector { review, view, .. } = *self;
+        for page in pages(&review.caches.settings, view, &review.grants) {
+            page?.iter().try_for_each(|row| self.add_stored_setting(row))?;
         }
-        let groups = scan_identities(rows, IdentityKind::Group);
-        let extent = groups.visit_up_to(ROWS_MAX, |stored| self.add_group(&stored.identity))?;
-        self.is_partial |= !extent.is_complete();
+        if !self.focus.is_on_people {
+            let groups = scan_identities(&**view, IdentityKind::Group);
+            let extent = groups.visit_up_to(ROWS_MAX, |stored| self.add_group(&stored.identity))?;
+            self.is_partial |= !extent.is_complete();
+        }
         let shared = self.accessors(AuthMethod::has_shared_roles);
         for resolved in entities.iter().filter(|resolved| scope.includes(&resolved.entity)) {
-            if shared.iter().any(|accessor| resolved.entity.alias_at(accessor).is_some()) {
+            if has_alias(&resolved.entity, &shared) {
                 self.add_entity(&resolved.entity)?;
             }
         }
         Ok(())
+    }
+
+    /// Adds the entities that `scope` has beyond [`Scope::Configured`].
+    fn add_machines(&mut self, scope: Scope) -> Result<(), AppError> {
+        let shared = self.accessors(AuthMethod::has_shared_roles);
+        if scope < Scope::Everything || shared.is_empty() {
+            return Ok(());
+        }
+        let machines = self.entities(&|it| !Scope::Configured.includes(it) && has_alias(it, &shared))?;
+        machines.iter().try_for_each(|resolved| self.add_entity(&resolved.entity))
     }
 
     fn accessors(&self, is_selected: fn(AuthMethod) -> bool) -> Vec<String> {
@@ -168,25 +208,42 @@ impl Collector<'_> {
         selected.map(AuthMount::api_accessor).collect()
     }
 
-    fn entities(&mut self, scope: Scope) -> Result<Vec<Arc<ResolvedEntity>>, AppError> {
-        let users = self.accessors(|method| method == AuthMethod::UserPass);
-        let mut rows = Vec::<StoredIdentity>::new();
-        let extent = scan_identities(&**self.view, IdentityKind::Entity).visit_up_to(ROWS_MAX, |stored| {
-            let has_user = users.iter().any(|accessor| stored.identity.alias_at(accessor).is_some());
-            rows.extend((has_user || scope.includes(&stored.identity)).then_some(stored));
-            Ok(())
-        })?;
-        self.is_partial |= !extent.is_complete();
-        self.narrow_entities(&mut rows);
-        rows.into_iter().filter_map(|stored| self.rights.resolve_row(stored).transpose()).collect()
+    fn entities(
+        &mut self,
+        is_wanted: &dyn Fn(&Identity) -> bool,
+    ) -> Result<Vec<Arc<ResolvedEntity>>, AppError> {
+        let Collector { review, view, .. } = *self;
+        let mut wanted = Vec::<Arc<EntityRow>>::new();
+        let mut count = 0;
+        for page in pages(&review.caches.entities, view, &review.grants).take(ROWS_MAX / SMALL_PAGE_ROWS + 1)
+        {
+            let page = page?;
+            let examined = page.iter().take(ROWS_MAX - count);
+            wanted.extend(examined.filter(|row| is_wanted(&row.stored.identity)).cloned());
+            count += page.len();
+        }
+        self.is_partial |= count > ROWS_MAX;
+        self.narrow_entities(&mut wanted);
+        wanted.iter().filter_map(|row| self.resolve_row(row).transpose()).collect()
     }
 
-    fn add_roles_and_policies(&mut self) -> Result<(), AppError> {
+    fn resolve_row(&self, row: &EntityRow) -> Result<Option<Arc<ResolvedEntity>>, AppError> {
+        // The MAC covers the second factors.
+        if row.has_factors {
+            return self.rights.resolve(row.stored.identity.id);
+        }
+        self.rights.resolve_row(row.stored.clone())
+    }
+
+    pub(super) fn add_roles_and_policies(&mut self) -> Result<(), AppError> {
         let subject_of = |grant: Grant| Subject::new(grant.kind(), &grant.name(), Rights::of_grant(&grant));
-        for role in roles::all(&**self.view)? {
-            let subject = subject_of(Grant::Role(role.name.clone()));
-            if self.is_in_focus(&subject)? && self.review.grants.is_authentic(&role)? {
-                self.subjects.push(subject);
+        let Collector { review, view, .. } = *self;
+        for page in pages(&review.caches.roles, view, &review.grants) {
+            for role in page?.iter() {
+                let subject = subject_of(Grant::Role(role.name.clone()));
+                if self.is_in_focus(&subject)? && review.grants.is_authentic(role)? {
+                    self.subjects.push(subject);
+                }
             }
         }
         let mut grants = Vec::new();
@@ -226,16 +283,20 @@ impl Collector<'_> {
     }
 
     /// Opens and verifies a row only if it can be a subject.
-    fn add_stored_setting(&mut self, mut row: StoredSetting) -> Result<(), AppError> {
+    fn add_stored_setting(&mut self, row: &StoredSetting) -> Result<(), AppError> {
         let method = match self.rights.mounts().get(&row.mount) {
             Some(mount) => mount.method,
             None if row.setting.kind() == SettingKind::TokenRole => AuthMethod::Token,
             // It belongs to no auth method, or to one that is being disabled.
             None => return Ok(()),
         };
-        if row.setting.kind() == SettingKind::User && self.leaves_out_user(&row.mount, &row.name) {
+        let is_user = row.setting.kind() == SettingKind::User;
+        let is_left_out =
+            if is_user { self.leaves_out_user(&row.mount, &row.name) } else { self.focus.is_on_people };
+        if is_left_out {
             return Ok(());
         }
+        let mut row = row.clone();
         if let Some(keys) = self.view.row_keys() {
             row.open(keys);
         }
@@ -367,12 +428,19 @@ impl Collector<'_> {
 
     /// Returns `None` if the entity's tokens would be refused.
     pub(super) fn resolve(&self, id: IdentityId) -> Result<Option<Arc<ResolvedEntity>>, AppError> {
-        self.rights.resolve(id)
+        self.configured
+            .entities
+            .get(&id)
+            .map_or_else(|| self.rights.resolve(id), |it| Ok(Some(Arc::clone(it))))
     }
 
     pub(super) fn reader(&self) -> IdentityReader<'_> {
         IdentityReader::new(self.view, &self.review.grants)
     }
+}
+
+fn has_alias(entity: &Identity, accessors: &[String]) -> bool {
+    accessors.iter().any(|accessor| entity.alias_at(accessor).is_some())
 }
 
 /// Says whether a person or a machine logs in through an alias, and how.

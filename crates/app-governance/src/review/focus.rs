@@ -2,14 +2,16 @@
 //!
 //! A focus only leaves subjects out. Each one that remains is the same as in a complete review.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_core::auth::{AuthMethod, AuthName};
-use hyperion_vault_core::identity::{Alias, Identity, IdentityId, IdentityKind, Naming, StoredIdentity};
+use hyperion_vault_core::identity::{Alias, Identity, IdentityId, IdentityKind, Naming};
 use hyperion_vault_core::policy::fold_case;
 
 use super::directory::Collector;
+use super::pages::EntityRow;
 use super::sessions::Session;
 use super::subject::Rights;
 use super::{AccessReview, Directory, Scope, Subject};
@@ -24,11 +26,17 @@ pub(super) struct Focus<'a> {
     logins: Option<LoginTest<'a>>,
     /// Selects a subject of any kind, if it passes with its configured rights or those of a token.
     rights: Option<RightsTest<'a>>,
+    /// Leaves out all but people, roles and policies.
+    pub is_on_people: bool,
 }
 
 impl<'a> Focus<'a> {
     pub(super) fn rights(test: RightsTest<'a>) -> Focus<'a> {
-        Focus { logins: None, rights: Some(test) }
+        Focus { rights: Some(test), ..Focus::default() }
+    }
+
+    pub(super) fn has_login_test(self) -> bool {
+        self.logins.is_some()
     }
 
     pub(super) fn has_rights_test(self) -> bool {
@@ -42,15 +50,15 @@ pub(super) struct LeftOut {
     /// Each entity with the path of an auth method.
     pub aliases: BTreeSet<(IdentityId, AuthName)>,
     /// Each as `METHOD/NAME`.
-    pub names: BTreeSet<String>,
+    pub names: HashSet<String>,
     /// By `METHOD/NAME`, the entity of each user who has one, and whether it remains.
-    users: BTreeMap<String, (IdentityId, bool)>,
+    users: HashMap<String, (IdentityId, bool)>,
 }
 
 impl AccessReview {
-    /// Has the people and machines whose login passes `test`, and all other kinds of subjects.
+    /// Has the people whose login passes `test`.
     pub(crate) fn load_logins(&self, scope: Scope, test: LoginTest<'_>) -> Result<Directory, AppError> {
-        self.load_for(scope, Focus { logins: Some(test), rights: None })
+        self.load_for(scope, Focus { logins: Some(test), rights: None, is_on_people: true })
     }
 
     /// Has all subjects that `who` can mean.
@@ -65,19 +73,39 @@ impl AccessReview {
         who: &str,
         is_needed: &dyn Fn(&Subject) -> bool,
     ) -> Result<Directory, AppError> {
+        self.load_by_name(scope, who, is_needed, false)
+    }
+
+    /// Like [`AccessReview::load_named_and`], but has only people, roles and policies.
+    pub(crate) fn load_people(
+        &self,
+        scope: Scope,
+        who: &str,
+        is_needed: &dyn Fn(&Subject) -> bool,
+    ) -> Result<Directory, AppError> {
+        self.load_by_name(scope, who, is_needed, true)
+    }
+
+    fn load_by_name(
+        &self,
+        scope: Scope,
+        who: &str,
+        is_needed: &dyn Fn(&Subject) -> bool,
+        is_on_people: bool,
+    ) -> Result<Directory, AppError> {
         let without_kind = who.split_once(':').map(|(_, name)| name);
         let logins =
             |_, login: &Naming<'_>| [who].into_iter().chain(without_kind).any(|who| login.fit(who).is_some());
         let rights = |subject: &Subject, _: &Rights| {
             Ok(subject.sso_user.is_some() || is_needed(subject) || subject.fit(who).is_some())
         };
-        self.load_for(scope, Focus { logins: Some(&logins), rights: Some(&rights) })
+        self.load_for(scope, Focus { logins: Some(&logins), rights: Some(&rights), is_on_people })
     }
 }
 
 impl Collector<'_> {
     /// Keeps the namesakes of the selected entities too, because a label must tell a person from them.
-    pub(super) fn narrow_entities(&mut self, entities: &mut Vec<StoredIdentity>) {
+    pub(super) fn narrow_entities(&mut self, entities: &mut Vec<Arc<EntityRow>>) {
         let Some(test) = self.focus.logins else { return };
         let mounts = self.rights.mounts().iter();
         let mounts = BTreeMap::from_iter(mounts.map(|(path, mount)| (mount.api_accessor(), (path, mount))));
@@ -90,15 +118,16 @@ impl Collector<'_> {
             })
         };
         let label = |alias: &Alias| fold_case(alias.known_name());
-        let all = entities.iter().map(|stored| &stored.identity);
+        let all = entities.iter().map(|row| &row.stored.identity);
         let selected = all.filter(|entity| entity.aliases.iter().any(|alias| passes(entity, alias)));
         let labels = BTreeSet::from_iter(selected.flat_map(|entity| &entity.aliases).map(label));
-        entities.retain(|StoredIdentity { identity, .. }| {
+        entities.retain(|row| {
+            let identity = &row.stored.identity;
             let remains = identity.aliases.iter().any(|alias| labels.contains(&label(alias)));
             for alias in &identity.aliases {
                 let Some((path, mount)) = mounts.get(alias.mount_accessor.as_str()) else { continue };
                 if mount.method == AuthMethod::UserPass {
-                    let name = format!("{path}/{}", alias.name.as_str().to_ascii_lowercase());
+                    let name = user_key(path, alias.name.as_str());
                     self.left_out.users.insert(name, (identity.id, remains));
                 } else if mount.method.has_shared_roles() && !remains {
                     self.left_out.aliases.insert((identity.id, (*path).clone()));
@@ -113,13 +142,12 @@ impl Collector<'_> {
     pub(super) fn leaves_out_user(&mut self, path: &AuthName, name: &AuthName) -> bool {
         let Some(test) = self.focus.logins else { return false };
         let login = Naming::new(IdentityKind::Entity, Some(path.as_str()), name.as_str());
-        let entity =
-            self.left_out.users.get(&format!("{path}/{}", name.as_str().to_ascii_lowercase())).copied();
+        let entity = self.left_out.users.get(&user_key(path, name.as_str())).copied();
         if entity.map_or_else(|| test(AuthMethod::UserPass, &login), |(_, remains)| remains) {
             return false;
         }
         self.left_out.aliases.extend(entity.map(|(id, _)| (id, path.clone())));
-        self.left_out.names.insert(format!("{path}/{name}"));
+        self.left_out.names.insert([path.as_str(), name.as_str()].join("/"));
         true
     }
 
@@ -163,4 +191,8 @@ impl Collector<'_> {
             Some(test) => test(subject, rights),
         }
     }
+}
+
+fn user_key(path: &AuthName, name: &str) -> String {
+    [path.as_str(), name.to_ascii_lowercase().as_str()].join("/")
 }

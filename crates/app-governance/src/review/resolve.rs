@@ -55,6 +55,9 @@ pub(crate) fn only(mut found: Vec<Subject>, who: &str) -> Result<Option<Subject>
 
 /// Labels the people whose alias is an ID, unless the label would not tell them from someone else.
 pub(super) fn assign_labels(subjects: &mut [Subject]) {
+    if subjects.iter().all(|subject| subject.alias.is_none()) {
+        return;
+    }
     let known = |subject: &Subject| {
         let Naming { path, alias, name, .. } = subject.naming();
         let known = alias.filter(|alias| alias.known_name() != alias.name.as_str());

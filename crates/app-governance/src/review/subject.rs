@@ -51,7 +51,7 @@ impl SubjectKind {
 }
 
 /// A source of permissions.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Grant {
     Role(RoleName),
     Policy(PolicyName),

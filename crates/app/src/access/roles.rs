@@ -80,6 +80,22 @@ impl Roles {
         self.list_where(permit, |_| true)
     }
 
+    /// Returns the roles with these names, omitting those that are missing or fail MAC verification.
+    pub fn list_named<'a>(
+        &self,
+        _: impl Into<ReviewPermit>,
+        names: impl Iterator<Item = &'a RoleName>,
+    ) -> Result<Vec<Role>, AppError> {
+        let view = self.replica.view();
+        let mut found = Vec::new();
+        for name in names {
+            if let Some(role) = roles::get(&*view, name)? {
+                found.extend(self.grants.authentic(role)?);
+            }
+        }
+        Ok(found)
+    }
+
     /// Like [`Roles::list`], but verifies and returns only the roles that `is_wanted` selects.
     pub fn list_where(
         &self,

@@ -6,6 +6,7 @@
 //!
 //! This does not detect a deleted row, or a rollback to an older row that was once valid.
 
+mod cache;
 mod follow;
 mod key;
 mod key_set;
@@ -26,6 +27,7 @@ use hyperion_vault_core::state::Bearer;
 use hyperion_vault_crypto::{IntegrityKey, OneTimeCode};
 use parking_lot::{Mutex, RwLock};
 
+pub use cache::ScanCache;
 pub use key::{generate_integrity_key, unwrap_integrity_key};
 pub use key_set::{KeySet, Phase};
 pub(crate) use mark::TOKEN_BYTES;
@@ -53,6 +55,8 @@ pub struct GrantVerifier {
     /// The most recent initialization error.
     fault: Mutex<Option<String>>,
     altered: AtomicU64,
+    /// How often a row has failed verification.
+    failures: AtomicU64,
     has_scanned: AtomicBool,
     throttle: LogThrottle,
     /// The verified entities of recent clients, by the key of their lookup.
@@ -119,6 +123,7 @@ impl GrantVerifier {
             ready: AtomicBool::default(),
             fault: Mutex::default(),
             altered: AtomicU64::default(),
+            failures: AtomicU64::default(),
             has_scanned: AtomicBool::default(),
             throttle: LogThrottle::default(),
             entities: DerivedCache::default(),
@@ -197,6 +202,7 @@ impl GrantVerifier {
     pub fn is_authentic(&self, row: &impl SignedRow) -> Result<bool, AppError> {
         let is_authentic = row.is_authentic(&*self.keys()?);
         if !is_authentic {
+            self.failures.fetch_add(1, Ordering::Relaxed);
             self.check_current()?;
             self.alarm(&row.label());
         }

@@ -25,7 +25,7 @@ pub(super) fn canonical_pattern(path: &str) -> Cow<'_, str> {
 /// elsewhere, so a prefix would not match the names that start with it.
 #[must_use]
 pub fn fold_case(name: &str) -> String {
-    name.to_lowercase().replace('ς', "σ")
+    if name.is_ascii() { name.to_ascii_lowercase() } else { name.to_lowercase().replace('ς', "σ") }
 }
 
 fn policy_name(path: &str) -> Option<&str> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use hyperion_vault_app::access::identity::SsoUser;
 use hyperion_vault_app::error::AppError;
+use hyperion_vault_core::auth::AuthMethod;
 use hyperion_vault_core::service_token::{Accessor, TokenParent};
 use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups, TokenProfile};
 
@@ -89,6 +90,10 @@ impl Collector<'_> {
             return Ok(Some(self.position_of(Subject::of_sso_user(&user), positions)));
         }
         let path = login.login_mount().unwrap_or_default();
+        let method = self.rights.mounts().get(&path).map(|mount| mount.method);
+        if self.focus.is_on_people && method == Some(AuthMethod::AppRole) {
+            return Ok(None);
+        }
         if let Some(id) = group.profile.entity {
             let mut alias = (id, path.clone());
             if !self.by_alias.contains_key(&alias) && !self.left_out.aliases.contains(&alias) {
@@ -107,7 +112,7 @@ impl Collector<'_> {
         if known.is_some() || self.left_out.names.contains(&name) {
             return Ok(known);
         }
-        let method = self.rights.mounts().get(&path).map(|mount| (path, mount.method));
+        let method = method.map(|method| (path, method));
         let machine = Subject::new(SubjectKind::Machine, &name, self.claimed_rights(group)?);
         Ok(Some(self.position_of(Subject { method, ..machine }, positions)))
     }

@@ -1,6 +1,7 @@
 //! Records the reads from a view, so that they can be repeated on another.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hyperion_vault_core::state::sealed::RowKeys;
 use hyperion_vault_core::state::{RawRow, Rows, StorageFault, TableRevisions};
@@ -62,13 +63,21 @@ pub(crate) struct Recording(Arc<Recorder>);
 
 struct Recorder {
     view: View,
-    /// `None` after a failed read, which can't be repeated.
+    /// `None` after a failed read, which can't be repeated, or beyond `bytes_max`.
     reads: Mutex<Option<Vec<Read>>>,
+    bytes: AtomicUsize,
+    bytes_max: usize,
 }
 
 impl Recording {
     pub(crate) fn of(view: &View) -> Recording {
-        Recording(Arc::new(Recorder { view: Arc::clone(view), reads: Mutex::new(Some(Vec::new())) }))
+        Recording::up_to(view, usize::MAX)
+    }
+
+    /// Gives up once it has recorded more than `bytes_max`.
+    pub(crate) fn up_to(view: &View, bytes_max: usize) -> Recording {
+        let reads = Mutex::new(Some(Vec::new()));
+        Recording(Arc::new(Recorder { view: Arc::clone(view), reads, bytes: AtomicUsize::new(0), bytes_max }))
     }
 
     /// Returns the view through which the computation must read.
@@ -92,7 +101,11 @@ impl Recorder {
 
     fn record<T: Clone>(&self, result: &Result<T, StorageFault>, read: impl FnOnce(T) -> Read) {
         match (result, &mut *self.reads()) {
-            (Ok(found), Some(reads)) => reads.push(read(found.clone())),
+            (Ok(found), Some(reads)) if self.bytes.load(Ordering::Relaxed) <= self.bytes_max => {
+                let read = read(found.clone());
+                self.bytes.fetch_add(read.bytes(), Ordering::Relaxed);
+                reads.push(read);
+            }
             (_, reads) => *reads = None,
         }
     }

@@ -31,7 +31,7 @@ impl TokenGroup {
 pub struct TokenGroups {
     groups: Vec<TokenGroup>,
     /// For each token that has children, the position of its group.
-    parents: BTreeMap<Accessor, Option<usize>>,
+    parents: BTreeMap<u128, Option<usize>>,
 }
 
 impl TokenGroups {
@@ -87,11 +87,16 @@ impl TokenGroups {
     }
 }
 
-fn service_parent(profile: &TokenProfile) -> Option<Accessor> {
-    if let Some(TokenParent::Service(accessor)) = profile.parent { Some(accessor) } else { None }
+/// Numbers are much quicker to compare than bytes.
+fn as_number(accessor: Accessor) -> u128 {
+    u128::from_be_bytes(*accessor.as_bytes())
 }
 
-fn locate_parents(groups: &[TokenGroup]) -> BTreeMap<Accessor, Option<usize>> {
+fn service_parent(profile: &TokenProfile) -> Option<u128> {
+    if let Some(TokenParent::Service(accessor)) = profile.parent { Some(as_number(accessor)) } else { None }
+}
+
+fn locate_parents(groups: &[TokenGroup]) -> BTreeMap<u128, Option<usize>> {
     let named = groups.iter().filter_map(|group| service_parent(&group.profile));
     let mut parents = BTreeMap::from_iter(named.map(|accessor| (accessor, None)));
     if parents.is_empty() {
@@ -99,7 +104,7 @@ fn locate_parents(groups: &[TokenGroup]) -> BTreeMap<Accessor, Option<usize>> {
     }
     for (position, group) in groups.iter().enumerate() {
         for accessor in group.members.iter() {
-            if let Some(found) = parents.get_mut(accessor) {
+            if let Some(found) = parents.get_mut(&as_number(*accessor)) {
                 *found = Some(position);
             }
         }

@@ -1,5 +1,7 @@
 //! Tables of roles and policies, with a summary of their rules.
 
+use std::collections::HashMap;
+
 use hyperion_vault_app_governance::review::{Grant, Subject, SubjectKind};
 use hyperion_vault_core::name::RoleName;
 use hyperion_vault_core::policy::{Policy, Role};
@@ -34,11 +36,16 @@ impl Lists<'_> {
             .subjects
             .iter()
             .filter(|subject| !matches!(subject.kind, SubjectKind::Role | SubjectKind::Policy));
-        let held: Vec<_> = holders.flat_map(Subject::grants).collect();
+        let mut counts: HashMap<Grant, u64> = grants.iter().map(|grant| (grant.clone(), 0)).collect();
+        for grant in holders.flat_map(Subject::grants) {
+            if let Some(count) = counts.get_mut(&grant) {
+                *count += 1;
+            }
+        }
         for (row, grant) in rows.iter_mut().zip(&grants) {
             row.cells.push(vec![Link::plain(match grant {
                 Grant::Policy(name) if name.is_built_in() => "built in".to_owned(),
-                _ => pluralize(held.iter().filter(|each| *each == grant).count() as u64, "holder"),
+                _ => pluralize(counts.get(grant).copied().unwrap_or_default(), "holder"),
             })]);
         }
         let new_role = (has_roles && is_admin).then(|| Link::new("New role", "/ui/new-role"));
@@ -64,9 +71,9 @@ pub(crate) fn table(
     grants: &[Grant],
     all: &[Subject],
 ) -> Result<Table, HandlerError> {
-    let roles = ui
-        .roles
-        .list_where(user.reviewer()?, |role| grants.iter().any(|it| it.name() == role.name.as_str()))?;
+    let names =
+        grants.iter().filter_map(|grant| if let Grant::Role(name) = grant { Some(name) } else { None });
+    let roles = ui.roles.list_named(user.reviewer()?, names)?;
     let rows = grants.iter().zip(links::existing(user, grants, all)).map(|(grant, link)| {
         let rules = match grant {
             Grant::Role(name) => {
