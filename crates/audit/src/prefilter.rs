@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 use hyperion_vault_api::time::rfc3339;
 use hyperion_vault_core::full_path::FullPath;
 use hyperion_vault_core::mount::BUILT_IN_MOUNT;
-use memchr::memmem::Finder;
+use memchr::arch::all::packedpair::HeuristicFrequencyRank;
+use memchr::memmem::{Finder, FinderBuilder};
 
 use super::query::{CLOCK_STEP_MS_MAX, Query};
 
@@ -22,6 +23,8 @@ const ALTERNATIVES_MAX: usize = 24;
 pub(super) struct Prefilter {
     time_field: Finder<'static>,
     actor_field: Finder<'static>,
+    /// Where the last line had that field. Most lines have it at the same offset.
+    actor_offset: usize,
     action_field: Finder<'static>,
     /// Times as they are written, which sort as text.
     from: Option<String>,
@@ -43,13 +46,14 @@ impl Prefilter {
         Prefilter {
             time_field: Finder::new(r#","time":""#),
             actor_field: Finder::new(r#","actor":"#),
+            actor_offset: 0,
             action_field: Finder::new(r#","action":""#),
             from: query.from.map(rfc3339),
             to: query.to.map(rfc3339),
             end: query.from.map(|from| rfc3339(from.minus_ms(CLOCK_STEP_MS_MAX))),
             actions,
             exact: exact_needles(query),
-            lowercase: lowercase_needles(query),
+            lowercase: lowercase_needles(query).folded(),
             buffer: Vec::new(),
         }
     }
@@ -64,8 +68,20 @@ impl Prefilter {
         self.end.as_ref().is_none_or(is_recent) && self.has_needles(lines) == Some(false)
     }
 
+    /// Whether [`Prefilter::fields`] would find any.
+    pub(super) fn has_fields(&mut self, line: &[u8]) -> bool {
+        let field = self.actor_field.needle();
+        let Some(end) = line.len().checked_sub(CHAIN_BYTES) else { return false };
+        if line.get(self.actor_offset..end).is_some_and(|rest| rest.starts_with(field)) {
+            return true;
+        }
+        let Some(fields) = self.fields(line) else { return false };
+        self.actor_offset = end - fields.len();
+        true
+    }
+
     /// Returns the part of a line in which names occur, or `None` if the line is malformed.
-    pub(super) fn fields<'a>(&self, line: &'a [u8]) -> Option<&'a [u8]> {
+    fn fields<'a>(&self, line: &'a [u8]) -> Option<&'a [u8]> {
         line.get(self.actor_field.find(line)?..line.len().checked_sub(CHAIN_BYTES)?)
     }
 
@@ -111,7 +127,7 @@ struct Needles(Vec<Vec<Finder<'static>>>);
 impl Needles {
     fn require_one_of(&mut self, texts: impl IntoIterator<Item = String>) {
         let texts = texts.into_iter().take(ALTERNATIVES_MAX + 1);
-        let group: Vec<_> = texts.map(|text| Finder::new(&text).into_owned()).collect();
+        let group: Vec<_> = texts.map(|text| finder(text.as_bytes())).collect();
         if (1..=ALTERNATIVES_MAX).contains(&group.len()) {
             self.0.push(group);
         }
@@ -123,9 +139,41 @@ impl Needles {
         self.require_one_of(names_in(path).chain([path]).map(|name| format!("\"{name}\"")));
     }
 
+    fn folded(mut self) -> Needles {
+        for each in self.0.iter_mut().flatten() {
+            *each = finder(&Vec::from_iter(each.needle().iter().copied().map(fold)));
+        }
+        self
+    }
+
     fn are_in(&self, text: &[u8]) -> bool {
         self.0.iter().all(|group| group.iter().any(|needle| needle.find(text).is_some()))
     }
+}
+
+/// A search looks for the rarest bytes of its text first. By default, quotes and hexadecimal digits count as rare.
+struct FrequencyInRecords;
+
+impl HeuristicFrequencyRank for FrequencyInRecords {
+    fn rank(&self, byte: u8) -> u8 {
+        match byte {
+            b'"' => 5,
+            b'0'..=b'9' | b'a'..=b'f' | b',' | b':' => 4,
+            b'i' | b'n' | b'o' | b'r' | b's' | b't' => 3,
+            b'-' | b'.' | b'l' | b'm' | b'p' | b'u' | b'v' => 2,
+            b'/' | b'_' | b'{' | b'}' | b'h' | b'y' => 1,
+            _ => 0,
+        }
+    }
+}
+
+fn finder(text: &[u8]) -> Finder<'static> {
+    FinderBuilder::new().build_forward_with_ranker(FrequencyInRecords, text).into_owned()
+}
+
+/// Twice as fast as a conversion to lower case. It also equates some other bytes, which can only pass more lines.
+fn fold(byte: u8) -> u8 {
+    byte | 0x20
 }
 
 fn exact_needles(query: &Query) -> Needles {
@@ -159,7 +207,11 @@ fn lowercase_needles(query: &Query) -> Needles {
     }
     let forms = query.about_any.iter().map(|path| written_forms(&path.to_lowercase()));
     needles.require_one_of(forms.collect::<Option<Vec<_>>>().unwrap_or_default().concat());
-    let names = query.person.iter().flat_map(|person| [person].into_iter().chain(&query.aliases));
+    let names = query.person.iter().flat_map(|person| {
+        // The search for `ada` also finds `userpass/ada`.
+        let login = format!("/{person}");
+        [person].into_iter().chain(query.aliases.iter().filter(move |alias| !alias.ends_with(&login)))
+    });
     let kinds = BTreeSet::from_iter(query.person.iter().flat_map(|_| &query.holders).map(|(kind, _)| kind));
     let names = names.map(|person| format!("{}\"", person.to_lowercase()));
     // This group is implied by the next one, but takes fewer searches.
@@ -191,7 +243,7 @@ fn text_after<'a>(field: &Finder<'_>, line: &'a [u8]) -> Option<&'a [u8]> {
 }
 
 /// Returns `json` with its `\uXXXX` escapes as UTF-8. Gives up at rarer escapes, and at the one letter whose lowercase
-/// form depends on its neighbours.
+/// form depends on its neighbours. Lower case is also [folded](fold).
 fn unescape<'a>(mut json: &'a [u8], to_lowercase: bool, out: &'a mut Vec<u8>) -> Option<&'a [u8]> {
     out.clear();
     while let Some(at) = memchr::memchr(b'\\', json) {
@@ -209,8 +261,10 @@ fn unescape<'a>(mut json: &'a [u8], to_lowercase: bool, out: &'a mut Vec<u8>) ->
         json = rest;
     }
     if to_lowercase {
-        out.make_ascii_lowercase();
-        out.extend(json.iter().map(u8::to_ascii_lowercase));
+        for byte in out.iter_mut() {
+            *byte = fold(*byte);
+        }
+        out.extend(json.iter().copied().map(fold));
     } else if out.is_empty() {
         return Some(json);
     } else {
@@ -283,6 +337,28 @@ mod tests {
             assert!(Prefilter::new(&query).rules_out_block(&lines), "{query:?}");
             let later = Query { from: Some(Timestamp::from_unix_ms(CLOCK_STEP_MS_MAX + 6)), ..query };
             assert!(!Prefilter::new(&later).rules_out_block(&lines), "{later:?}");
+        }
+    }
+
+    #[test]
+    fn remembered_offset_hides_no_malformed_line() {
+        let mut line = Vec::new();
+        seal(&record("db"), &Hash::ZERO, &mut line).unwrap();
+        let mut prefilter = Prefilter::new(&Query::default());
+        for at in 0..line.len() {
+            for part in <[&[u8]; 2]>::from(line.split_at(at)) {
+                assert!(prefilter.has_fields(&line));
+                assert_eq!(prefilter.has_fields(part), prefilter.fields(part).is_some(), "{at}");
+            }
+        }
+    }
+
+    #[test]
+    fn passes_every_alias() {
+        let aliases = ["userpass/Ada", "oidc/A_L@example.com"].map(str::to_owned);
+        let query = Query { person: Some("Ada".to_owned()), aliases: aliases.to_vec(), ..Query::default() };
+        for actor in aliases {
+            assert!(!rules_out(&query, &Record { actor, ..record("db") }));
         }
     }
 

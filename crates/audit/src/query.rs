@@ -373,11 +373,8 @@ impl<'a> Scan<'a> {
         self.page.newest = self.page.newest.max(seq.unwrap_or(0));
         *cursor = seq.or(*cursor);
         let bytes = line.len() as u64 + 1;
-        let is_ruled_out = if is_block_ruled_out {
-            self.prefilter.fields(line).is_some()
-        } else {
-            self.prefilter.rules_out(line)
-        };
+        let is_ruled_out =
+            if is_block_ruled_out { self.prefilter.has_fields(line) } else { self.prefilter.rules_out(line) };
         // The line at which the scan stops is parsed for its time.
         if seq.is_some() && self.scan_bytes_left > bytes && is_ruled_out {
             self.scan_bytes_left -= bytes;
