@@ -45,7 +45,7 @@ pub use feature_level::{
     WATCH_SINCE,
 };
 pub use login_source::{
-    has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,
+    LoginSources, has_valid_login_chain, login_mount, login_role, login_source_exists, login_sources_valid,
     requested_recent_restore,
 };
 pub use outcome::{Effect, Outcome, Refusal};

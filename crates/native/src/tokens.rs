@@ -53,10 +53,12 @@ pub(crate) async fn list(tokens: &Tokens, call: &mut Call) -> HandlerResult {
         Some(text) => tokens.page_by_identity(permit, &text, after.as_ref(), limit)?,
         None => tokens.page(permit, kinds, after.as_ref(), limit)?,
     };
+    // Each token is dropped once it is converted, so that the next conversion reuses its memory.
+    let listed = page.tokens.into_iter();
     let mut response = if is_given {
-        respond::json(StatusCode::OK, &page.tokens.iter().filter_map(given_info).collect::<Vec<_>>())
+        respond::json(StatusCode::OK, &listed.filter_map(|it| given_info(&it)).collect::<Vec<_>>())
     } else {
-        respond::json(StatusCode::OK, &page.tokens.iter().map(TokenDetails::from).collect::<Vec<_>>())
+        respond::json(StatusCode::OK, &listed.map(|it| TokenDetails::from(&it)).collect::<Vec<_>>())
     };
     if let Some(next) = &page.after {
         let value = HeaderValue::from_str(&next.to_string()).map_err(AppError::internal)?;

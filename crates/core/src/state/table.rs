@@ -255,7 +255,12 @@ fn records<T: Keyed>(
 ) -> Result<Vec<T>, StateFault> {
     let from = from.max(prefix);
     let found = rows.scan(from, end_of_prefix(prefix).as_deref(), limit)?;
-    found.iter().map(|(key, value)| Ok(opened(rows, decode(key, value)?))).collect()
+    // Records are large, and `collect` would move them each time it grows the list.
+    let mut records = Vec::with_capacity(found.len());
+    for (key, value) in found {
+        records.push(opened(rows, decode(&key, &value)?));
+    }
+    Ok(records)
 }
 
 /// Visits every record of a table, one page at a time to bound memory use.

@@ -8,12 +8,13 @@ use hyperion_vault_core::service_token::{Accessor, ServiceToken};
 use hyperion_vault_core::state::sealed::AsStored;
 use hyperion_vault_core::state::table::{service_tokens, tokens};
 use hyperion_vault_core::state::token_index::{TokenGroup, TokenGroups};
-use hyperion_vault_core::state::{Bearer, Refusal, Rows, ancestors, login_sources_valid};
+use hyperion_vault_core::state::{Bearer, LoginSources, Refusal, ancestors};
 use hyperion_vault_core::time::Timestamp;
 
 use super::Tokens;
 use crate::access::service_tokens::TokenRef;
 use crate::error::AppError;
+use crate::state::scan::Scan;
 
 /// Begins the cursor of a named token, whose name could look like an accessor.
 const NAMED_CURSOR: &str = "named:";
@@ -83,9 +84,16 @@ impl Tokens {
         }
         if kinds != TokenKinds::Named && limit > 0 {
             let now = self.replica.now(&view)?;
-            for token in service_tokens::page(&*view, last_accessor, limit)? {
+            let stored = AsStored(&*view);
+            let mut sources = LoginSources::new(&stored);
+            let scan = Scan::new(|last: Option<&ServiceToken>, count| {
+                service_tokens::page(&*view, last.map(|last| &last.grant.accessor).or(last_accessor), count)
+            });
+            // Small pages stay in the processor's cache until they are verified.
+            for token in scan.small_pages().take(limit) {
+                let token = token?;
                 (page.after, limit) = (Some(TokenCursor::Service(token.grant.accessor)), limit - 1);
-                page.tokens.extend(self.if_valid(&*view, token, now)?);
+                page.tokens.extend(self.if_valid(&stored, &mut sources, token, now)?);
             }
         }
         page.after.take_if(|_| limit > 0);
@@ -115,29 +123,31 @@ impl Tokens {
             accessors.truncate(limit);
         }
         accessors.sort_unstable();
+        let stored = AsStored(&*view);
+        let mut sources = LoginSources::new(&stored);
         let mut tokens = Vec::new();
         for accessor in &accessors {
             let Some(token) = service_tokens::get(&*view, accessor)? else { continue };
-            tokens.extend(self.if_valid(&*view, token, now)?);
+            tokens.extend(self.if_valid(&stored, &mut sources, token, now)?);
         }
         Ok(TokenPage { tokens, after: accessors.pop().filter(|_| has_more).map(TokenCursor::Service) })
     }
 
-    /// Decides like [`TokenRef::find_valid`], for a row that was just read.
+    /// Decides like [`TokenRef::find_valid`], for a row that was just read. Neither ancestors nor login sources are
+    /// judged by a sealed field.
     fn if_valid(
         &self,
-        rows: &dyn Rows,
+        stored: &AsStored<'_>,
+        sources: &mut LoginSources<'_>,
         token: ServiceToken,
         now: Timestamp,
     ) -> Result<Option<Bearer>, AppError> {
-        // Neither ancestors nor login sources are judged by a sealed field.
-        let stored = &AsStored(rows);
         let Some(ancestors) = ancestors(stored, token.grant.parent)? else { return Ok(None) };
         let bearer = Bearer::Service(Box::new(token));
         let chain = || [&bearer].into_iter().chain(&ancestors);
         let is_valid = chain().all(|each| each.is_live(now))
             && self.grants.is_authentic_bearer(&bearer)?
-            && login_sources_valid(stored, chain(), now)?;
+            && sources.are_valid(chain(), now)?;
         Ok(is_valid.then_some(bearer))
     }
 

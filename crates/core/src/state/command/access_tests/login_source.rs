@@ -6,7 +6,7 @@ use crate::auth::{
     AuthMethod, AuthMount, CertificateRole, ClusterSetting, GuardedBytes, JwtRole, KubernetesRole,
     SettingKind, TokenSettings, User,
 };
-use crate::state::{find_bearer, has_valid_login_chain, login_source_exists};
+use crate::state::{LoginSources, ancestors, find_bearer, has_valid_login_chain, login_source_exists};
 
 pub(super) fn user() -> ClusterSetting {
     ClusterSetting::User(User {
@@ -56,9 +56,14 @@ impl Vault {
     /// Returns the tokens whose login source is still valid.
     fn valid_tokens(&self, bytes: impl IntoIterator<Item = u8>) -> Vec<u8> {
         let rows = self.visible_rows();
+        let mut sources = LoginSources::new(&rows);
         let stands = |byte: &u8| {
             let bearer = find_bearer(&rows, &fingerprint_for(accessor(*byte))).unwrap().unwrap();
-            has_valid_login_chain(&rows, &bearer, self.now()).unwrap()
+            let is_valid = has_valid_login_chain(&rows, &bearer, self.now()).unwrap();
+            let mut chain = ancestors(&rows, bearer.parent()).unwrap().unwrap_or_default();
+            chain.insert(0, bearer);
+            assert_eq!(sources.are_valid(chain.iter(), self.now()).unwrap(), is_valid);
+            is_valid
         };
         bytes.into_iter().filter(stands).collect()
     }
