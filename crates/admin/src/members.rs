@@ -2,14 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use hyperion_vault_api::client::PathVerb;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::{not_found, unless_denied};
 use crate::listing::{concurrently, strings, text};
-use crate::{Admin, AdminError, AuthMethod, Body, Fields, Resource, Result, USERPASS};
+use crate::request::data;
+use crate::{Admin, AdminError, AuthMethod, Body, Fields, Listing, Resource, Result, USERPASS};
 
 const LOOKUP: &str = "identity/lookup/entity";
+const ENTITIES: &str = "identity/entity/id";
+const ALIASES: &str = "identity/entity-alias/id";
+/// The members of a smaller group are read one by one.
+const LISTED_MEMBERS_MIN: usize = 200;
+/// Keeps the two lists cheaper than a request per member, however many other entities there are.
+const LISTED_PER_MEMBER_MAX: usize = 4;
 
 /// An entity in a group.
 #[derive(Debug, Serialize)]
@@ -160,7 +168,14 @@ impl Admin {
     }
 
     pub(crate) async fn members(&self, ids: Vec<String>) -> Result<Vec<Member>> {
-        let entities = concurrently(ids.iter().map(|id| self.by_id("entity", id))).await?;
+        let (entities, aliases) = &self.entities_and_aliases(ids.len()).await?;
+        let read = |id: String| async move {
+            match listed_entity(&id, entities, aliases) {
+                Some(entity) => Ok(Some(entity)),
+                None => self.by_id("entity", &id).await,
+            }
+        };
+        let entities = concurrently(ids.iter().cloned().map(read)).await?;
         let mut members: Vec<_> =
             ids.into_iter().zip(entities).map(|(id, found)| member(id, found)).collect();
         if members.iter().any(|member| member.entity_name.is_none()) {
@@ -168,6 +183,22 @@ impl Admin {
         }
         members.sort_by_cached_key(|member| member.logins.first().map(|login| login.name.clone()));
         Ok(members)
+    }
+
+    /// Lists them by ID for a large group. Only an admin is sure to be allowed to read every listed entity.
+    async fn entities_and_aliases(&self, members: usize) -> Result<(Fields, Fields)> {
+        if members < LISTED_MEMBERS_MIN
+            || unless_denied(self.capabilities(ENTITIES).await)?.unwrap_or_default() != ["root"]
+        {
+            return Ok((Fields::new(), Fields::new()));
+        }
+        let limit = (members * LISTED_PER_MEMBER_MAX).to_string();
+        Ok((self.first_page(ENTITIES, &limit).await?, self.first_page(ALIASES, &limit).await?))
+    }
+
+    async fn first_page(&self, path: &str, limit: &str) -> Result<Fields> {
+        let response = self.send_quietly(PathVerb::List, path, &[("limit", limit)], None).await?;
+        Ok(data::<Listing>(response, PathVerb::List, path)?.unwrap_or_default().key_info)
     }
 
     /// Keeps the ID of a group that the token cannot read.
@@ -190,6 +221,16 @@ impl Admin {
     }
 }
 
+/// Returns `None` unless the lists have the entity and all its aliases. Only the list of aliases has `known_as`.
+fn listed_entity(id: &str, entities: &Fields, aliases: &Fields) -> Option<Fields> {
+    let mut entity = entities.get(id)?.as_object()?.clone();
+    for alias in entity.get_mut("aliases").and_then(Value::as_array_mut).into_iter().flatten() {
+        let listed = aliases.get(alias.get("id")?.as_str()?)?;
+        alias.clone_from(listed);
+    }
+    Some(entity)
+}
+
 fn member(entity_id: String, entity: Option<Option<Fields>>) -> Member {
     let entity = entity.flatten();
     let aliases = entity.as_ref().and_then(|entity| entity.get("aliases")?.as_array());
@@ -203,4 +244,27 @@ fn member(entity_id: String, entity: Option<Option<Fields>>) -> Member {
 /// A userpass login converts the username to lower case, also outside ASCII.
 fn alias_name(method: &AuthMethod, name: &str) -> String {
     if method.has_users() { name.to_lowercase() } else { name.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn uses_lists_only_for_complete_members() {
+        let entities = json!({
+            "1": {"name": "ada", "aliases": [{"id": "a"}]},
+            "2": {"name": "bob", "aliases": [{"id": "on the next page"}]},
+            "3": {"name": "without login"},
+        });
+        let aliases = json!({"a": {"name": "00u1", "mount_path": "auth/oidc/", "known_as": "Ada"}});
+        let find = |id: &str| listed_entity(id, entities.as_object()?, aliases.as_object()?);
+        assert_eq!(["2", "3", "4"].map(|id| find(id).is_some()), [false, true, false]);
+        let ada = member("1".to_owned(), Some(find("1")));
+        assert_eq!(ada.entity_name.as_deref(), Some("ada"));
+        assert_eq!(ada.logins, [Login { path: "oidc".to_owned(), name: "00u1".to_owned() }]);
+        assert_eq!(ada.known_as.get("oidc").map(String::as_str), Some("Ada"));
+    }
 }
