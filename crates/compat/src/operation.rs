@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::Action;
+use hyperion_vault_core::boxed::pin_in_place;
 use hyperion_vault_pipeline::Call;
 
 use crate::reply::HandlerResult;
@@ -49,7 +50,7 @@ macro_rules! operations {
                 call: &'a mut Call,
             ) -> BoxFuture<'a, HandlerResult> {
                 match self {
-                    $(Operation::$name => Box::pin($($function)::+(api, matched, call)),)+
+                    $(Operation::$name => pin_in_place(move || $($function)::+(api, matched, call)),)+
                 }
             }
         }

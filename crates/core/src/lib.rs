@@ -6,6 +6,7 @@
 pub mod allowlist;
 pub mod audit_device;
 pub mod auth;
+pub mod boxed;
 pub mod client_address;
 pub mod engine_row;
 pub mod error_code;

@@ -26,6 +26,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyperion_vault_core::allowlist::Allowlist;
+use hyperion_vault_core::boxed::pin_in_place;
 use hyperion_vault_core::client_address::ProxyTrust;
 use hyperion_vault_telemetry::throttle::LogThrottle;
 use rustls::pki_types::CertificateDer;
@@ -518,13 +519,11 @@ struct Admitted<A> {
 impl<A: Handler> Admitted<A> {
     /// Boxes the large future up front, to avoid copying it as it moves through hyper.
     fn respond(self, request: Request<Body>) -> ResponseFuture {
-        // Allocating first lets the compiler build the future in place.
-        let future = Box::write(Box::new_uninit(), async move {
+        pin_in_place(|| async move {
             // Moves the guards into the future, which would otherwise capture only the fields that it uses.
             let admitted = self;
             track_body_activity(admitted.handler.handle(request).await, admitted.activity)
-        });
-        Box::into_pin(future)
+        })
     }
 
     fn respond_early(self, request: Request<Body>, tasks: &Tasks) -> ResponseFuture {

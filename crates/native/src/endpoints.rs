@@ -53,6 +53,7 @@ use hyperion_vault_api::usage::{FreeUsageRequest, FreedUsage, UsageInfo};
 use hyperion_vault_api::uses::UseReport;
 use hyperion_vault_api::watch::{JSON_LINES_MEDIA_TYPE, WatchEvent, WatchProgress};
 use hyperion_vault_audit::Action;
+use hyperion_vault_core::boxed::pin_in_place;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::spec::Access::{Public, Readers, Token};
@@ -108,7 +109,7 @@ macro_rules! endpoints {
             call: &'a mut Call,
         ) -> BoxFuture<'a, HandlerResult> {
             match endpoint {
-                $(Endpoint::$name => Box::pin($module::$function($(&native.$use_case,)* call)),)+
+                $(Endpoint::$name => pin_in_place(move || $module::$function($(&native.$use_case,)* call)),)+
             }
         }
     };

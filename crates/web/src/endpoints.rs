@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use hyperion_vault_audit::Action;
+use hyperion_vault_core::boxed::pin_in_place;
 use hyperion_vault_pipeline::{Admission, Call, Freshness};
 
 use crate::failure::HandlerResult;
@@ -44,7 +45,7 @@ macro_rules! endpoints {
 
         pub(crate) fn dispatch<'a>(ui: &'a WebUi, endpoint: Endpoint, call: &'a mut Call) -> BoxFuture<'a, HandlerResult> {
             match endpoint {
-                $(Endpoint::$name => Box::pin($module::$function(ui, call)),)+
+                $(Endpoint::$name => pin_in_place(move || $module::$function(ui, call)),)+
             }
         }
     };
