@@ -4,6 +4,9 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use hyperion_vault_cluster::InternalCall;
+use hyperion_vault_core::state::sealed::RowKeys;
+
 use super::GrantVerifier;
 use crate::error::AppError;
 use crate::ports::View;
@@ -37,11 +40,25 @@ impl<K: Eq + Hash, V> ScanCache<K, V> {
         let failures = grants.failures.load(Ordering::Relaxed);
         let recording = Recording::up_to(view, RECORDED_BYTES_MAX);
         let value = Arc::new(load(&recording.view())?);
-        if grants.failures.load(Ordering::Relaxed) == failures && may_keep(&value) {
+        if grants.failures.load(Ordering::Relaxed) == failures
+            && may_keep(&value)
+            && has_keys_of_ring(view, grants)
+        {
             self.0.insert(key, Arc::clone(&value), recording);
         }
         Ok(value)
     }
+}
+
+/// A node's keys can lag behind the key ring. A lookup by a hashed name then misses a row that it will find later, although
+/// no row changes.
+fn has_keys_of_ring(view: &View, grants: &GrantVerifier) -> bool {
+    let Some(own) = view.row_keys() else { return true };
+    grants.keys_for(InternalCall, &**view).is_ok_and(|of_ring| are_same(own, &*of_ring))
+}
+
+fn are_same(one: &dyn RowKeys, other: &dyn RowKeys) -> bool {
+    one.hashes(&[]) == other.hashes(&[]) && one.accepts_unsealed() == other.accepts_unsealed()
 }
 
 #[cfg(test)]

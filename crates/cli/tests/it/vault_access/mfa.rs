@@ -276,6 +276,25 @@ async fn a_help_desk_resets_no_admin_and_reports_name_its_work() {
     assert_says(&report, &format!("mfa:{}", bob["entity_id"].as_str().unwrap()));
 }
 
+/// Reviews cache people without their second factors.
+#[tokio::test]
+async fn repeated_reviews_follow_enrollment_and_enforcement() {
+    let office = Office::start().await;
+    let assert_described = async |description: &str| {
+        for _ in 0..2 {
+            let people = expect(office.0.0.admin(Method::GET, "/v1/admin/people"), 200).await;
+            assert_eq!(people["subjects"][0]["description"], description);
+        }
+    };
+    assert_described("password, MFA (not enrolled)").await;
+    let (_, ada) = office.enroll("ada").await;
+    assert_described("password, MFA").await;
+    office.manage(ADMIN, "destroy", &ada, 204).await;
+    assert_described("password, MFA (not enrolled)").await;
+    office.0.send(ADMIN, "DELETE", RULE, Value::Null, 204).await;
+    assert_described("password").await;
+}
+
 #[tokio::test]
 async fn bad_input_leaves_the_enforcement_in_place() {
     let office = Office::start().await;

@@ -1,6 +1,7 @@
 //! A credential that was accepted before is held to every rule again, although its verification is cached.
 
 use hyperion_vault_app::access::authentication::PresentedToken;
+use hyperion_vault_app::state::grants::ScanCache;
 use hyperion_vault_core::name::TokenName;
 use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::table::restore::{EndedRestore, Restore};
@@ -153,4 +154,41 @@ async fn rows_of_a_retired_key_are_refused() {
     replace_key(&fixture.env, &fixture.node).await;
     fixture.change_rows(|rows| rows.extend(old.into_iter().filter(|(key, _)| key[0] != Tag::Meta as u8)));
     assert!(!fixture.is_admitted(&token));
+}
+
+#[tokio::test]
+async fn list_of_auth_methods_follows_their_rows() {
+    let fixture = Fixture::new().await;
+    let node = &fixture.node;
+    let settings = Arc::new(ClusterSettings::new(Arc::clone(&node.replica), Arc::clone(&node.grants)));
+    let mounts = AuthMounts::new(Arc::clone(&node.replica), settings, Arc::new(TestEntropy));
+    let is_listed = || [(); 2].map(|()| mounts.logins().unwrap().iter().any(|it| it.name == "people"));
+    assert_eq!(is_listed(), [false; 2]);
+    fixture.enable("people", AuthMethod::UserPass);
+    assert_eq!(is_listed(), [true; 2]);
+    let intact = fixture.env.disk.rows();
+    let key =
+        intact.keys().find(|key| key[0] == Tag::ClusterSettings as u8 && key[1..].starts_with(b"people"));
+    let wrong = node.grants.mac(&[]).unwrap();
+    fixture.change_rows(|rows| edit(rows, key.unwrap(), |row: &mut StoredSetting| row.mac = wrong));
+    assert_eq!(is_listed(), [false; 2]);
+    fixture.env.disk.overwrite(intact);
+    assert_eq!(is_listed(), [true; 2]);
+    fixture.change_rows(|rows| remove_table(rows, Tag::ClusterSettings));
+    assert_eq!(is_listed(), [false; 2]);
+}
+
+#[tokio::test]
+async fn node_without_the_new_key_keeps_no_scan() {
+    let env = TestEnv::new();
+    let current = env.started().await;
+    let lagging = env.node();
+    lagging.bootstrap().run().await.unwrap();
+    replace_key(&env, &current).await;
+    for (node, is_kept) in [(current, true), (lagging, false)] {
+        let cache = ScanCache::<(), bool>::default();
+        let get =
+            || cache.get_or_load((), &node.replica.view(), &node.grants, |_| Ok(true), |_| true).unwrap();
+        assert_eq!(Arc::ptr_eq(&get(), &get()), is_kept);
+    }
 }
