@@ -105,6 +105,11 @@ pub(crate) fn run(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> {
     };
     let folder =
         std::path::absolute(options.folder.map_or_else(|| root.join(DEFAULT_OUTPUT_DIR), PathBuf::from))?;
+    anyhow::ensure!(
+        !folder.join(notes::FILE).exists(),
+        "{} holds a release, which would lose its checksums and signature; choose another --out",
+        folder.display()
+    );
     std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
     let release = Release::new(root, folder, options.is_quick)?;
     let files = make(&release, &options)?;

@@ -38,7 +38,8 @@ pub(crate) fn assemble(root: &Path, arguments: &[&str]) -> anyhow::Result<bool> 
     };
     check_versions(root, &options)?;
     let out = options.packages.folder.map_or_else(|| root.join("target/publish"), PathBuf::from);
-    let out = std::path::absolute(out)?;
+    // If `out` is a symbolic link, the directory behind it is replaced.
+    let out = fs::canonicalize(&out).or_else(|_| std::path::absolute(&out))?;
     check_replaceable(&out)?;
     let name = out.file_name().context("--out must end with the name of a directory")?;
     let partial = out.with_file_name(format!(".{}.partial", name.display()));

@@ -32,6 +32,22 @@ pub(super) fn write(release: &Release, files: &[PathBuf], key: Option<&str>) -> 
     Ok(())
 }
 
+/// Fails if `folder` has checksums that one of its files does not match. Files may have been added or removed.
+pub(super) fn verify(folder: &Path) -> anyhow::Result<()> {
+    if folder.join(SUMS).exists() {
+        let mut check = Command::new("sha256sum");
+        check.args(["--check", "--quiet", "--ignore-missing", SUMS]).current_dir(folder);
+        // It names the files that differ on standard output.
+        tool::output(check.stdout(std::io::stderr())).with_context(|| {
+            format!(
+                "{} does not match its {SUMS}; restore the file, or update its checksum if you replaced it",
+                folder.display()
+            )
+        })?;
+    }
+    Ok(())
+}
+
 /// Returns the names that the checksums in `folder` list, and those of the list and its signature.
 pub(super) fn names(folder: &Path) -> anyhow::Result<Vec<String>> {
     let path = folder.join(SUMS);

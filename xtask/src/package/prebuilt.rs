@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use super::client::{self, Platform};
 use super::parts::PROGRAM;
 use super::release::Release;
-use super::site;
+use super::{checksums, site};
 use crate::terminal::print_line;
 
 /// These arrive as `TARGET/bin/EXECUTABLE`, as written by `cargo install --root TARGET`, or as finished archives.
@@ -24,6 +24,7 @@ pub(super) fn collect(release: &Release, built: &Path) -> anyhow::Result<Vec<Pat
     names.extend(["tgz", "cdx.json"].map(|ending| format!("{PROGRAM}-{version}.{ending}")));
     let missing: Vec<_> = names.iter().filter(|name| !built.join(name).is_file()).cloned().collect();
     ensure!(missing.is_empty(), "{} lacks {}", built.display(), missing.join(", "));
+    checksums::verify(built)?;
 
     names.extend(linux_packages("aarch64", "arm64"));
     let mut files = vec![client::installer(release)?];

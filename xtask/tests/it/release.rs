@@ -103,6 +103,41 @@ fn release_replaces_only_a_release() {
 }
 
 #[test]
+fn damaged_package_gets_no_new_checksum() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    write_required_packages(folder);
+    run(&mut release(folder, &[]));
+    let again = ["release", "--built", "out", "--out", "out"];
+    run(&mut xtask(folder, &again));
+    let package = format!("hyperion-vault_{VERSION}_amd64.deb");
+    fs::write(folder.join("out").join(&package), "").unwrap();
+    let printed = refusal(xtask(folder, &again), "does not match its SHA256SUMS");
+    assert!(printed.contains(&package), "{printed}");
+}
+
+#[test]
+fn release_follows_a_symbolic_link() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    write_required_packages(folder);
+    fs::create_dir(folder.join("served")).unwrap();
+    std::os::unix::fs::symlink("served", folder.join("out")).unwrap();
+    run(&mut release(folder, &[]));
+    assert!(folder.join("out").is_symlink() && folder.join("served/SHA256SUMS").exists());
+}
+
+#[test]
+fn package_refuses_the_directory_of_a_release() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    write_required_packages(folder);
+    run(&mut release(folder, &[]));
+    refusal(xtask(folder, &["package", "--out", "out", "script"]), "holds a release");
+    assert!(fs::read_to_string(folder.join("out/SHA256SUMS")).unwrap().contains("RELEASE-NOTES.md"));
+}
+
+#[test]
 fn release_refuses_another_version() {
     let folder = TempDir::new().unwrap();
     let folder = folder.path();
