@@ -38,7 +38,8 @@ fn texts(folder: &Path) -> anyhow::Result<Vec<String>> {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         if NAMES.iter().any(|known| name.starts_with(known)) && path.is_file() {
-            texts.push(String::from_utf8_lossy(&fs::read(&path)?).replace('\r', ""));
+            let bytes = fs::read(&path).with_context(|| path.display().to_string())?;
+            texts.push(String::from_utf8_lossy(&bytes).replace('\r', ""));
         }
     }
     Ok(texts)
