@@ -38,7 +38,7 @@ enum MountCommand {
 
 /// Create a KV mount, or enable a secrets engine.
 ///
-/// Only policies and admin tokens reach an additional mount. Select it in other commands with --mount.
+/// A role reaches an additional mount only through rules with a full path. Select it in other commands with --mount.
 #[derive(Args)]
 #[command(after_help = "Examples:
   hyperion-vault mount create team/kv --description 'Team A' --max-versions 20
