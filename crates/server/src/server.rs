@@ -132,8 +132,16 @@ pub enum StartError {
     BackupStore(#[from] StoreError),
     #[error("not ready: {0}")]
     NotReady(String),
-    #[error(transparent)]
+    #[error("{}", with_cause(.0))]
     Bootstrap(BootstrapError),
+}
+
+/// Only the operator sees a failed start, so it names the cause that clients are not told.
+fn with_cause(error: &BootstrapError) -> String {
+    match error {
+        BootstrapError::Failed(error) => format!("initialization failed: {}", error.cause()),
+        other => other.to_string(),
+    }
 }
 
 /// An error during shutdown. Acknowledged writes are still durable in the Raft log.
@@ -547,5 +555,19 @@ async fn anchor_audit(audit_anchor: &AuditAnchor) {
             tracing::warn!(detail = error.detail(), "failed to anchor the audit log head: {error}");
         }
         Err(_) => tracing::warn!("timed out anchoring the audit log head"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hyperion_vault_core::state::{StateFault, StorageFault};
+
+    use super::StartError;
+
+    #[test]
+    fn failed_start_names_its_cause() {
+        let fault = StateFault::from(StorageFault("unreadable".to_owned()));
+        let error = StartError::Bootstrap(fault.into());
+        assert_eq!(error.to_string(), "initialization failed: storage: unreadable");
     }
 }
