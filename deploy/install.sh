@@ -34,7 +34,7 @@ platform() {
 # Errors omit the URL, which may contain a password.
 fetch() {
   case $from in
-    *://*) curl --fail --silent --show-error --location --proto-redir =https --retry 3 --output "$work/$1" --url "$from/$1" ;;
+    *://*) curl --fail --silent --show-error --location --proto-redir "=$redirects" --retry 3 --output "$work/$1" --url "$from/$1" ;;
     *) cp -- "$from/$1" "$work/$1" ;;
   esac || fail "cannot get $1 from the release; ${2:-check --from}"
 }
@@ -75,6 +75,8 @@ parse() {
     https://* | file://*) ;;
     *://*) [ -n "$pinned$key" ] || fail "without https://, the checksums could be replaced too; pass --sha256 or --key" ;;
   esac
+  # A download that starts with HTTPS must stay on it. One that starts with HTTP is verified by the key or the pin.
+  case $from in http://*) redirects=http,https ;; *) redirects=https ;; esac
   from=${from%/}
   to=${to:-$HOME/.local/bin}
 }
