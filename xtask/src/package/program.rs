@@ -41,7 +41,11 @@ impl Program {
         features: &[&str],
     ) -> anyhow::Result<Program> {
         match path {
-            Some(path) => Program::inspect(std::path::absolute(path)?),
+            Some(path) => {
+                let path = std::path::absolute(path)?;
+                refuse_other_version(&path)?;
+                Program::inspect(path)
+            }
             None => {
                 let program = Program::inspect(build(release.root, features)?)?;
                 let needed = parse_version(&program.glibc);
@@ -71,6 +75,22 @@ impl Program {
     pub(super) fn output(&self, arguments: &[&str]) -> anyhow::Result<String> {
         tool::output(Command::new(&self.path).args(arguments))
     }
+}
+
+/// Packages are named after the workspace's version, so a stale build would be mislabeled.
+fn refuse_other_version(path: &Path) -> anyhow::Result<()> {
+    // A client from another CI job may have lost its mode, and can still be packaged.
+    let Ok(printed) = tool::output(Command::new(path).arg("--version")) else { return Ok(()) };
+    let found = printed.strip_prefix("hyperion-vault ").and_then(|rest| rest.split_whitespace().next());
+    if let Some(found) = found {
+        anyhow::ensure!(
+            found == Release::VERSION,
+            "{} has the version {found}, but Cargo.toml has the version {}",
+            path.display(),
+            Release::VERSION
+        );
+    }
+    Ok(())
 }
 
 pub(super) fn target() -> String {
