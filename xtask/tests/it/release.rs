@@ -1,6 +1,8 @@
 //! Assembles a release, and installs the client from it. Small programs stand in for the builds.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
@@ -12,6 +14,7 @@ use crate::fixture::{root, run};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+const STALE_BUILD: &str = r"printf '#!/bin/sh\necho hyperion-vault 0.1.0\n' >stale; chmod +x stale";
 
 fn xtask(folder: &Path, arguments: &[&str]) -> Command {
     let mut xtask = Command::new(env!("CARGO_BIN_EXE_xtask"));
@@ -143,6 +146,29 @@ fn release_refuses_another_version() {
     let folder = folder.path();
     refusal(xtask(folder, &["release", "v0.0.0", "built", "out"]), "Cargo.toml has the version");
     refusal(xtask(folder, &["release", "--binary", "/bin/true", "--out", "out"]), "/bin/true is `");
+    run(Command::new("sh").args(["-ec", STALE_BUILD]).current_dir(folder));
+    refusal(xtask(folder, &["package", "--binary", "stale", "--out", "out", "client"]), "version 0.1.0");
+}
+
+#[test]
+fn script_follows_a_redirect_of_an_http_mirror() {
+    let folder = TempDir::new().unwrap();
+    let folder = folder.path();
+    run(&mut xtask(folder, &["package", "--out", "out", "script"]));
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let mirror = std::thread::Builder::new().name("mirror".to_owned()).spawn(move || {
+        for head in ["302 Found\r\nLocation: /moved", "200 OK"] {
+            let (mut stream, _) = listener.accept().unwrap();
+            assert!(BufReader::new(&stream).lines().any(|line| line.unwrap().is_empty()));
+            let response = format!("HTTP/1.0 {head}\r\nContent-Length: 1\r\n\r\nx");
+            stream.write_all(response.as_bytes()).unwrap();
+        }
+    });
+    let mut script = install(folder, &["--from", &url, "--sha256", "00"]);
+    script.env("no_proxy", "*");
+    refusal(script, "SHA256SUMS has the checksum");
+    mirror.unwrap().join().unwrap();
 }
 
 #[test]
