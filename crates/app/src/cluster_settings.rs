@@ -11,9 +11,10 @@ use hyperion_vault_core::state::table::meta;
 use hyperion_vault_core::state::{Command, MOUNTS_SINCE, Refusal};
 
 use crate::error::AppError;
+use crate::ports::View;
 use crate::reused_names::Name;
-use crate::state::derived::{DerivedCache, Recording};
-use crate::state::grants::GrantVerifier;
+use crate::state::derived::DerivedCache;
+use crate::state::grants::{GrantVerifier, ScanCache};
 use crate::state::replica::{ChangeError, Replica, request};
 use crate::state::revision;
 use crate::state::scan::scan_settings;
@@ -26,7 +27,7 @@ pub struct ClusterSettings {
     pub(crate) replica: Arc<Replica>,
     pub grants: Arc<GrantVerifier>,
     verified_mounts: DerivedCache<String, (AuthName, AuthMount)>,
-    mount_list: DerivedCache<(), Vec<StoredSetting>>,
+    mount_list: ScanCache<(), Vec<StoredSetting>>,
 }
 
 impl ClusterSettings {
@@ -36,7 +37,7 @@ impl ClusterSettings {
             replica,
             grants,
             verified_mounts: DerivedCache::default(),
-            mount_list: DerivedCache::default(),
+            mount_list: ScanCache::default(),
         }
     }
 
@@ -116,24 +117,18 @@ impl ClusterSettings {
     /// Returns all enabled auth mounts, sorted by name.
     pub(crate) fn mounts(&self) -> Result<Vec<StoredSetting>, AppError> {
         let view = self.replica.view();
-        if let Some(cached) = self.mount_list.get(&(), &view)? {
-            return Ok(cached.to_vec());
-        }
-        let recording = Recording::of(&view);
-        let view = recording.view();
+        let read = |view: &View| self.read_mounts(view);
+        Ok(self.mount_list.get_or_load((), &view, &self.grants, read, |_| true)?.to_vec())
+    }
+
+    fn read_mounts(&self, view: &View) -> Result<Vec<StoredSetting>, AppError> {
         let mut mounts = Vec::new();
-        let mut stored = 0;
         let mut last = None;
-        while let Some(first) = cluster_settings::first_of_next_mount(&*view, last.as_ref())? {
+        while let Some(first) = cluster_settings::first_of_next_mount(&**view, last.as_ref())? {
             last = Some(first.mount.clone());
             if first.setting.kind() == SettingKind::Mount {
                 mounts.extend(self.grants.authentic(first)?);
-                stored += 1;
             }
-        }
-        // An altered row must raise its alarm again.
-        if mounts.len() == stored {
-            self.mount_list.insert((), Arc::new(mounts.clone()), recording);
         }
         Ok(mounts)
     }
