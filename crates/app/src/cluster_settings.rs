@@ -37,7 +37,7 @@ impl ClusterSettings {
             replica,
             grants,
             verified_mounts: DerivedCache::default(),
-            mount_list: ScanCache::default(),
+            mount_list: ScanCache::small(),
         }
     }
 

@@ -24,6 +24,11 @@ impl<K: Eq + Hash, V> Default for ScanCache<K, V> {
 }
 
 impl<K: Eq + Hash, V> ScanCache<K, V> {
+    /// Has the memory limit of an ordinary cache, for scans of few rows.
+    pub(crate) fn small() -> ScanCache<K, V> {
+        ScanCache(DerivedCache::default())
+    }
+
     /// `load` must depend only on `key` and on the view that it gets. Its result is kept if it passes `may_keep` and no row
     /// has failed verification meanwhile, so an altered row raises its alarm every time.
     pub fn get_or_load(
