@@ -28,7 +28,8 @@ pub enum RecoverError {
     #[error(transparent)]
     Format(#[from] FormatError),
     #[error(
-        "the backup has no recovery copies; it was taken without VAULT_RECOVERY_RECIPIENTS, or before the backfill started"
+        "the backup has no recovery copies; it was taken without VAULT_RECOVERY_RECIPIENTS, or before the backfill started, \
+         or it is the output of `backup recover`, which only its master key opens"
     )]
     NoCopies,
     #[error("no given private key decrypts the backup; it was made for other recipients, or was modified")]
