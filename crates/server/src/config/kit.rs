@@ -72,6 +72,8 @@ pub struct KitSettings {
     cluster_secret: Option<Zeroizing<Vec<u8>>>,
     /// Whether the settings are like those that `server init` writes, so that there should be a kit.
     pub expects_kit: bool,
+    /// Whether this is a test copy of a vault. It differs from the kit on purpose, and must not ask for a new one.
+    pub is_copy: bool,
     /// All of `VAULT_TLS_NAMES`. Only a comparison with the peers tells which are this node's own.
     pub(crate) names: Vec<String>,
 }
@@ -95,6 +97,7 @@ impl KitSettings {
             cluster_secret: env.bytes(&table::CLUSTER_SECRET).map(|secret| Zeroizing::new(secret.to_vec())),
             expects_kit: matches!(text_of(env, &table::FORM_CLUSTER), Some("false" | "0"))
                 && text_of(env, &table::RECOVERY_RECIPIENTS).is_some_and(|list| !list.is_empty()),
+            is_copy: matches!(text_of(env, &table::BACKUP_READ_ONLY), Some("true" | "1")),
         };
         for setting in table::TABLE.iter().copied().filter(|setting| is_compared(setting)) {
             let Some(text) = text_of(env, setting) else { continue };

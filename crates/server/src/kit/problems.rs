@@ -51,6 +51,9 @@ enum Found {
 impl Files {
     /// Keeps a peer's record if it is newer, so that it outlasts the node on which the kit was written. Blocks.
     fn read(&self, heard: Option<KitRecord>) -> Found {
+        if self.settings.is_copy {
+            return Found::NoKit;
+        }
         let mut stored = KitRecord::read(&self.state_file);
         let serial = stored.as_ref().ok().and_then(Option::as_ref).map(|record| record.serial);
         if let Some(newer) = heard.filter(|record| Some(record.serial) > serial) {

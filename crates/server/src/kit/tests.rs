@@ -88,6 +88,16 @@ async fn names_a_change_until_it_is_undone() {
 }
 
 #[tokio::test]
+async fn a_copy_asks_for_no_kit_until_it_takes_over() {
+    let mut copy = Node::start(1, "VAULT_BACKUP_READ_ONLY=true VAULT_ALLOWED_IPS=::1");
+    assert_eq!(copy.check(&[]).await, "");
+    copy.write_kit("");
+    assert_eq!(copy.check(&[]).await, "");
+    copy.restart("VAULT_ALLOWED_IPS=::1");
+    assert_eq!(copy.check(&[]).await, NETWORKS);
+}
+
+#[tokio::test]
 async fn a_missing_or_damaged_record_is_unknown() {
     assert_eq!(Node::start(1, "").check(&[]).await, "kit_unknown:cluster:cluster");
     let mut by_hand = Node::start(1, "VAULT_FORM_CLUSTER=true");

@@ -50,6 +50,9 @@ pub(in crate::node::init) fn note_name(layout: &Layout, former: &str, node: &Dra
 pub(in crate::node::init) fn after_change(layout: &Layout, node: &Draft) -> anyhow::Result<Option<String>> {
     let read = |path: &Path| read(layout, node, path);
     let settings = KitSettings::from_env(variables(layout, node.settings.clone()), read);
+    if settings.is_copy {
+        return Ok(None);
+    }
     let state = match KitRecord::read(&layout.state_file(&node.settings)) {
         Ok(Some(kit)) => match kit.differences(&settings.summary(read)).as_slice() {
             [] => return Ok(None),
