@@ -465,7 +465,7 @@ pub(super) const SOAKS: &[Soak] = &[
     },
     Soak {
         name: "fuzz",
-        description: "eight parsers keep their invariants through five minutes of fuzzing each",
+        description: "the parsers keep their invariants through five minutes of fuzzing each",
         needs: &[needs::CARGO_FUZZ, needs::CXX],
         step: Step::new("sh", &["fuzz/run.sh"]),
         args: &["300"],
