@@ -55,7 +55,14 @@ impl Call {
     #[must_use]
     pub fn denial<'e>(&self, error: &'e RequestError) -> Option<(Principal, &'e Denied)> {
         let RequestError::App(AppError::Denied(denied)) = error else { return None };
-        Some((self.guard.access.reauthenticate(self.token.as_ref()?, self.client).ok()?, denied))
+        Some((self.holder_of(self.token.as_ref()?)?, denied))
+    }
+
+    /// Identifies the holder of a token that this request has verified or issued. It is not for other tokens, because it
+    /// audits nothing, consumes no use and ignores lockouts.
+    #[must_use]
+    pub fn holder_of(&self, token: &PresentedToken) -> Option<Principal> {
+        self.guard.access.reauthenticate(token, self.client).ok()
     }
 
     fn in_mount(&self, principal: Principal) -> Principal {

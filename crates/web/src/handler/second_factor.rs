@@ -6,7 +6,6 @@ use hyperion_vault_app::access::logins::mfa::{Challenge, Enrollment, Passcode};
 use hyperion_vault_app::error::AppError;
 use hyperion_vault_pipeline::Call;
 
-use super::sign_in::landing_page;
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
@@ -71,7 +70,7 @@ pub(super) async fn submit(ui: &WebUi, form: &Form, next: &str, call: &mut Call)
         .await
     {
         Ok(issued) => {
-            let mut response = response::redirect(landing_page(next))?;
+            let mut response = response::redirect(ui.landing_page(next, &issued.token, call))?;
             ui.set_session_cookie(&mut response, &issued, call)?;
             return Ok(response);
         }

@@ -92,7 +92,7 @@ pub(crate) async fn show(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let user = ui.authenticate(call)?;
     if call.target() == super::start::HOME && !ui.projects.list(&user.principal)?.is_empty() {
         call.audit.set_action(AuditAction::ProjectList, 303);
-        return response::redirect("/ui/compare");
+        return response::redirect(super::start::PROJECTS);
     }
     let params = parse_query(call)?;
     // A search that is not a path in a visible mount, such as `/db`, is an ordinary part of a name.

@@ -13,7 +13,6 @@ use zeroize::Zeroizing;
 
 use super::second_factor;
 use super::single_sign_on::CALLBACK;
-use super::start::HOME;
 use crate::failure::{HandlerError, HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
@@ -48,7 +47,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     match ui.begin_session(&token, call).await {
         Ok(session) => {
             call.record_guess(true)?;
-            let mut response = response::redirect(landing_page(&next))?;
+            let mut response = response::redirect(ui.landing_page(&next, &session, call))?;
             response::set_cookie(&mut response, &session_cookie(&session, ui.is_secure(call)))?;
             Ok(response)
         }
@@ -132,7 +131,7 @@ impl WebUi {
         };
         let problem = match issued {
             Ok(issued) => {
-                let mut response = response::redirect(landing_page(next))?;
+                let mut response = response::redirect(self.landing_page(next, &issued.token, call))?;
                 self.set_session_cookie(&mut response, &issued, call)?;
                 return Ok(response);
             }
@@ -214,11 +213,6 @@ pub(crate) fn require_sign_in(ui: &WebUi, call: &Call) -> HandlerResult {
     }
     let problem = call.has_token().then_some(SignInProblem::Ended);
     render_view(status, &ui.sign_in(call.host(), target, problem), RenderMode::Page)
-}
-
-/// Returns the redirect target after sign-in.
-pub(crate) fn landing_page(next: &str) -> &str {
-    if next.is_empty() { HOME } else { next }
 }
 
 /// Returns `address` if it is a web UI path, or an empty string otherwise. Prevents open redirects.

@@ -12,7 +12,7 @@ use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode
 use zeroize::Zeroizing;
 
 use super::second_factor;
-use super::sign_in::{landing_page, safe_redirect_path};
+use super::sign_in::safe_redirect_path;
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
@@ -85,7 +85,8 @@ pub(crate) async fn callback(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let mut response = match ui.finish(&state, call).await {
         Ok(issued) => {
             // An HTTP redirect would still count as cross-site and omit the session cookie, so redirect from a page.
-            let redirect = ClientRedirect { address: landing_page(&state.next).to_owned() };
+            let redirect =
+                ClientRedirect { address: ui.landing_page(&state.next, &issued.token, call).to_owned() };
             let mut response = render_view(StatusCode::OK, &redirect, RenderMode::Page)?;
             ui.set_session_cookie(&mut response, &issued, call)?;
             response

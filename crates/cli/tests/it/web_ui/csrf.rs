@@ -16,7 +16,7 @@ pub(super) async fn session(vault: &Vault) -> (Client, String, String) {
     let response = form(request, &format!("with=token&token={ADMIN}")).send().await.unwrap();
     assert_eq!(
         (response.status().as_u16(), &response.headers()["location"]),
-        (303, &"/ui/secrets/?home".parse().unwrap())
+        (303, &"/ui/secrets/".parse().unwrap())
     );
     let cookie = response.headers()["set-cookie"].to_str().unwrap().to_owned();
     for part in ["HttpOnly", "SameSite=Strict", "Path=/ui"] {

@@ -235,6 +235,23 @@ async fn owner_adds_a_shared_layer_and_loses_it() {
 }
 
 #[tokio::test]
+async fn sign_in_leads_to_the_projects_if_one_is_visible() {
+    let Team { vault, admin, bob, .. } = start().await;
+    let outsider = person(&vault, &admin, "outsider").await;
+    for (tab, name, home) in [(&bob, "bob", "/ui/compare"), (&outsider, "outsider", "/ui/secrets/")] {
+        for form in [
+            format!("token={}", tab.api.token()),
+            format!("with=password&username={name}&password=a+long+password"),
+        ] {
+            for (next, expected) in [("", home), ("/ui/share", "/ui/share")] {
+                let request = tab.api.build(&format!("POST /ui/sign-in {form}&next={next}"));
+                assert_eq!(request.send().await.unwrap().headers()["location"], expected, "{name}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
 async fn only_members_learn_whom_to_ask() {
     let Team { vault, bob, .. } = start().await;
     let mut outsider =

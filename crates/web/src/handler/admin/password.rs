@@ -6,17 +6,16 @@ use hyperion_vault_pipeline::Call;
 use super::edits::Edits;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
+use crate::handler::start::SECRETS;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Input, Link};
-
-const HOME: &str = "/ui/secrets/";
 
 fn page(user: &User, call: &Call) -> AdminPage {
     let mut page = AdminPage::new(
         user,
         call,
-        Link::new("Secrets", HOME),
+        Link::new("Secrets", SECRETS),
         "Change your password",
         "/ui/password".to_owned(),
     );
@@ -41,7 +40,7 @@ pub(crate) async fn submit(ui: &WebUi, call: &mut Call) -> HandlerResult {
     let page = page(&user, call);
     let edits = Edits::new(&page, &form, true);
     match change(ui, &user, &edits, call).await {
-        Ok(()) => ui.redirect_with_notice(call, &Notice::new(NoticeKind::Saved, "Password"), HOME),
+        Ok(()) => ui.redirect_with_notice(call, &Notice::new(NoticeKind::Saved, "Password"), SECRETS),
         Err(error) => page.reject(error, edits, call),
     }
 }

@@ -24,12 +24,11 @@ use super::{kept, links, notices};
 use crate::failure::HandlerResult;
 use crate::form::Form;
 use crate::frontend::WebUi;
+use crate::handler::start::PROJECTS;
 use crate::listing::stage_order;
 use crate::mount;
 use crate::session::User;
 use crate::view::{AdminPage, Block, Link, query_string};
-
-const LIST: &str = "/ui/compare";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Tab {
@@ -152,7 +151,7 @@ impl Request<'_> {
     }
 
     fn tab_page(&self, current: Tab, call: &Call) -> AdminPage {
-        let parent = Link::new("Projects", LIST);
+        let parent = Link::new("Projects", PROJECTS);
         let mut page = AdminPage::new(self.user, call, parent, self.path(), self.tab_address(current));
         if self.project.environments.iter().any(|environment| environment.can_read) {
             page.links.push(Link::new("Variables", editor_address(&self.project.mount, &self.project.name)));

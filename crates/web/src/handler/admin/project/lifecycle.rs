@@ -13,11 +13,12 @@ use hyperion_vault_core::policy::ProjectPermit;
 use hyperion_vault_pipeline::Call;
 
 use super::layers::LayerTask;
-use super::{LIST, Request, Tab, address, members, path_of};
+use super::{Request, Tab, address, members, path_of};
 use crate::failure::{HandlerResult, sentence};
 use crate::form::Form;
 use crate::frontend::WebUi;
 use crate::handler::admin::{links, notices};
+use crate::handler::start::PROJECTS;
 use crate::notice::{Notice, NoticeKind};
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, Link, Preview};
@@ -110,7 +111,7 @@ async fn new_project(ui: &WebUi, user: &User, form: &Form, call: &mut Call) -> H
     user.admin()?;
     let [path] = call.query(["path"])?.map(Option::unwrap_or_default);
     let address = links::address("new-project", &[("path", &path)]);
-    let mut page = AdminPage::new(user, call, Link::new("Projects", LIST), "New project", address);
+    let mut page = AdminPage::new(user, call, Link::new("Projects", PROJECTS), "New project", address);
     let (task, name) = if path.is_empty() || path.ends_with('/') {
         let inputs = vec![
             Input::text("name", "Name", &path)
@@ -298,10 +299,10 @@ impl Flow<'_> {
                 .await;
         }
         let (.., tab) = self.task.outcome();
-        report
-            .project
-            .as_ref()
-            .map_or_else(|| LIST.to_owned(), |project| address(project, &[("show", tab.code_and_label().0)]))
+        report.project.as_ref().map_or_else(
+            || PROJECTS.to_owned(),
+            |project| address(project, &[("show", tab.code_and_label().0)]),
+        )
     }
 
     /// Repeats only the warnings that the preview did not have.
@@ -313,7 +314,7 @@ impl Flow<'_> {
             return self.ui.redirect_with_notice(call, &Notice::new(done, self.noun), next);
         }
         let page = AdminPage {
-            parent: Link::new("Projects", LIST),
+            parent: Link::new("Projects", PROJECTS),
             title: notices::TITLE.to_owned(),
             links: vec![Link::new("Continue", next)],
             blocks: warnings.into_iter().map(Block::Warning).chain(notices::take()).collect(),
