@@ -48,7 +48,7 @@ pub use audit::audit_path;
 use audit::read_audit;
 pub use backup::Backup;
 use environment::Environment;
-pub use environment::{SECRET_FILE_BYTES_MAX, read_secret_file};
+pub use environment::{SECRET_FILE_BYTES_MAX, parse_flag, read_secret_file};
 pub use error::{SettingError, Warning};
 use hosts::read_hosts;
 pub use hyperion_vault_api::text::SecretText;

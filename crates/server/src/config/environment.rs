@@ -30,6 +30,16 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Lets tests make a debug build act as an older release. Release builds ignore it.
 const FEATURE_LEVEL_OVERRIDE: &str = "HYPERION_VAULT_PRETEND_FEATURE_LEVEL";
 
+/// Parses the value of a setting that is on or off.
+#[must_use]
+pub fn parse_flag(text: &str) -> Option<bool> {
+    match text {
+        "true" | "1" => Some(true),
+        "false" | "0" => Some(false),
+        _ => None,
+    }
+}
+
 /// Reads a secret file from disk. Pass this as `read_file` to [`super::Settings::from_env`].
 ///
 /// # Errors
@@ -230,11 +240,7 @@ impl Environment {
     }
 
     pub(super) fn flag(&mut self, setting: &Setting) -> bool {
-        self.choice(setting, |text| match text {
-            "true" | "1" => Some(true),
-            "false" | "0" => Some(false),
-            _ => None,
-        })
+        self.choice(setting, parse_flag)
     }
 
     /// Parses a non-empty path, which need not be UTF-8.

@@ -18,7 +18,7 @@ use x509_parser::extensions::GeneralName;
 use zeroize::Zeroizing;
 
 use super::agreement::{SHARED, normalized};
-use super::environment::Environment;
+use super::environment::{Environment, parse_flag};
 use super::settings_table::{self as table, Setting, Sharing, Values, is_library_variable, shown};
 
 /// The starts of the names of the settings that a kit omits, because a rebuild makes new keys.
@@ -95,9 +95,9 @@ impl KitSettings {
             files: BTreeMap::new(),
             names: host_names(text_of(env, &table::TLS_NAMES).unwrap_or_default()).collect(),
             cluster_secret: env.bytes(&table::CLUSTER_SECRET).map(|secret| Zeroizing::new(secret.to_vec())),
-            expects_kit: matches!(text_of(env, &table::FORM_CLUSTER), Some("false" | "0"))
+            expects_kit: text_of(env, &table::FORM_CLUSTER).and_then(parse_flag) == Some(false)
                 && text_of(env, &table::RECOVERY_RECIPIENTS).is_some_and(|list| !list.is_empty()),
-            is_copy: matches!(text_of(env, &table::BACKUP_READ_ONLY), Some("true" | "1")),
+            is_copy: text_of(env, &table::BACKUP_READ_ONLY).and_then(parse_flag) == Some(true),
         };
         for setting in table::TABLE.iter().copied().filter(|setting| is_compared(setting)) {
             let Some(text) = text_of(env, setting) else { continue };

@@ -64,7 +64,7 @@ pub(crate) fn draft(args: &AcmeArgs, layout: &Layout, draft: &mut Draft) -> anyh
         Service::new(directory.clone(), ca.as_ref().map(|ca| ca.as_bytes())).context("--acme-ca-file")?;
     let (terms, needs_binding) = conditions(&service)?;
     let terms = terms.unwrap_or_else(|| directory.clone());
-    if !matches!(draft.get(ACME_ACCEPT_TERMS.name), Some("true" | "1")) {
+    if draft.flag(ACME_ACCEPT_TERMS.name) != Some(true) {
         let answer =
             ask("--acme-accept-terms", &format!("Do you accept the terms at {terms} (yes or no)?"), None)?;
         let is_accepted = matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes");

@@ -55,7 +55,7 @@ pub(super) async fn run(layout: &Layout, record: &Record) -> anyhow::Result<(Set
         );
         let is_alone = record.options.join.is_some() || !settings.node.has_others();
         ensure!(is_alone, "VAULT_PEERS must list only this node; add others later with `cluster add`");
-        let has_logins = !matches!(draft.get("VAULT_API_COMPAT"), Some("false" | "0"));
+        let has_logins = draft.flag("VAULT_API_COMPAT") != Some(false);
         ensure!(
             has_logins || !record.options.is_new_vault(),
             "the first admin needs VAULT_API_COMPAT to log in"

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use hyperion_vault_api::text::SecretText;
+use hyperion_vault_server::config::parse_flag;
 use serde::{Deserialize, Serialize, Serializer};
 use zeroize::Zeroizing;
 
@@ -41,6 +42,10 @@ pub(super) fn expose<S: Serializer>(
 impl Draft {
     pub(crate) fn get(&self, setting: &str) -> Option<&str> {
         self.settings.get(setting).map(String::as_str)
+    }
+
+    pub(crate) fn flag(&self, setting: &str) -> Option<bool> {
+        self.get(setting).and_then(parse_flag)
     }
 
     pub(crate) fn set(&mut self, setting: &str, value: impl Into<String>) {

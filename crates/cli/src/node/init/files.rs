@@ -23,9 +23,7 @@ pub(super) fn read_if_present(path: &Path) -> anyhow::Result<Option<Zeroizing<St
 pub(super) fn directories(layout: &Layout, draft: &Draft) -> Vec<PathBuf> {
     let state_file = layout.state_file(&draft.settings);
     let audit = draft.get(AUDIT_PATH.name).and_then(|path| Path::new(path).parent());
-    let backups = draft
-        .get(BACKUP_DIR.name)
-        .filter(|_| !matches!(draft.get(BACKUP_READ_ONLY.name), Some("true" | "1")));
+    let backups = draft.get(BACKUP_DIR.name).filter(|_| draft.flag(BACKUP_READ_ONLY.name) != Some(true));
     let all = [state_file.parent(), audit, backups.map(Path::new)];
     let mut directories = Vec::from_iter(all.into_iter().flatten().map(Path::to_owned));
     directories.sort();

@@ -227,7 +227,7 @@ pub(super) async fn prove(client: &Client, layout: &Layout, draft: &Draft) -> an
     let report =
         verify_recoverable(BufReader::new(file), &identities).context("the kit does not open a backup")?;
     ensure!(report.unrecoverable.count == 0, "the kit does not open every value in a backup");
-    if !matches!(draft.get(BACKUP_READ_ONLY.name), Some("true" | "1")) {
+    if draft.flag(BACKUP_READ_ONLY.name) != Some(true) {
         wait_for_destination(client).await?;
     }
     line("Took a backup, and opened it with the recovery kit.")

@@ -174,7 +174,7 @@ pub(super) async fn restore(client: &Client, layout: &Layout, draft: &Draft) -> 
 }
 
 fn is_rehearsal(draft: &Draft) -> bool {
-    matches!(draft.get(table::ROTATION_ENABLED.name), Some("false" | "0"))
+    draft.flag(table::ROTATION_ENABLED.name) == Some(false)
 }
 
 fn memo<'a>(draft: &'a Draft, entry: &str) -> anyhow::Result<&'a str> {
