@@ -9,7 +9,7 @@ use der::{AnyRef, Decode};
 use hyperion_vault_engine::{EngineError, pem};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use ssh_key::private::{
-    EcdsaKeypair, Ed25519Keypair, Ed25519PrivateKey, KeypairData, RsaKeypair, RsaPrivateKey,
+    EcdsaKeypair, EcdsaPrivateKey, Ed25519Keypair, Ed25519PrivateKey, KeypairData, RsaKeypair, RsaPrivateKey,
 };
 use ssh_key::public::{EcdsaPublicKey, Ed25519PublicKey, RsaPublicKey};
 use ssh_key::{LineEnding, Mpint};
@@ -40,6 +40,11 @@ impl PrivateKey {
     pub fn parse(text: &str) -> Result<PrivateKey, EngineError> {
         let bytes = (text.len() <= PEM_BYTES_MAX).then(|| pem::find(text, "PRIVATE KEY")).flatten();
         let pair = bytes.and_then(|bytes| from_openssh(&bytes).or_else(|| from_der(&bytes)));
+        if pair.as_ref().is_some_and(has_small_scalar) {
+            return Err(EngineError::invalid(
+                "private_key is too small a number to be random: generate a new key",
+            ));
+        }
         pair.map(PrivateKey).ok_or_else(|| {
             EngineError::invalid(
                 "unable to parse private_key: send an Ed25519 or ECDSA key or an RSA key of 2048 to 8192 bits, as PEM \
@@ -66,6 +71,14 @@ impl PrivateKey {
     pub(crate) fn from_stored(text: &KeyText) -> Result<PrivateKey, EngineError> {
         pem::decode(&text.0).and_then(|der| from_der(&der)).map(PrivateKey).ok_or_else(|| failed(()))
     }
+}
+
+/// The parser of OpenSSH's format refuses such a key, but those of the other formats accept it.
+fn has_small_scalar(pair: &Pair) -> bool {
+    let Pair::Ecdsa(_, pair) = pair else { return false };
+    let Ok(scalar) = pair.private_key().as_be_bytes() else { return true };
+    let scalar: &[u8] = scalar.as_ref();
+    scalar.iter().skip_while(|byte| **byte == 0).count() < EcdsaPrivateKey::<32>::MIN_SIZE
 }
 
 fn on_any_curve(parse: impl Fn(&Curve) -> Option<EcdsaKeyPair>) -> Option<Pair> {

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyperion_vault_engine::{EngineError, Verb};
-use hyperion_vault_ssh::Ssh;
+use hyperion_vault_ssh::{PrivateKey, Ssh};
 use serde_json::json;
 
 use crate::mount::{Mount, assert_invalid};
@@ -14,6 +14,20 @@ async fn missing_ca_has_the_exact_message_of_vault() {
     let mount = Mount::empty();
     let result = mount.host.call(&Ssh, Verb::Read, "config/ca", "").await;
     assert!(matches!(result, Err(EngineError::Invalid(text)) if text == "keys haven't been configured yet"));
+}
+
+#[test]
+fn refuses_a_guessable_ecdsa_key() {
+    let parse = |length| {
+        let sec1 = format!("30310201010420{:0>64}a00a06082a8648ce3d030107", "07".repeat(length));
+        let body = STANDARD.encode(hex::decode(sec1).unwrap());
+        PrivateKey::parse(&format!("-----BEGIN EC PRIVATE KEY-----\n{body}\n-----END EC PRIVATE KEY-----"))
+    };
+    for length in [1, 23] {
+        assert!(matches!(parse(length), Err(EngineError::Invalid(text)) if text.contains("too small")));
+    }
+    let key = parse(24).unwrap();
+    assert_eq!(PrivateKey::parse(&key.to_openssh().unwrap()).unwrap().public_key(), key.public_key());
 }
 
 #[tokio::test]
