@@ -36,7 +36,15 @@ pub(super) async fn step(client: &Client) {
         _ => vec![create(PROJECT, &name())],
     };
     for (line, body) in requests {
-        client.send(&Request::new("project change", line, &[200, 404, 409]).json(body)).await;
+        let request = Request::new("project change", line, &[200, 400, 404, 409]).json(body);
+        let (_, response) = client.send(&request).await;
+        // Sharing and its withdrawal may precede the creation of the other project.
+        if let Some(refusal) = response.filter(|response| response.status == 400)
+            && let error = refusal.field("/error")
+            && error != "there is no project outlet"
+        {
+            client.cluster.world.trace.violation(format!("unexpected refusal of a project change: {error}"));
+        }
     }
 }
 
