@@ -1,5 +1,6 @@
 //! Finds the KV secrets, and the keys of maps, that still have a value that a person saw.
 
+mod copies;
 mod environments;
 mod verdicts;
 
@@ -16,6 +17,7 @@ use hyperion_vault_core::secret::{Secret, SecretFormat, SecretKind, VersionNumbe
 use hyperion_vault_core::state::table::{secrets, versions};
 use hyperion_vault_core::time::{Seconds, Timestamp};
 
+use self::copies::{Relative, suspect_copies};
 use self::environments::Environments;
 use self::verdicts::Judged;
 use super::confirmations::Confirmations;
@@ -40,8 +42,8 @@ struct Stored {
     versions: Vec<VersionMetadata>,
     /// The versions that the person saw, each with whether they only patched it.
     seen: BTreeSet<(u64, bool)>,
-    /// The same, if this is a secret that had the path before.
-    former: BTreeSet<(u64, bool)>,
+    /// The versions whose values they may have seen, in a secret that had the path before or in a deleted copy.
+    suspected: BTreeSet<(u64, bool)>,
     rollbacks: BTreeSet<u64>,
     /// The hashes of the current version, once it has been decrypted.
     current: Option<Digests>,
@@ -94,23 +96,28 @@ impl People {
         for family in families(evidence, seen) {
             let at = family.iter().flat_map(|trace| trace.seen.values()).max().copied().unwrap_or_default();
             let mut known = Known::default();
-            let mut members = Vec::new();
+            let mut relatives = Vec::new();
             for trace in &family {
-                let located = self.locate(caller, trace, proofs_since)?;
-                Box::pin(environments.learn_deleted(&mut comparison, caller, trace, located.1.is_none()))
-                    .await?;
-                match located {
-                    (place, Some(mut stored)) => {
-                        comparison.open(&mut stored, &place).await;
-                        if comparison.learn(&mut stored, &mut known).await.is_err() {
-                            stored.current = None;
-                            known.is_partial = true;
-                        }
-                        members.push(Member { place, stored, at });
-                    }
-                    (place, None) => {
-                        judged.items.extend((!trace.seen.is_empty()).then(|| item(place, at, State::Missing)))
-                    }
+                let (place, stored) = self.locate(caller, trace, proofs_since)?;
+                let project =
+                    Box::pin(environments.learn_deleted(&mut comparison, caller, trace, stored.is_none()))
+                        .await?;
+                if stored.is_none() && !trace.seen.is_empty() {
+                    judged.items.push(item(place.clone(), at, State::Missing));
+                }
+                relatives.push(Relative {
+                    trace,
+                    project,
+                    member: stored.map(|stored| Member { place, stored, at }),
+                });
+            }
+            suspect_copies(&mut relatives, &environments);
+            let mut members = Vec::from_iter(relatives.into_iter().filter_map(|relative| relative.member));
+            for Member { place, stored, .. } in &mut members {
+                comparison.open(stored, place).await;
+                if comparison.learn(stored, &mut known).await.is_err() {
+                    stored.current = None;
+                    known.is_partial = true;
                 }
             }
             for member in environments.defer(members, &known) {
@@ -155,7 +162,7 @@ impl People {
             .fold(stored.secret.created_at, Timestamp::min);
         let mut former = trace.former.clone();
         former.retain(|_, left_at| born_at <= *left_at);
-        stored.former = numbers(&former, &stored.versions);
+        stored.suspected = numbers(&former, &stored.versions);
         stored.rollbacks.clone_from(&trace.rollbacks);
         stored.kept_its_target = born_at >= proofs_since && !trace.is_retargeted;
         stored.is_seen_since_upgrade =
@@ -180,7 +187,7 @@ impl People {
             kept_its_target: false,
             is_seen_since_upgrade: false,
             seen: BTreeSet::new(),
-            former: BTreeSet::new(),
+            suspected: BTreeSet::new(),
             rollbacks: BTreeSet::new(),
             current: None,
             seen_values: BTreeMap::new(),
@@ -253,7 +260,7 @@ impl Comparison<'_> {
     async fn learn(&mut self, stored: &mut Stored, known: &mut Known) -> Result<(), Unreadable> {
         let mut stand_ins = BTreeSet::new();
         let mut rollbacks = BTreeSet::<u64>::new();
-        for &(number, is_patch) in stored.seen.union(&stored.former) {
+        for &(number, is_patch) in stored.seen.union(&stored.suspected) {
             if let Some(values) = self.digests(stored, number).await? {
                 let earlier =
                     if is_patch { self.digests(stored, number.saturating_sub(1)).await? } else { None };

@@ -29,8 +29,20 @@ pub(super) struct Trace {
     pub is_retargeted: bool,
     /// When the path was last known to hold this secret.
     pub known_at: Timestamp,
+    /// When it was last the source or the target of a copy.
+    pub copied_at: Option<Timestamp>,
+    /// Whether another secret was moved or copied to its path.
+    pub is_displaced: bool,
     /// By their positions.
     relatives: Vec<(usize, Relation)>,
+}
+
+impl Trace {
+    /// Whether its source or a copy was given the version that contains this part.
+    pub(super) fn shares(&self, part: Seen) -> bool {
+        let version = if let Seen::Patch(number) = part { Seen::Version(number) } else { part };
+        self.relatives.iter().any(|(_, relation)| relation.shares(version))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -219,6 +231,7 @@ impl<'a> Replay<'a> {
                 self.succeed(displaced, source, at);
             }
             TransferKind::Copy(newest) => {
+                trace.copied_at = Some(at);
                 let copy = Trace {
                     path: to,
                     first_seen_at: None,
@@ -233,7 +246,11 @@ impl<'a> Replay<'a> {
                 self.succeed(displaced, copy, at);
             }
             TransferKind::KeyCopy => {
+                trace.copied_at = Some(at);
                 let target = self.touch(to, at);
+                if let Some(target) = self.traces.get_mut(target) {
+                    target.copied_at = Some(at);
+                }
                 self.relate(source, target, Relation::Shares(0));
             }
             TransferKind::Rollback(version) => trace.rollbacks.extend([version]),
@@ -248,6 +265,8 @@ impl<'a> Replay<'a> {
         let Ok([old, new]) = self.traces.get_disjoint_mut([earlier, later]) else { return };
         new.former.extend(&old.former);
         new.former.extend(old.seen.keys().map(|seen| (*seen, at)));
+        old.is_displaced |= old.path == new.path;
+        new.copied_at = new.copied_at.max(old.copied_at);
         new.is_retargeted |= old.is_retargeted;
         new.rollbacks.extend(&old.rollbacks);
         self.relate(earlier, later, Relation::Left(at));

@@ -64,22 +64,23 @@ impl Environments {
     }
 
     /// Learns what the person saw in a deleted secret of a project. Once that is purged, any value may be among it.
+    /// Returns the project.
     pub(super) async fn learn_deleted(
         &mut self,
         comparison: &mut Comparison<'_>,
         caller: &Principal,
         trace: &Trace,
         is_missing: bool,
-    ) -> Result<(), AppError> {
+    ) -> Result<Option<ProjectId>, AppError> {
         let people = comparison.people;
         let Some((&first, &last)) = trace.seen.values().min().zip(trace.seen.values().max()) else {
-            return Ok(());
+            return Ok(None);
         };
-        let Ok(path) = FullPath::parse(&trace.path) else { return Ok(()) };
-        let Resolved::Kv { mount, name } = people.secret_mounts.resolve(&path)? else { return Ok(()) };
-        let Ok(name) = mount.name(name) else { return Ok(()) };
+        let Ok(path) = FullPath::parse(&trace.path) else { return Ok(None) };
+        let Resolved::Kv { mount, name } = people.secret_mounts.resolve(&path)? else { return Ok(None) };
+        let Ok(name) = mount.name(name) else { return Ok(None) };
         let caller = Principal { mount, ..caller.clone() };
-        let Some(exposed) = self.expose(&caller, &name, last) else { return Ok(()) };
+        let Some(exposed) = self.expose(&caller, &name, last) else { return Ok(None) };
         let view = people.replica.view();
         let mut deleted = secrets::deleted_by_name(&*view, &name, None, DELETED_MAX)?;
         exposed.known.is_partial |= deleted.len() == DELETED_MAX;
@@ -96,7 +97,11 @@ impl Environments {
                 exposed.known.is_partial = true;
             }
         }
-        Ok(())
+        Ok(Some(exposed.id))
+    }
+
+    pub(super) fn is_in(&self, id: ProjectId, name: &SecretName) -> bool {
+        self.projects.iter().any(|project| project.id == id && project.contains(name))
     }
 
     /// Keeps the secrets of a family until everything about their projects is known. Returns those that belong to none.

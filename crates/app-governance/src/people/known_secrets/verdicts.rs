@@ -132,7 +132,7 @@ impl Stored {
         self.metadata(number).map(|version| VersionMark { number, created_at: version.created_at })
     }
 
-    fn history(&self) -> impl Iterator<Item = &VersionMetadata> {
+    pub(super) fn history(&self) -> impl Iterator<Item = &VersionMetadata> {
         self.versions.iter().chain(&self.destroyed)
     }
 

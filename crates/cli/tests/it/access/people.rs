@@ -71,6 +71,46 @@ async fn offboarding_follows_moves_and_finds_orphans_and_shares() {
 }
 
 #[tokio::test]
+async fn offboarding_suspects_the_source_of_a_deleted_copy() {
+    let vault = with_userpass().await;
+    let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
+    let write = async |name: &str, b: &str| {
+        post(&vault, &format!("secret/data/{name}"), json!({"data": {"a": "shared", "b": b}})).await;
+    };
+    let delete = async |name: &str| {
+        vault.expect(Method::DELETE, &format!("/v1/secrets/{name}"), Value::Null, 204).await;
+    };
+    for value in ["first", "second"] {
+        post(&vault, "secret/data/unrelated", json!({"data": {"c": value}})).await;
+    }
+    let copies = ["deleted", "recreated", "displaced"];
+    for copy in copies {
+        write(&format!("sources/{copy}"), "original").await;
+        post(&vault, &format!("secrets/sources/{copy}/copy"), json!({"to": copy})).await;
+        write(copy, "edited").await;
+        assert_eq!(status(&vault, &ada, &format!("secrets/{copy}")).await, 200);
+        delete(copy).await;
+    }
+    put_secret(&vault, "recreated").await;
+    post(&vault, "secrets/unrelated/move", json!({"to": "displaced"})).await;
+
+    // This copy keeps the version that she saw, which proves that its current value differs.
+    put_secret(&vault, "old").await;
+    assert_eq!(status(&vault, &ada, "secrets/old").await, 200);
+    vault.expect(Method::PUT, "/v1/secrets/old", json!({"value": "w"}), 200).await;
+    post(&vault, "secrets/old/copy", json!({"to": "new"})).await;
+    delete("old").await;
+
+    let report = post(&vault, "admin/people/offboard", json!({"name": "ada"})).await;
+    let items = report["exposure"]["items"].as_array().unwrap();
+    let state = |id: &str| items.iter().find(|item| item["id"] == id).and_then(|item| item["state"].as_str());
+    for copy in copies {
+        assert_eq!(state(&format!("/secret/sources/{copy}")), Some("unverified"), "{copy}: {report}");
+    }
+    assert_eq!(["/secret/old", "/secret/new"].map(state), [Some("missing"), None], "{report}");
+}
+
+#[tokio::test]
 async fn disables_a_user_who_has_never_logged_in() {
     let vault = with_userpass().await;
     post(&vault, "sys/auth/staff", json!({"type": "userpass"})).await;

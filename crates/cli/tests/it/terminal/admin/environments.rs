@@ -223,4 +223,9 @@ fn offboarding_follows_copies_without_history() {
         [true, true, false],
         "{report}"
     );
+
+    cli.ok("secret cp --no-history wiki/dev archive/wiki");
+    cli.ok("secret rm wiki/dev --yes");
+    let report = cli.ok("user clean-up ada --dry-run");
+    assert!(report.contains("archive/wiki"), "{report}");
 }
