@@ -25,8 +25,9 @@ pub(crate) fn check(received: &[Event], replay: &[Event], written: &[(String, u6
     for Event { name, version, line } in received {
         let is_write =
             ["created", "updated", "rotated"].iter().any(|kind| line.contains(&format!(":\"{kind}\"")));
-        // An environment that is created again gets a new map.
-        if name.starts_with("shop/") && line.contains(r#":"deleted""#) {
+        // An environment or preview that is created again gets a new map.
+        let may_return = name.starts_with("shop/") || name.starts_with("review/preview/");
+        if may_return && line.contains(r#":"deleted""#) {
             versions.retain(|(known, _)| *known != name);
         }
         // This secret is permanently deleted, after which its versions start again.
@@ -53,11 +54,13 @@ fn finds_missing_and_repeated_events() {
 }
 
 #[test]
-fn an_environment_starts_again_only_after_its_deletion() {
-    let event =
-        |kind| Event { name: "shop/e0".to_owned(), version: 1, line: format!(r#"{{"event":"{kind}"}}"#) };
-    let again = ["created", "deleted", "created"].map(event);
-    assert_eq!(check(&again, &again, &[]), Ok(()));
-    let twice = ["created", "created"].map(event);
-    assert!(check(&twice, &twice, &[]).unwrap_err().contains("twice"));
+fn an_environment_or_preview_starts_again_only_after_its_deletion() {
+    for name in ["shop/e0", "review/preview/one"] {
+        let event =
+            |kind| Event { name: name.to_owned(), version: 1, line: format!(r#"{{"event":"{kind}"}}"#) };
+        let again = ["created", "deleted", "created"].map(event);
+        assert_eq!(check(&again, &again, &[]), Ok(()));
+        let twice = ["created", "created"].map(event);
+        assert!(check(&twice, &twice, &[]).unwrap_err().contains("twice"));
+    }
 }
