@@ -1,6 +1,6 @@
 //! Suspects the source and the copies of a secret that a person saw, once that secret is gone and can't be compared.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::time::Timestamp;
@@ -10,7 +10,7 @@ use super::{Environments, Member, Seen, Stored, Trace, UNSPECIFIED_SLACK};
 /// A secret of a family.
 pub(super) struct Relative<'a> {
     pub trace: &'a Trace,
-    /// The project in which they saw it. [`Environments`] compares the other secrets there.
+    /// The project in which they saw it, if [`Environments`] compares the other secrets there.
     pub project: Option<ProjectId>,
     /// The secret that has its path now.
     pub member: Option<Member>,
@@ -31,28 +31,22 @@ impl Relative<'_> {
     }
 }
 
-/// A version that is gone may have held any value that the family had when its secret last took part in a copy.
+/// A version that is gone may have held any value that the family had when its secret last took part in a copy. That value
+/// may have been passed on by other secrets that are gone, so the last copy of any of them counts.
 pub(super) fn suspect_copies(family: &mut [Relative<'_>], environments: &Environments) {
     let (gone, present): (Vec<_>, Vec<_>) = family.iter_mut().partition(|relative| relative.is_gone());
-    if gone.is_empty() {
-        return;
-    }
+    let Some(copied_at) = gone.iter().filter_map(|relative| relative.trace.copied_at).max() else { return };
     let sightings =
         BTreeSet::from_iter(present.iter().map(|relative| relative.trace).flat_map(|trace| &trace.seen));
-    let mut last_copies = BTreeMap::new();
-    for Relative { trace, project, .. } in gone {
-        let is_comparable =
-            trace.seen.iter().all(|(part, at)| trace.shares(*part) && sightings.contains(&(part, at)));
-        if !is_comparable {
-            let last = last_copies.entry(*project).or_insert(None);
-            *last = trace.copied_at.max(*last);
-        }
-    }
+    let is_comparable = |trace: &Trace| {
+        trace.seen.iter().all(|(part, at)| trace.shares(*part) && sightings.contains(&(part, at)))
+    };
+    let lost =
+        gone.iter().filter(|relative| relative.trace.copied_at.is_some() && !is_comparable(relative.trace));
+    let lost_in = BTreeSet::from_iter(lost.map(|relative| relative.project));
     for Member { stored, .. } in present.into_iter().filter_map(|relative| relative.member.as_mut()) {
-        let outside = last_copies.iter().filter(|(project, _)| {
-            project.is_none_or(|project| !environments.is_in(project, &stored.secret.name))
-        });
-        if let Some(copied_at) = outside.filter_map(|(_, copied_at)| *copied_at).max() {
+        let is_outside = |id: ProjectId| !environments.is_in(id, &stored.secret.name);
+        if lost_in.iter().any(|project| project.is_none_or(is_outside)) {
             stored.suspect_until(copied_at);
         }
     }

@@ -64,7 +64,7 @@ impl Environments {
     }
 
     /// Learns what the person saw in a deleted secret of a project. Once that is purged, any value may be among it.
-    /// Returns the project.
+    /// Returns the project, unless another secret has the path and no deleted one was found.
     pub(super) async fn learn_deleted(
         &mut self,
         comparison: &mut Comparison<'_>,
@@ -89,6 +89,7 @@ impl Environments {
                 && secret.hidden.as_ref().is_some_and(|hidden| first <= hidden.since.plus(WRITE_DELAY_MAX))
         });
         exposed.known.is_partial |= is_missing && deleted.is_empty();
+        let project = (is_missing || !deleted.is_empty()).then_some(exposed.id);
         for secret in deleted {
             let mut stored = people.with_history(&view, caller.clone(), secret)?;
             stored.seen = numbers(&trace.seen, &stored.versions);
@@ -97,7 +98,7 @@ impl Environments {
                 exposed.known.is_partial = true;
             }
         }
-        Ok(Some(exposed.id))
+        Ok(project)
     }
 
     pub(super) fn is_in(&self, id: ProjectId, name: &SecretName) -> bool {

@@ -148,3 +148,38 @@ async fn offboarding_follows_a_key_that_someone_else_copied() {
     let copy = &report["exposure"]["items"][1];
     assert_eq!((&copy["id"], &copy["keys"]), (&json!("/secret/shop/prod"), &json!(["TOKEN"])), "{report}");
 }
+
+/// Regression test: only the first copy counted once both earlier secrets were gone, so the report omitted the key.
+#[tokio::test]
+async fn offboarding_follows_a_key_through_deleted_secrets() {
+    let vault = Vault::start(&[]);
+    let mut tab = Tab::admin(&vault).await;
+    for request in [
+        r#"POST /v1/secret/data/shop/dev {"data":{"HOST":"d","TOKEN":"t"}}"#,
+        r#"POST /v1/secret/data/shop/staging {"data":{"HOST":"s"}}"#,
+        r#"POST /v1/secret/data/shop/prod {"data":{"HOST":"p"}}"#,
+        r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#,
+        r#"POST /v1/auth/userpass/users/ada {"password":"p","token_roles":"admin"}"#,
+    ] {
+        tab.api.json(request).await;
+    }
+    let login = tab.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await;
+    let read = vault.request(reqwest::Method::GET, "/v1/secret/data/shop/dev");
+    crate::vault::expect(read.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 200).await;
+    let mut pass_on = async |first: &str| {
+        tab.open("/ui/compare?project=shop").await.press("open=1::TOKEN", &[]).await;
+        save(tab.press("stage=1::TOKEN,copy-0,,", &[]).await, &[]).await;
+        let path = format!("/v1/secrets/shop/{first}");
+        vault.expect(reqwest::Method::DELETE, &path, serde_json::Value::Null, 204).await;
+    };
+    pass_on("dev").await;
+    // A version that is written within 2 s of a copy counts as part of it.
+    tokio::time::sleep(std::time::Duration::from_millis(2_500)).await;
+    pass_on("staging").await;
+
+    let report = tab.api.json(r#"POST /v1/admin/people/offboard {"name":"ada"}"#).await;
+    let items = report["exposure"]["items"].as_array().unwrap();
+    let copy = items.iter().find(|item| item["id"] == "/secret/shop/prod").unwrap();
+    assert_eq!(copy["state"], "unverified", "{report}");
+    assert!(copy["keys"].as_array().unwrap().contains(&json!("TOKEN")), "{report}");
+}

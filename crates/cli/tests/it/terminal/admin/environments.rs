@@ -229,3 +229,22 @@ fn offboarding_follows_copies_without_history() {
     let report = cli.ok("user clean-up ada --dry-run");
     assert!(report.contains("archive/wiki"), "{report}");
 }
+
+/// Regression test: in a project, the source was omitted once another secret had the path of its deleted copy.
+#[test]
+fn offboarding_suspects_the_source_of_a_replaced_copy() {
+    let vault = start();
+    let cli = Cli::admin(&vault);
+    cli.save(".env", "KEY=known-to-ada\nHOST=original\n");
+    cli.ok("init --name wiki --yes");
+    cli.piped("secret put other --field HOST", "unrelated", 0, "");
+    cli.ok("secret cp wiki/dev wiki/copy");
+    cli.piped("secret put wiki/copy --field HOST", "edited", 0, "");
+    cli.ok("role create visitor --allow read:wiki/copy");
+    cli.piped("user create ada --role visitor", "password", 0, "created");
+    cli.log_in("auth/userpass/login/ada password", "password").ok("secret get wiki/copy");
+    cli.ok("secret delete wiki/copy --forever --yes");
+    cli.ok("secret mv other wiki/copy");
+    let report = cli.ok("user offboard ada --yes");
+    assert!(report.contains("wiki/dev"), "{report}");
+}
