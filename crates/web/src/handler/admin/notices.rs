@@ -8,6 +8,7 @@ use hyperion_vault_pipeline::Call;
 use super::links;
 use crate::failure::{HandlerResult, sentence};
 use crate::frontend::WebUi;
+use crate::handler::start::{PROJECTS, SECRETS};
 use crate::view::{AdminPage, Block, Link};
 
 pub(super) const TITLE: &str = "Done, with a warning";
@@ -26,9 +27,9 @@ pub(crate) fn before_redirect(ui: &WebUi, call: &mut Call, response: Response) -
     }
     let Ok(user) = ui.authenticate(call) else { return Ok(response) };
     let parent = match next.split('?').next() {
-        Some("/ui/project" | "/ui/compare") => Link::new("Projects", "/ui/compare"),
+        Some("/ui/project" | PROJECTS) => Link::new("Projects", PROJECTS),
         _ if user.is_admin() => Link::new("Access", links::address("access", &[])),
-        _ => Link::new("Secrets", "/ui/secrets/"),
+        _ => Link::new("Secrets", SECRETS),
     };
     let page = AdminPage::new(&user, call, parent, TITLE, next.clone());
     AdminPage { blocks, links: vec![Link::new("Continue", next)], ..page }.respond(call)

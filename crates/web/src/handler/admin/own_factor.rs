@@ -6,6 +6,7 @@ use hyperion_vault_pipeline::Call;
 use super::edits::Edits;
 use crate::failure::{HandlerError, HandlerResult};
 use crate::frontend::WebUi;
+use crate::handler::start::SECRETS;
 use crate::session::User;
 use crate::view::{AdminPage, Block, Input, InputKind, Link};
 
@@ -19,7 +20,7 @@ pub(super) fn describe(factor: &FactorStatus) -> String {
 }
 
 fn page(ui: &WebUi, user: &User, call: &Call) -> Result<AdminPage, HandlerError> {
-    let parent = Link::new("Secrets", "/ui/secrets/");
+    let parent = Link::new("Secrets", SECRETS);
     let mut page = AdminPage::new(user, call, parent, "Your second factor", "/ui/second-factor".to_owned());
     let factors = ui.logins.own_factors(&user.principal)?;
     if factors.is_empty() {
