@@ -93,6 +93,12 @@ enum Step {
     SwitchTo(KeyMode),
 }
 
+impl Step {
+    fn is_planned_restart(self) -> bool {
+        matches!(self, Step::RestartLeader | Step::RollingRestart)
+    }
+}
+
 struct Soak {
     clients: Clients,
     leadership: Leadership,
@@ -181,7 +187,10 @@ async fn run(
 ) {
     println!("{mode:?}: {steps:?}");
     let mut soak = Soak::start(scale, network, mode, random).await;
-    for step in steps {
+    for (position, step) in steps.iter().enumerate() {
+        if position > 0 && step.is_planned_restart() {
+            sleep(notifications::LATE_ALARM_MAX).await;
+        }
         soak.take(*step).await;
     }
     soak.clients.stop().await;
@@ -239,7 +248,7 @@ impl Soak {
             Step::SwitchTo(mode) => self.switch_to(mode).await,
         }
         sleep(self.scale.observation).await;
-        if matches!(step, Step::RestartLeader | Step::RollingRestart) {
+        if step.is_planned_restart() {
             self.expect_quiet_restart(raised).await;
         }
         self.history.wait_for_every_operation().await;

@@ -21,6 +21,9 @@ const FAULT_DELAY_SECS: u64 = 2;
 const MISSED_HEARTBEAT: Duration = Duration::from_secs(20);
 /// Throttling is a problem only after up to two minutes.
 const ALARM_MAX: Duration = Duration::from_secs(150);
+/// A node judges its traffic at the end of each half-minute, so the alarm of a fault can come this long after the fault.
+/// A restart in that time would be blamed for it.
+pub(super) const LATE_ALARM_MAX: Duration = Duration::from_secs(45);
 const ALL_CLEAR_MAX: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
