@@ -60,7 +60,7 @@ struct CreateGroup {
 struct MemberSource {
     #[command(flatten)]
     path: LoginPath,
-    /// Path of the OIDC or JWT auth method that decides the members of an external group
+    /// Path of the OIDC, JWT or LDAP auth method that decides the members of an external group
     #[arg(long, value_name = "PATH")]
     sso: Option<String>,
     /// Name of the group at the identity provider [default: the group's name]
