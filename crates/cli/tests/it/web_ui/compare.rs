@@ -122,6 +122,14 @@ async fn forms_take_full_paths() {
     assert_eq!((tab.path.as_str(), read_secret(&vault, "moved/b").await), ("/ui/secrets/moved/", json!("3")));
 }
 
+async fn show_dev_to_ada(vault: &Vault, tab: &mut Tab) {
+    tab.api.json(r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#).await;
+    tab.api.json(r#"POST /v1/auth/userpass/users/ada {"password":"p","token_roles":"admin"}"#).await;
+    let login = tab.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await;
+    let read = vault.request(reqwest::Method::GET, "/v1/secret/data/shop/dev");
+    crate::vault::expect(read.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 200).await;
+}
+
 #[tokio::test]
 async fn offboarding_follows_a_key_that_someone_else_copied() {
     let vault = Vault::start(&[]);
@@ -129,14 +137,10 @@ async fn offboarding_follows_a_key_that_someone_else_copied() {
     for request in [
         r#"POST /v1/secret/data/shop/dev {"data":{"HOST":"d","TOKEN":"t"}}"#,
         r#"POST /v1/secret/data/shop/prod {"data":{"HOST":"p"}}"#,
-        r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#,
-        r#"POST /v1/auth/userpass/users/ada {"password":"p","token_roles":"admin"}"#,
     ] {
         tab.api.json(request).await;
     }
-    let login = tab.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await;
-    let read = vault.request(reqwest::Method::GET, "/v1/secret/data/shop/dev");
-    crate::vault::expect(read.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 200).await;
+    show_dev_to_ada(&vault, &mut tab).await;
     tab.open("/ui/compare?project=shop")
         .await
         .press("open=1::TOKEN", &[])
@@ -158,14 +162,10 @@ async fn offboarding_follows_a_key_through_deleted_secrets() {
         r#"POST /v1/secret/data/shop/dev {"data":{"HOST":"d","TOKEN":"t"}}"#,
         r#"POST /v1/secret/data/shop/staging {"data":{"HOST":"s"}}"#,
         r#"POST /v1/secret/data/shop/prod {"data":{"HOST":"p"}}"#,
-        r#"POST /v1/sys/auth/userpass {"type":"userpass"}"#,
-        r#"POST /v1/auth/userpass/users/ada {"password":"p","token_roles":"admin"}"#,
     ] {
         tab.api.json(request).await;
     }
-    let login = tab.api.json(r#"POST /v1/auth/userpass/login/ada {"password":"p"}"#).await;
-    let read = vault.request(reqwest::Method::GET, "/v1/secret/data/shop/dev");
-    crate::vault::expect(read.bearer_auth(login["auth"]["client_token"].as_str().unwrap()), 200).await;
+    show_dev_to_ada(&vault, &mut tab).await;
     let mut pass_on = async |first: &str| {
         tab.open("/ui/compare?project=shop").await.press("open=1::TOKEN", &[]).await;
         save(tab.press("stage=1::TOKEN,copy-0,,", &[]).await, &[]).await;
