@@ -90,7 +90,11 @@ impl Holdings {
     }
 
     pub(super) fn is_restored_between(&self, from: Timestamp, until: Timestamp) -> bool {
-        self.restores.iter().any(|restore| (from..=until).contains(&restore.time))
+        self.restores_since(from).any(|restore| restore <= until)
+    }
+
+    pub(super) fn restores_since(&self, from: Timestamp) -> impl Iterator<Item = Timestamp> {
+        self.restores.iter().map(|restore| restore.time).filter(move |restore| from <= *restore)
     }
 
     /// If they held a credential at one of its uses, returns whether that is certain. Only the first and the last use

@@ -42,7 +42,7 @@ struct Stored {
     versions: Vec<VersionMetadata>,
     /// The versions that the person saw, each with whether they only patched it.
     seen: BTreeSet<(u64, bool)>,
-    /// The versions whose values they may have seen, in a secret that had the path before or in a deleted copy.
+    /// The versions whose values they may have seen, in a secret that had the path before or in a version that is gone.
     suspected: BTreeSet<(u64, bool)>,
     rollbacks: BTreeSet<u64>,
     /// The hashes of the current version, once it has been decrypted.
@@ -111,7 +111,7 @@ impl People {
                     member: stored.map(|stored| Member { place, stored, at }),
                 });
             }
-            suspect_copies(&mut relatives, &environments);
+            suspect_copies(&mut relatives, &environments, &evidence.holdings);
             let mut members = Vec::from_iter(relatives.into_iter().filter_map(|relative| relative.member));
             for Member { place, stored, .. } in &mut members {
                 comparison.open(stored, place).await;

@@ -18,6 +18,8 @@ pub(super) struct Trace {
     pub path: String,
     /// When each part was last seen. Empty for a copy that shares no version that they saw.
     pub seen: BTreeMap<Seen, Timestamp>,
+    /// When each part was first seen.
+    pub seen_since: BTreeMap<Seen, Timestamp>,
     /// When they first saw a secret under one of its paths.
     pub first_seen_at: Option<Timestamp>,
     /// The parts that they saw of a secret that left this path, and when it left. A restore or an undelete can bring
@@ -29,8 +31,12 @@ pub(super) struct Trace {
     pub is_retargeted: bool,
     /// When the path was last known to hold this secret.
     pub known_at: Timestamp,
-    /// When it was last the source or the target of a copy.
-    pub copied_at: Option<Timestamp>,
+    /// When it was first and last the source or the target of a copy.
+    pub copied: Option<(Timestamp, Timestamp)>,
+    /// When it was last the target of a move or a copy.
+    pub arrived_at: Timestamp,
+    /// The position of the secret with which its history began. Copies with history share it.
+    pub origin: usize,
     /// Whether another secret was moved or copied to its path.
     pub is_displaced: bool,
     /// By their positions.
@@ -42,6 +48,16 @@ impl Trace {
     pub(super) fn shares(&self, part: Seen) -> bool {
         let version = if let Seen::Patch(number) = part { Seen::Version(number) } else { part };
         self.relatives.iter().any(|(_, relation)| relation.shares(version))
+    }
+
+    fn see(&mut self, part: Seen, at: Timestamp) {
+        self.seen_since.entry(part).or_insert(at);
+        self.seen.insert(part, at);
+    }
+
+    fn note_copy(&mut self, at: Timestamp) {
+        let (first, last) = self.copied.unwrap_or((at, at));
+        self.copied = Some((first.min(at), last.max(at)));
     }
 }
 
@@ -161,11 +177,15 @@ impl<'a> Replay<'a> {
     /// Returns the position of the secret that had a path at that time.
     fn touch(&mut self, path: String, at: Timestamp) -> usize {
         let known = self.by_path.get(&path).copied();
-        let position = known.unwrap_or_else(|| self.add(Trace { path, ..Trace::default() }));
+        let position = known.unwrap_or_else(|| self.begin(path, at));
         if let Some(trace) = self.traces.get_mut(position) {
             trace.known_at = at;
         }
         position
+    }
+
+    fn begin(&mut self, path: String, at: Timestamp) -> usize {
+        self.add(Trace { path, known_at: at, origin: self.traces.len(), ..Trace::default() })
     }
 
     fn add(&mut self, trace: Trace) -> usize {
@@ -192,7 +212,7 @@ impl<'a> Replay<'a> {
         let position = self.touch(path, at);
         if let Some(trace) = self.traces.get_mut(position) {
             trace.first_seen_at.get_or_insert(at);
-            trace.seen.insert(seen, at);
+            trace.see(seen, at);
         }
         position
     }
@@ -205,9 +225,9 @@ impl<'a> Replay<'a> {
             let is_new = visited.insert((position, left_at.is_some()));
             let Some(trace) = self.traces.get_mut(position).filter(|_| is_new) else { continue };
             match left_at {
-                Some(left_at) => trace.former.insert(seen, left_at),
-                None => trace.seen.insert(seen, at),
-            };
+                Some(left_at) => trace.former.extend([(seen, left_at)]),
+                None => trace.see(seen, at),
+            }
             waiting.extend(trace.relatives.iter().filter_map(|&(relative, relation)| match relation {
                 Relation::Shares(_) => relation.shares(seen).then_some((relative, left_at)),
                 Relation::Left(moved_at) => Some((relative, Some(moved_at))),
@@ -225,18 +245,21 @@ impl<'a> Replay<'a> {
         match kind {
             TransferKind::Move => {
                 trace.path.clone_from(&to);
+                trace.arrived_at = at;
                 self.by_path.insert(to, source);
-                let vacant = self.add(Trace { path: from, known_at: at, ..Trace::default() });
+                let vacant = self.begin(from, at);
                 self.succeed(Some(source), vacant, at);
                 self.succeed(displaced, source, at);
             }
             TransferKind::Copy(newest) => {
-                trace.copied_at = Some(at);
+                trace.note_copy(at);
                 let copy = Trace {
                     path: to,
                     first_seen_at: None,
+                    arrived_at: at,
                     relatives: Vec::new(),
                     seen: trace.seen.clone(),
+                    seen_since: trace.seen_since.clone(),
                     former: trace.former.clone(),
                     rollbacks: trace.rollbacks.clone(),
                     ..*trace
@@ -246,10 +269,11 @@ impl<'a> Replay<'a> {
                 self.succeed(displaced, copy, at);
             }
             TransferKind::KeyCopy => {
-                trace.copied_at = Some(at);
+                trace.note_copy(at);
                 let target = self.touch(to, at);
                 if let Some(target) = self.traces.get_mut(target) {
-                    target.copied_at = Some(at);
+                    target.note_copy(at);
+                    target.arrived_at = at;
                 }
                 self.relate(source, target, Relation::Shares(0));
             }
@@ -266,7 +290,10 @@ impl<'a> Replay<'a> {
         new.former.extend(&old.former);
         new.former.extend(old.seen.keys().map(|seen| (*seen, at)));
         old.is_displaced |= old.path == new.path;
-        new.copied_at = new.copied_at.max(old.copied_at);
+        if let Some((first, last)) = old.copied {
+            new.note_copy(first);
+            new.note_copy(last);
+        }
         new.is_retargeted |= old.is_retargeted;
         new.rollbacks.extend(&old.rollbacks);
         self.relate(earlier, later, Relation::Left(at));

@@ -8,6 +8,7 @@ mod generations;
 mod help_desk;
 mod leavers;
 mod links;
+mod lost_versions;
 mod moved_methods;
 mod offboarding;
 mod people;

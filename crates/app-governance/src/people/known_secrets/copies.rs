@@ -1,11 +1,15 @@
-//! Suspects the source and the copies of a secret that a person saw, once that secret is gone and can't be compared.
+//! Suspects the source and the copies of a secret once a version that a person saw in it can't be compared.
+//!
+//! The access record has only the path and the number of a version. Deletions, undeletions and restores can give both to
+//! another version, so a stored one counts only if nothing contradicts that it is the same.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hyperion_vault_core::project::ProjectId;
 use hyperion_vault_core::time::Timestamp;
 
-use super::{Environments, Member, Seen, Stored, Trace, UNSPECIFIED_SLACK};
+use super::{Environments, Member, Seen, Stored, Trace, UNSPECIFIED_SLACK, WRITE_DELAY_MAX};
+use crate::people::holdings::Holdings;
 
 /// A secret of a family.
 pub(super) struct Relative<'a> {
@@ -16,43 +20,143 @@ pub(super) struct Relative<'a> {
     pub member: Option<Member>,
 }
 
+/// A part that they saw. It is equal in all the secrets that have shared its version.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SeenPart {
+    origin: usize,
+    part: Seen,
+    last_seen_at: Timestamp,
+}
+
 impl Relative<'_> {
-    /// Whether its path is vacant, or has a secret with another history.
-    fn is_gone(&self) -> bool {
-        let Some(Member { stored, .. }) = &self.member else { return true };
-        let is_other_version = |(part, at): (&Seen, &Timestamp)| {
-            let (Seen::Version(number) | Seen::Patch(number)) = *part else { return false };
-            number > stored.secret.current.get()
-                || stored.mark(number).is_some_and(|version| version.created_at > at.plus(UNSPECIFIED_SLACK))
+    fn seen_parts(&self) -> impl Iterator<Item = SeenPart> {
+        let origin = self.trace.origin;
+        self.trace.seen.iter().map(move |(&part, &last_seen_at)| SeenPart { origin, part, last_seen_at })
+    }
+
+    fn has_seen(&self, seen: &SeenPart) -> bool {
+        self.trace.origin == seen.origin && self.trace.seen.get(&seen.part) == Some(&seen.last_seen_at)
+    }
+
+    /// Returns the secret at its path, unless that may be another one.
+    fn survivor(&self, replaced_origins: &BTreeSet<usize>) -> Option<&Stored> {
+        let stored = &self.member.as_ref()?.stored;
+        let Trace { origin, arrived_at, is_displaced, seen, .. } = self.trace;
+        // They saw what a move or a copy had put there. A restore or an undelete then brought an older secret back.
+        let is_older = stored.secret.updated_at.plus(WRITE_DELAY_MAX) < *arrived_at
+            && seen.values().any(|at| at > arrived_at);
+        let is_newer = stored.predecessor_seen_at.is_some();
+        (!is_displaced && !is_older && !is_newer && !replaced_origins.contains(origin)).then_some(stored)
+    }
+
+    /// Whether `stored` still has the version that they saw.
+    fn keeps(&self, stored: &Stored, seen: &SeenPart, holdings: &Holdings) -> bool {
+        let first_seen_at = *self.trace.seen_since.get(&seen.part).unwrap_or(&seen.last_seen_at);
+        let (Seen::Version(number) | Seen::Patch(number)) = seen.part else {
+            return stored.has_all_versions() && holdings.restores_since(first_seen_at).next().is_none();
         };
-        self.trace.is_displaced
-            || stored.predecessor_seen_at.is_some()
-            || self.trace.seen.iter().any(is_other_version)
+        let Some(version) = stored.versions.iter().find(|version| version.number.get() == number) else {
+            return false;
+        };
+        let is_rewritten = version.created_at > first_seen_at.plus(UNSPECIFIED_SLACK)
+            || holdings.is_restored_between(first_seen_at, version.created_at);
+        // One restore can remove a version before they look, and another bring it back.
+        let may_have_returned = holdings.restores_since(version.created_at).any(|removed_at| {
+            removed_at <= seen.last_seen_at
+                && holdings.restores_since(first_seen_at).any(|at| at > removed_at)
+        });
+        !is_rewritten && !may_have_returned
+    }
+
+    /// Returns the last time at which a copy may have involved the values of a lost part. Later copies took them from the
+    /// next stored version, which is compared anyway.
+    fn last_copy_of(&self, survivor: Option<&Stored>, seen: &SeenPart) -> Option<Timestamp> {
+        let (first, last) = self.trace.copied?;
+        let Some(stored) = survivor else { return Some(last) };
+        let next = match seen.part {
+            Seen::Version(number) | Seen::Patch(number) if stored.was_rotated(number) => return None,
+            Seen::Version(number) | Seen::Patch(number) => {
+                stored.versions.iter().find(|it| it.number.get() > number)
+            }
+            Seen::Unspecified | Seen::ValidUntil(_) => {
+                stored.versions.iter().find(|it| it.created_at > seen.last_seen_at)
+            }
+        };
+        let Some(next) = next else { return Some(last) };
+        (first <= next.created_at.plus(UNSPECIFIED_SLACK)).then(|| last.min(next.created_at))
     }
 }
 
-/// A version that is gone may have held any value that the family had when its secret last took part in a copy. That value
-/// may have been passed on by other secrets that are gone, so the last copy of any of them counts.
-pub(super) fn suspect_copies(family: &mut [Relative<'_>], environments: &Environments) {
-    let (gone, present): (Vec<_>, Vec<_>) = family.iter_mut().partition(|relative| relative.is_gone());
-    let Some(copied_at) = gone.iter().filter_map(|relative| relative.trace.copied_at).max() else { return };
-    let sightings =
-        BTreeSet::from_iter(present.iter().map(|relative| relative.trace).flat_map(|trace| &trace.seen));
-    let is_comparable = |trace: &Trace| {
-        trace.seen.iter().all(|(part, at)| trace.shares(*part) && sightings.contains(&(part, at)))
-    };
-    let lost =
-        gone.iter().filter(|relative| relative.trace.copied_at.is_some() && !is_comparable(relative.trace));
-    let lost_in = BTreeSet::from_iter(lost.map(|relative| relative.project));
-    for Member { stored, .. } in present.into_iter().filter_map(|relative| relative.member.as_mut()) {
-        let is_outside = |id: ProjectId| !environments.is_in(id, &stored.secret.name);
-        if lost_in.iter().any(|project| project.is_none_or(is_outside)) {
-            stored.suspect_until(copied_at);
+/// Returns the origins whose secrets disagree about their first version, so that one of them must have been replaced.
+fn replaced_origins(family: &[Relative<'_>]) -> BTreeSet<usize> {
+    let mut first_versions = BTreeMap::new();
+    let mut replaced = BTreeSet::new();
+    for relative in family {
+        if let Some(mark) = relative.survivor(&BTreeSet::new()).and_then(|stored| stored.mark(1))
+            && *first_versions.entry(relative.trace.origin).or_insert(mark) != mark
+        {
+            replaced.insert(relative.trace.origin);
+        }
+    }
+    replaced
+}
+
+/// A lost version may have held any value that the family had when it last took part in a copy. That value may have been
+/// passed on by secrets that are gone, so the last copy of any of them counts too.
+pub(super) fn suspect_copies(family: &mut [Relative<'_>], environments: &Environments, holdings: &Holdings) {
+    let replaced = replaced_origins(family);
+    let lost_by_relative = Vec::from_iter(family.iter().map(|relative| {
+        let survivor = relative.survivor(&replaced);
+        let is_lost = |seen: &SeenPart| survivor.is_none_or(|stored| !relative.keeps(stored, seen, holdings));
+        BTreeSet::from_iter(relative.seen_parts().filter(is_lost))
+    }));
+    let kept = BTreeSet::from_iter(
+        family
+            .iter()
+            .zip(&lost_by_relative)
+            .flat_map(|(relative, lost)| relative.seen_parts().filter(|seen| !lost.contains(seen))),
+    );
+    let mut lost_by_project = BTreeMap::<_, BTreeSet<_>>::new();
+    let mut until = Timestamp::EPOCH;
+    for (relative, lost) in family.iter().zip(&lost_by_relative) {
+        let survivor = relative.survivor(&replaced);
+        if let (None, Some((_, last))) = (survivor, relative.trace.copied) {
+            until = until.max(last);
+        }
+        for seen in lost.iter().filter(|seen| !(relative.trace.shares(seen.part) && kept.contains(seen))) {
+            if let Some(at) = relative.last_copy_of(survivor, seen) {
+                until = until.max(at);
+                lost_by_project.entry(relative.project).or_default().insert(*seen);
+            }
+        }
+    }
+    for (relative, own) in family.iter_mut().zip(&lost_by_relative) {
+        let Some(name) = relative.member.as_ref().map(|member| &member.stored.secret.name) else { continue };
+        // A secret in which they saw the part is judged by its own history.
+        let is_affected = lost_by_project.iter().any(|(project, lost)| {
+            project.is_none_or(|id| !environments.is_in(id, name))
+                && !lost.iter().all(|seen| relative.has_seen(seen))
+        });
+        let Some(Member { stored, .. }) = &mut relative.member else { continue };
+        stored.suspect_ancestors(own);
+        if is_affected {
+            stored.suspect_until(until);
         }
     }
 }
 
 impl Stored {
+    /// If another version has taken the number of a lost one, the lost one may have had the values of any earlier version.
+    fn suspect_ancestors(&mut self, lost: &BTreeSet<SeenPart>) {
+        let numbers = BTreeSet::from_iter(self.versions.iter().map(|version| version.number.get()));
+        let reused = lost.iter().filter_map(|seen| match seen.part {
+            Seen::Version(number) => numbers.get(&number),
+            Seen::Patch(_) | Seen::Unspecified | Seen::ValidUntil(_) => None,
+        });
+        let end = reused.max().unwrap_or(&0);
+        self.suspected.extend(numbers.range(..end).map(|number| (*number, false)));
+    }
+
     /// The first version always counts. It stands for those that were pruned, and for a later copy without history.
     fn suspect_until(&mut self, at: Timestamp) {
         let earlier = self.history().filter(|version| version.created_at <= at.plus(UNSPECIFIED_SLACK));

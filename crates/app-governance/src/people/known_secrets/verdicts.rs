@@ -136,6 +136,10 @@ impl Stored {
         self.versions.iter().chain(&self.destroyed)
     }
 
+    pub(super) fn has_all_versions(&self) -> bool {
+        self.versions.len() as u64 == self.secret.current.get()
+    }
+
     fn metadata(&self, number: u64) -> Option<&VersionMetadata> {
         self.history().find(|version| version.number.get() == number)
     }
@@ -144,8 +148,7 @@ impl Stored {
     fn seen_keys(&self) -> Keys {
         let mut keys = Keys::default();
         // Number 0 stands for the versions that are gone.
-        let has_all = self.versions.len() as u64 == self.secret.current.get();
-        for &(number, _) in self.seen.iter().filter(|(number, _)| *number > 0 || !has_all) {
+        for &(number, _) in self.seen.iter().filter(|(number, _)| *number > 0 || !self.has_all_versions()) {
             let proven = self.was_rotated(number).then_some(Verdict::Rotated);
             let Some((seen, current)) = self.seen_values.get(&number).zip(self.current.as_ref()) else {
                 keys.note(None, proven.unwrap_or(Verdict::Unknown)).seen_versions.insert(number);
@@ -179,7 +182,7 @@ impl Stored {
 
     /// Whether a rotation has made this version worthless. A value that someone supplied was issued elsewhere, and
     /// stays valid there unless the vault changes it in a target.
-    fn was_rotated(&self, number: u64) -> bool {
+    pub(super) fn was_rotated(&self, number: u64) -> bool {
         let later = || self.history().filter(|version| version.number.get() > number);
         let only_rotated_since = || later().all(|version| !version.may_be_supplied());
         let target = self.secret.target.as_ref();

@@ -59,7 +59,7 @@ proptest! {
         let holdings = Holdings::new(vec![Stamp { time: Timestamp::from_unix_ms(restored_at), ..Stamp::default() }]);
         let [few, all] = [spreading(&holdings, &steps), (0..steps.len()).collect()].map(|spreading| {
             let traces = Replay::run(&holdings, &steps, &spreading).traces.into_iter();
-            Vec::from_iter(traces.map(|trace| (trace.path, trace.seen, trace.former, trace.first_seen_at)))
+            Vec::from_iter(traces.map(|trace| (trace.path, trace.seen, trace.seen_since, trace.former, trace.first_seen_at)))
         });
         prop_assert_eq!(few, all);
     }

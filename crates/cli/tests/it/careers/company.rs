@@ -49,6 +49,7 @@ pub(super) struct Company<'a> {
     pub vault: Vault,
     pub slapd: &'a Slapd,
     pub issuer: &'a Issuer,
+    pub seed: u64,
     way: Way,
     /// Their current name in the directory.
     pub name: String,
@@ -77,6 +78,7 @@ impl<'a> Company<'a> {
             vault,
             slapd,
             issuer,
+            seed,
             way,
             name,
             team,

@@ -1,0 +1,162 @@
+//! Offboarding once a version that the person saw is gone, or another has taken its number.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{get, get_as, log_in, post, user, with_userpass};
+use crate::backup::{backup, restore};
+use crate::vault::Vault;
+
+/// The value of the key `a`.
+const KNOWN: &str = "known-to-ada";
+
+struct Office {
+    vault: Vault,
+    ada: String,
+}
+
+impl Office {
+    async fn open() -> Office {
+        let vault = with_userpass().await;
+        let ada = user(&vault, "ada", json!({"token_roles": "admin"})).await;
+        Office { vault, ada }
+    }
+
+    async fn write(&self, name: &str, a: &str, b: &str) {
+        post(&self.vault, &format!("secret/data/{name}"), json!({"data": {"a": a, "b": b}})).await;
+    }
+
+    async fn show_ada(&self, name: &str) {
+        get_as(&self.vault, &self.ada, &format!("secrets/{name}")).await;
+    }
+
+    /// Ada reads version 2 of `FOLDER/copy`, in which `a` still has the value of `FOLDER/source`.
+    async fn show_edited_copy(&self, folder: &str) {
+        let copy = format!("{folder}/copy");
+        self.write(&format!("{folder}/source"), KNOWN, "original").await;
+        post(&self.vault, &format!("secrets/{folder}/source/copy"), json!({"to": copy})).await;
+        self.write(&copy, KNOWN, "edited").await;
+        self.show_ada(&copy).await;
+    }
+
+    async fn write_two_unrelated(&self, name: &str) {
+        self.write(name, "unrelated", "first").await;
+        self.write(name, "unrelated", "second").await;
+    }
+
+    async fn supersede_and_destroy(&self, name: &str, version: u64) {
+        self.write(name, "new", "newer").await;
+        post(&self.vault, &format!("secret/destroy/{name}"), json!({"versions": [version]})).await;
+    }
+
+    async fn delete(&self, target: &str) {
+        self.vault.expect(Method::DELETE, &format!("/v1/secrets/{target}"), Value::Null, 204).await;
+    }
+
+    async fn restore(&self, file: &str) {
+        assert_eq!(restore(&self.vault, "", file.to_owned()).await.status(), 204);
+    }
+
+    /// Returns the states of these secrets in her report, or `None` for one that is not listed.
+    async fn offboard<const N: usize>(&self, names: [&str; N]) -> [Option<String>; N] {
+        let report = post(&self.vault, "admin/people/offboard", json!({"name": "ada"})).await;
+        let items = report["exposure"]["items"].as_array().unwrap();
+        names.map(|name| {
+            let item = items.iter().find(|item| item["id"] == format!("/secret/{name}"))?;
+            Some(item["state"].as_str().unwrap().to_owned())
+        })
+    }
+}
+
+fn unverified<const N: usize>() -> [Option<String>; N] {
+    std::array::from_fn(|_| Some("unverified".to_owned()))
+}
+
+#[tokio::test]
+async fn a_destroyed_version_puts_its_source_and_its_copies_in_doubt() {
+    let office = Office::open().await;
+    office.show_edited_copy("edited").await;
+    office.supersede_and_destroy("edited/copy", 2).await;
+
+    office.write("plain/source", KNOWN, "original").await;
+    office.show_ada("plain/source").await;
+    let data = get(&office.vault, "secret/data/plain/source").await["data"]["data"].take();
+    let copy = json!({"name": "plain/copy", "kind": "manual", "data": data});
+    post(&office.vault, "secrets?source=plain/source", copy).await;
+    office.supersede_and_destroy("plain/source", 1).await;
+
+    assert_eq!(office.offboard(["edited/source", "plain/copy"]).await, unverified());
+}
+
+#[tokio::test]
+async fn another_secret_at_the_path_of_a_copy_does_not_clear_its_source() {
+    let office = Office::open().await;
+    office.show_edited_copy("recreated").await;
+    office.delete("recreated/copy").await;
+    office.write_two_unrelated("recreated/copy").await;
+
+    office.write_two_unrelated("undeleted/copy").await;
+    office.delete("undeleted/copy?recoverable=true").await;
+    office.show_edited_copy("undeleted").await;
+    office.delete("undeleted/copy?recoverable=false").await;
+    post(&office.vault, "secrets/undeleted/copy/undelete", json!({})).await;
+
+    assert_eq!(office.offboard(["recreated/source", "undeleted/source"]).await, unverified());
+}
+
+#[tokio::test]
+async fn a_version_that_is_written_again_after_a_restore_is_not_the_one_they_saw() {
+    let office = Office::open().await;
+    for name in ["source", "rolled-back"] {
+        office.write(name, KNOWN, "original").await;
+    }
+    post(&office.vault, "secrets/source/copy", json!({"to": "copy"})).await;
+    let file = backup(&office.vault).await;
+    let edited = ["copy", "rolled-back"];
+    for name in edited {
+        office.write(name, KNOWN, "edited").await;
+        office.show_ada(name).await;
+    }
+    office.restore(&file).await;
+    for name in edited {
+        office.write(name, "new", "newer").await;
+    }
+    post(&office.vault, "secrets/rolled-back/rollback", json!({"version": 1})).await;
+
+    assert_eq!(office.offboard(["source", "rolled-back"]).await, unverified());
+}
+
+#[tokio::test]
+async fn a_version_that_is_still_stored_clears_its_source_even_after_a_restore() {
+    let office = Office::open().await;
+    office.write("source", "unknown", "original").await;
+    post(&office.vault, "secrets/source/copy", json!({"to": "copy"})).await;
+    office.write("copy", KNOWN, "edited").await;
+    post(&office.vault, "secret/destroy/copy", json!({"versions": [1]})).await;
+    office.show_ada("copy").await;
+    office.restore(&backup(&office.vault).await).await;
+    let ada = log_in(&office.vault, "userpass/login/ada", json!({"password": "first"})).await;
+    get_as(&office.vault, &ada, "secrets/copy").await;
+
+    assert_eq!(office.offboard(["source", "copy"]).await, [None, Some("current".to_owned())]);
+}
+
+#[tokio::test]
+async fn a_copy_does_not_put_a_rotated_value_in_doubt() {
+    let office = Office::open().await;
+    let automatic = json!({"name": "generated", "kind": "automatic", "rotation_interval_secs": 3600, "grace_period_secs": 0});
+    post(&office.vault, "secrets", automatic).await;
+    office.show_ada("generated").await;
+    for _ in 0..2 {
+        post(&office.vault, "secrets/generated/rotate", json!({})).await;
+    }
+    let value = get(&office.vault, "secrets/generated").await["value"].take();
+    post(
+        &office.vault,
+        "secrets?source=generated",
+        json!({"name": "copy", "kind": "manual", "value": value}),
+    )
+    .await;
+
+    assert_eq!(office.offboard(["generated", "copy"]).await, [None, None]);
+}
