@@ -1,6 +1,7 @@
 //! The tasks that run other tools.
 
 mod book;
+mod executable;
 mod lint;
 pub(crate) mod needs;
 mod one_build;
@@ -48,7 +49,7 @@ const PICTURES: Step = Step::cargo(&[
     "nextest",
     "run",
     "--package",
-    "hyperion-vault",
+    executable::END_TO_END_TESTS,
     "--run-ignored",
     "only",
     "capture_doc_screenshots",
@@ -57,7 +58,8 @@ const PICTURES: Step = Step::cargo(&[
 /// Captures the documentation screenshots from a running vault.
 pub(crate) fn pictures(root: &Path) -> anyhow::Result<bool> {
     needs::ensure_installed(needs::NEEDS, root)?;
-    run_all(&[PICTURES], root)
+    let built = executable::build(&[], root)?;
+    PICTURES.run_with(&[], &[(executable::VARIABLE, &built)], root)
 }
 
 /// Applies automatic fixes and regenerates the generated documentation.

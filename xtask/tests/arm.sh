@@ -41,11 +41,14 @@ run_tests() {
     write_wrapper
     export VAULT_TEST_BINARY="$out/bin/hyperion-vault"
     "$VAULT_TEST_BINARY" --version
+    cargo build --locked --bin hyperion-vault --target-dir target
+    export VAULT_TEST_BUILT_EXECUTABLE="$PWD/target/debug/hyperion-vault"
     status=0
     # One run each, so that a renamed test is an error.
     for name in docs::readme_tour_works released::opens_data_of_stopped_node \
         cluster::architectures::share_a_cluster_and_exchange_disks; do
-        cargo nextest run --profile soak --package hyperion-vault --run-ignored all -E "test(=$name)" || status=1
+        cargo nextest run --profile soak --package hyperion-vault-end-to-end-tests --run-ignored all \
+            -E "test(=$name)" || status=1
     done
     return "$status"
 }

@@ -60,8 +60,16 @@ pub(crate) const NEEDS: &[Need] = &[
     CONDA.tool("caddy", "vault-client-tests/engines/caddy.txt", "the ACME tests"),
     debian("jq", "jq", "the documentation tests"),
     MOTO,
-    PIP.tool("validators", "crates/cli/tests/validators.txt", "the tests of TLS, deploy/ and packages"),
-    PIP.tool("standardwebhooks", "crates/cli/tests/standardwebhooks.txt", "a test of notifications"),
+    PIP.tool(
+        "validators",
+        "crates/end-to-end-tests/tests/validators.txt",
+        "the tests of TLS, deploy/ and packages",
+    ),
+    PIP.tool(
+        "standardwebhooks",
+        "crates/end-to-end-tests/tests/standardwebhooks.txt",
+        "a test of notifications",
+    ),
     PIP.tool("pkilint", "crates/pki/tests/pkilint.txt", "the PKI tests"),
     PIP.tool("readers", "crates/formats/tests/readers.txt", "the import and export format tests"),
     NPM.tool("node-dotenv", "crates/formats/tests/node/package-lock.json", "the .env format tests"),
@@ -70,9 +78,17 @@ pub(crate) const NEEDS: &[Need] = &[
     NODE_LOADERS,
     PHPUNIT,
     LARAVEL,
-    NPM.tool("external-secrets", "crates/cli/tests/external-secrets/package-lock.json", "a test of deploy/"),
+    NPM.tool(
+        "external-secrets",
+        "crates/end-to-end-tests/tests/external-secrets/package-lock.json",
+        "a test of deploy/",
+    ),
     NPM.tool("axe", "crates/web/tests/browser/package-lock.json", "the accessibility tests"),
-    NPM.tool("oidc-provider", "crates/cli/tests/oidc-provider/package-lock.json", "the OIDC login tests"),
+    NPM.tool(
+        "oidc-provider",
+        "crates/end-to-end-tests/tests/oidc-provider/package-lock.json",
+        "the OIDC login tests",
+    ),
     VAULT_CLIENTS,
     NODE_VAULT,
 ];
@@ -137,8 +153,11 @@ pub(crate) const DATABASES: &[Need] = &[
     CONDA.tool("postgresql-18", "crates/database/tests/postgresql-18.txt", "the tests of database accounts"),
     CONDA.tool("mysql", "crates/database/tests/mysql.txt", "the tests of database accounts"),
 ];
-const NODE_LOADERS: Need =
-    NPM.tool("node-loaders", "crates/cli/tests/loaders/package-lock.json", "the tests of `init`");
+const NODE_LOADERS: Need = NPM.tool(
+    "node-loaders",
+    "crates/end-to-end-tests/tests/loaders/package-lock.json",
+    "the tests of `init`",
+);
 const PHPUNIT: Need = debian("phpunit", "phpunit", "the tests of `init`");
 const LARAVEL: Need =
     debian("php-laravel-framework", "/usr/share/php/Illuminate/autoload.php", "the tests of `init`");
@@ -158,10 +177,14 @@ pub(crate) const LOADERS: &[Need] = &[
     LARAVEL,
     NPM.tool(
         "node-test-runners",
-        "crates/cli/tests/loaders/runners/package-lock.json",
+        "crates/end-to-end-tests/tests/loaders/runners/package-lock.json",
         "the tests of `init`",
     ),
-    PIP.tool("python-loaders", "crates/cli/tests/loaders/requirements.txt", "the tests of `init`"),
+    PIP.tool(
+        "python-loaders",
+        "crates/end-to-end-tests/tests/loaders/requirements.txt",
+        "the tests of `init`",
+    ),
 ];
 pub(crate) const MDBOOK: Need = CONDA.tool("mdbook", "xtask/mdbook.txt", "building the manual");
 pub(crate) const DEBOOTSTRAP: Need =
@@ -189,7 +212,7 @@ const FAKETIME: Need = debian("faketime", "faketime", "the tests of released dat
 const PROMTOOL: Need = debian("prometheus", "promtool", "the check of the alert rules");
 const SSH: Need = debian("openssh-client", "ssh-keygen", "the SSH tests");
 /// Debian's server package would open this machine to SSH logins.
-const SSHD: Need = CONDA.tool("openssh", "crates/cli/tests/openssh.txt", "the SSH tests");
+const SSHD: Need = CONDA.tool("openssh", "crates/end-to-end-tests/tests/openssh.txt", "the SSH tests");
 const NSS_WRAPPER: Need =
     debian("libnss-wrapper", "/usr/share/doc/libnss-wrapper/copyright", "the SSH tests");
 const DNSMASQ: Need = debian("dnsmasq-base", "/usr/sbin/dnsmasq", "the ACME tests");

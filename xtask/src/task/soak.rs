@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::Context;
 
 use self::parts::{PREVIOUS, PROBLEMS, SOAKS, SYSTEMD, Soak, UPGRADE};
+use super::executable::{self, END_TO_END_TESTS};
 use super::needs;
 use super::previous;
 use super::release_build::ReleaseBuild;
@@ -62,10 +63,18 @@ fn run(soak: &Soak, env: &[(&str, &str)], root: &Path) -> anyhow::Result<bool> {
         return previous::run(soak.step, &unseeded, root);
     }
     let released = matches!(soak.name, UPGRADE | SYSTEMD).then(|| ReleaseBuild::ensure(root)).transpose()?;
+    let built = build_executable(soak, root)?;
     let mut env = env.to_vec();
+    env.extend(built.as_deref().map(|path| (executable::VARIABLE, path)));
     env.extend(released.as_ref().map(|build| ("VAULT_RELEASED_BINARY", build.executable.as_str())));
     let rows = selected_rows(soak).unwrap_or_default();
     soak.step.run_with(&Vec::from_iter(soak.args.iter().copied().chain(rows.split_whitespace())), &env, root)
+}
+
+/// If `soak` runs end-to-end tests, builds the executable with their profile and returns its path.
+fn build_executable(soak: &Soak, root: &Path) -> anyhow::Result<Option<String>> {
+    let options: &[&str] = if soak.args.contains(&"--release") { &["--release"] } else { &[] };
+    soak.args.contains(&END_TO_END_TESTS).then(|| executable::build(options, root)).transpose()
 }
 
 #[expect(clippy::disallowed_methods, reason = "configures the test run, not the vault")]

@@ -66,6 +66,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("backoff", &[]),
     ("calendar", &[]),
     ("sim", &[]),
+    ("end-to-end-tests", &[]),
     ("fixtures", &["core"]),
     ("harness", &["harness-macros"]),
 ];

@@ -6,20 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use hyperion_vault_fixtures::prerequisite::has_git_checkout;
-use hyperion_vault_fixtures::tools;
+use hyperion_vault_fixtures::{executable, tools};
 use tempfile::TempDir;
 
 pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
-}
-
-/// Returns the workspace's vault binary, building it if it does not exist.
-fn vault() -> PathBuf {
-    let vault = Path::new(env!("CARGO_BIN_EXE_xtask")).with_file_name("hyperion-vault");
-    if !vault.exists() {
-        run(Command::new("cargo").args(["build", "--bin", "hyperion-vault"]).current_dir(root()));
-    }
-    vault
 }
 
 pub(crate) struct Packages(TempDir);
@@ -29,7 +20,7 @@ impl Packages {
     pub(crate) fn make(names: &[&str]) -> Packages {
         let (packages, folder) = (Packages(TempDir::new().unwrap()), TempDir::new().unwrap());
         let stripped = folder.path().join("hyperion-vault");
-        run(Command::new("strip").arg("-o").arg(&stripped).arg(vault()));
+        run(Command::new("strip").arg("-o").arg(&stripped).arg(executable::path()));
         packages.make_with(&["--quick", "--binary", stripped.to_str().unwrap()], names);
         packages
     }

@@ -1,4 +1,4 @@
-//! `config/root` and `config/lease`. `crates/cli/tests/it/engines/aws.rs` has the tests that need an admin.
+//! `config/root` and `config/lease`. `crates/end-to-end-tests/tests/it/engines/aws.rs` has the tests that need an admin.
 
 use hyperion_vault_core::time::Seconds;
 use hyperion_vault_engine::Verb::{Read, Write};

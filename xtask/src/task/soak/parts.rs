@@ -1,6 +1,7 @@
 //! The parts of `cargo xtask soak`, each with the command that runs it.
 
 use crate::step::Step;
+use crate::task::executable::END_TO_END_TESTS;
 use crate::task::needs::{self, NEEDS, Need};
 use crate::task::release_build::LATEST_RELEASE;
 
@@ -30,7 +31,9 @@ const MUTANTS: Step = Step::new("target/tools/cargo-mutants/bin/cargo-mutants", 
 /// Uses its own target directory, because the tests run the full build in `target/debug`.
 const CLIENT: &str = "cargo build --locked --package hyperion-vault --no-default-features --target-dir target/client
 cargo xtask package --quick --binary target/client/debug/hyperion-vault --out target/client/package client script
-cargo nextest run --profile soak --package hyperion-vault --run-ignored only first_week_with_installed_client";
+cargo build --locked --bin hyperion-vault --target-dir target
+export VAULT_TEST_BUILT_EXECUTABLE=\"$PWD/target/debug/hyperion-vault\"
+cargo nextest run --profile soak --package hyperion-vault-end-to-end-tests --run-ignored only first_week_with_installed_client";
 
 const KUBERNETES: &str = r#"cargo build --locked --bin hyperion-vault
 sh xtask/tests/kubernetes/run.sh target/debug/hyperion-vault "$0""#;
@@ -70,14 +73,14 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "no acknowledged write is lost in 2,000 kills under write load",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "2000")]),
-        args: &["--package", "hyperion-vault", "kill::"],
+        args: &["--package", END_TO_END_TESTS, "kill::"],
     },
     Soak {
         name: "key-retirement",
         description: "everything stays readable in 600 random steps per key mode that retire whatever `kms verify` calls safe in OpenBao",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "600")]),
-        args: &["--package", "hyperion-vault", "cluster::key_retirement"],
+        args: &["--package", END_TO_END_TESTS, "cluster::key_retirement"],
     },
     Soak {
         name: "crash-images",
@@ -116,14 +119,14 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "the loaders and test runners of Next.js, Vite, Rails, Symfony and Django give the same values after `init` and its advice",
         needs: needs::LOADERS,
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "admin::loaders::"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "admin::loaders::"],
     },
     Soak {
         name: "clusters",
         description: "clusters handle starts a minute apart, 100 MB of state, 20 leader failures, 100 interrupted rotations and certbot",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--package", "hyperion-vault", "--no-capture", "cluster::"],
+        args: &["--package", END_TO_END_TESTS, "--no-capture", "cluster::"],
     },
     Soak {
         name: "production",
@@ -133,7 +136,7 @@ pub(super) const SOAKS: &[Soak] = &[
         args: &[
             "--release",
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "--run-ignored",
             "only",
             "--no-capture",
@@ -146,14 +149,14 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "a cluster of the latest release, built from git, is upgraded node by node under write load",
         needs: &[],
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "cluster::rolling_upgrade"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "cluster::rolling_upgrade"],
     },
     Soak {
         name: "released",
         description: "every node of each release's cluster gives every recorded response",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--package", "hyperion-vault", "released::opens_data_of_cluster"],
+        args: &["--package", END_TO_END_TESTS, "released::opens_data_of_cluster"],
     },
     Soak {
         name: PREVIOUS,
@@ -167,49 +170,49 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "a follower that missed 5,500 writes installs a snapshot and can then lead",
         needs: &[],
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "lead_after_snapshot_install"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "lead_after_snapshot_install"],
     },
     Soak {
         name: "slow-links",
         description: "real processes catch up at 10 Mbit/s and survive failures on distant links",
         needs: &[],
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "cluster::slow_links"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "cluster::slow_links"],
     },
     Soak {
         name: PROBLEMS,
         description: "every problem outlasts a restart, a leader change and a restore, and ends when fixed",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "all", "-E", "test(cluster::problems::)"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "all", "-E", "test(cluster::problems::)"],
     },
     Soak {
         name: "crawl",
         description: "no control of the web UI fails in 400 random clicks by each of three users",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_LONG", "1"), ("VAULT_TEST_ROUNDS", "400")]),
-        args: &["--package", "hyperion-vault", "web_ui::crawl"],
+        args: &["--package", END_TO_END_TESTS, "web_ui::crawl"],
     },
     Soak {
         name: "schema",
         description: "responses match the OpenAPI document for 100 generated requests per operation",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "100")]),
-        args: &["--package", "hyperion-vault", "openapi::responses_match_schema"],
+        args: &["--package", END_TO_END_TESTS, "openapi::responses_match_schema"],
     },
     Soak {
         name: "rotation",
         description: "300 simultaneous rotations do not overload the database",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--package", "hyperion-vault", "rotation::concurrent"],
+        args: &["--package", END_TO_END_TESTS, "rotation::concurrent"],
     },
     Soak {
         name: "leases",
         description: "no account remains after 1,000 leases issued through leader kills and database outages have expired",
         needs: NEEDS,
         step: LONG_TESTS,
-        args: &["--package", "hyperion-vault", "--no-capture", "engines::database::faults"],
+        args: &["--package", END_TO_END_TESTS, "--no-capture", "engines::database::faults"],
     },
     Soak {
         name: "databases",
@@ -223,7 +226,7 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "a crash between creating an account and confirming its lease leaves no account",
         needs: NEEDS,
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "crash_before_confirmation"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "crash_before_confirmation"],
     },
     Soak {
         name: "growth",
@@ -240,7 +243,7 @@ pub(super) const SOAKS: &[Soak] = &[
         args: &[
             "--release",
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "--run-ignored=all",
             "--no-capture",
             "backup::volume",
@@ -254,7 +257,7 @@ pub(super) const SOAKS: &[Soak] = &[
         args: &[
             "--release",
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "--run-ignored=all",
             "--no-capture",
             "-E",
@@ -273,7 +276,7 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "a slow request body times out after 30 seconds",
         needs: NEEDS,
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "a_body_that_trickles"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "a_body_that_trickles"],
     },
     Soak {
         name: "packages",
@@ -360,7 +363,7 @@ pub(super) const SOAKS: &[Soak] = &[
         args: &[
             "--release",
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "--no-capture",
             "vault_clients::random_operations",
         ],
@@ -370,7 +373,7 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "Null, an empty value and nothing in every declared field act as in OpenBao or HashiCorp Vault",
         needs: &[needs::PROGRAMS, needs::VAULT_CLIENTS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "--no-capture", "all_blank_fields"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "--no-capture", "all_blank_fields"],
     },
     Soak {
         name: "hashicorp",
@@ -379,7 +382,7 @@ pub(super) const SOAKS: &[Soak] = &[
         step: TESTS.with_env(&[("VAULT_TEST_OPERATIONS", "20000")]),
         args: &[
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "--run-ignored",
             "only",
             "--no-capture",
@@ -391,7 +394,7 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "Terraform, HashiCorp's CLI and agent, and logins with a real Kubernetes API server work",
         needs: &[needs::VAULT_CLIENTS, needs::PROGRAMS, needs::POSTGRESQL, needs::MOTO, needs::SLAPD],
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "terraform_agent_and_kubernetes"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "terraform_agent_and_kubernetes"],
     },
     Soak {
         name: "provisioning",
@@ -405,7 +408,7 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "logins, nested groups and renewals work with a Samba domain controller (needs root)",
         needs: needs::SAMBA,
         step: TESTS,
-        args: &["--package", "hyperion-vault", "--run-ignored", "only", "ldap::active_directory"],
+        args: &["--package", END_TO_END_TESTS, "--run-ignored", "only", "ldap::active_directory"],
     },
     Soak {
         name: "migration",
@@ -415,7 +418,7 @@ pub(super) const SOAKS: &[Soak] = &[
         args: &[
             "--release",
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "--run-ignored",
             "only",
             "--no-capture",
@@ -434,14 +437,14 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "all frontends and the access check agree on 500 random policies",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "500")]),
-        args: &["--package", "hyperion-vault", "agreement::all_frontends_agree", "any_path::check_agrees"],
+        args: &["--package", END_TO_END_TESTS, "agreement::all_frontends_agree", "any_path::check_agrees"],
     },
     Soak {
         name: "careers",
         description: "after 100 random careers, offboarding names every value and credential that still works, no help desk becomes an admin, and the audit log tells what each token can do",
         needs: NEEDS,
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "100")]),
-        args: &["--package", "hyperion-vault", "careers::"],
+        args: &["--package", END_TO_END_TESTS, "careers::"],
     },
     Soak {
         name: "owners",
@@ -450,7 +453,7 @@ pub(super) const SOAKS: &[Soak] = &[
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "20"), ("VAULT_TEST_LONG", "1")]),
         args: &[
             "--package",
-            "hyperion-vault",
+            END_TO_END_TESTS,
             "owners::random::",
             "owners::overview::",
             "owners::many_projects::",
@@ -461,7 +464,7 @@ pub(super) const SOAKS: &[Soak] = &[
         description: "a denied value appears in no response, in 50 random rounds",
         needs: &[],
         step: TESTS.with_env(&[("VAULT_TEST_ROUNDS", "50")]),
-        args: &["--package", "hyperion-vault", "agreement::canary::denied_value"],
+        args: &["--package", END_TO_END_TESTS, "agreement::canary::denied_value"],
     },
     Soak {
         name: "fuzz",
